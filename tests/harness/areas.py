@@ -28,6 +28,7 @@ AREAS = {
     "quorum": """
         */*raft* */*quorum* */*controller* */*metadata* */*voter* unit/state_machine/*
         scenarios/cluster/* simulation/other_versions simulation/watched_brokers
+        simulation/stale_names simulation/changed_roles simulation/vanished_brokers
     """,
     "groups": """
         unit/coordinators/* unit/regex/* */*group* */*coordinator* */*share_* */*queue*

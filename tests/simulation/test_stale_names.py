@@ -5,7 +5,6 @@ from math import inf
 
 import pytest
 from simulation.sdk_world import simulated
-from simulation.stopped_cluster import until
 
 from minikafka.channel import connector
 from minikafka.channel.identity import IdentityCheck
@@ -61,8 +60,9 @@ async def restart(world):
 
 
 async def until_serving(nodes):
-    async with asyncio.timeout(30):
-        await until(lambda: all(node.is_serving for node in nodes))
+    async with asyncio.timeout(55):
+        while not all(node.is_serving for node in nodes):  # noqa: ASYNC110  # The time is virtual.
+            await asyncio.sleep(0.1)
 
 
 @simulated(3)
@@ -155,12 +155,23 @@ async def test_client_follows_a_replaced_cluster(world, ids, bootstrap_follows):
             assert (await producer.send("t", b"new")).offset == 0
 
 
+@pytest.mark.parametrize("delay_s", [3, 11])
 @simulated(3)
-async def test_cluster_forms_although_every_lookup_is_slow(world, caplog):
-    Names().delays_s = dict.fromkeys(["b1", "b2", "b3"], 3)
+async def test_cluster_forms_although_every_lookup_is_slow(world, caplog, delay_s):
+    Names().delays_s = dict.fromkeys(["b1", "b2", "b3"], delay_s)
     await restart(world)
     await until_serving(world.nodes)
     assert "the lookup of the host name takes more than 2 s" in caplog.text
+
+
+@pytest.mark.parametrize("stopped", range(3))
+@simulated("3+3")
+async def test_nodes_find_each_other_although_a_stopped_voters_name_hangs(world, stopped):
+    gone = world.nodes.pop(stopped)
+    gone.crash(power=False)
+    Names().delays_s[gone.machine.name] = inf
+    await restart(world)
+    await until_serving(world.nodes)
 
 
 @simulated(3)

@@ -3,6 +3,9 @@
 Every request later results in `ResponseReceived` or `RequestFailed`, never from within `send`. A
 broken connection immediately fails its requests in flight, and the next request reconnects. A node
 therefore learns within milliseconds that its leader's process has exited.
+
+A name lookup has no timeout, but the requests that wait for it do. They fail so that the node can
+try another peer or address, while the attempt continues and serves later requests.
 """
 
 from __future__ import annotations
@@ -72,7 +75,7 @@ class QuorumPeers:
         self._address_of = address_of
         self._on_outcome = on_outcome
         self._traffic = traffic
-        self._peers: dict[int, _Peer] = {}
+        self._peers: dict[int, dict[tuple[str, int], _Peer]] = {}
         self._wrong_addresses: dict[int, tuple[str, int]] = {}
         self._is_closed = False
         self.failures: dict[int, str | None] = {}
@@ -85,17 +88,32 @@ class QuorumPeers:
         if address is None:
             self._fail_soon(node_id, message)
             return
-        peer = self._peers.get(node_id)
-        if peer is None or peer.address != address:
-            if peer is not None:
-                peer.close()
-            peer = self._peers[node_id] = _Peer(node_id, address)
-        if peer.channel is not None and peer.channel.closed is None:
+        peers = self._peers.setdefault(node_id, {})
+        peer = peers.get(address) or _Peer(node_id, address)
+        if len(peers) > 1 or address not in peers:
+            for other in list(peers.values()):
+                # A slow lookup of another address continues until this address has connected.
+                if other is not peer and (peer.is_open or not other.has_slow_lookup):
+                    peers.pop(other.address).close()
+            peers[address] = peer
+        if peer.channel is not None and peer.is_open:
+            peer.has_slow_lookup = False
             self._submit(peer, peer.channel, message)
             return
         peer.waiting.append(message)
         if len(peer.waiting) == 1:
+            # Connecting and authenticating each have a timeout, so only a lookup takes longer.
+            loop = asyncio.get_running_loop()
+            peer.timer = loop.call_later(2 * self._timeout_s, self._stop_waiting, peer)
+        if not peer.is_connecting:
+            peer.is_connecting = True
             self._scope.spawn(self._connect(peer), f"connect to node {node_id}")
+
+    def _stop_waiting(self, peer: _Peer) -> None:
+        peer.has_slow_lookup = True
+        self.failures[peer.node_id] = f"the lookup of the host name {peer.address[0]} is slow"
+        for message in peer.take_waiting():
+            self._report(RequestFailed(peer.node_id, message, peer.address))
 
     async def open(self, node_id: int) -> Channel:
         """Open another connection to a node, which the caller owns. Raises `ChannelError`."""
@@ -139,8 +157,9 @@ class QuorumPeers:
         reported.
         """
         self._is_closed = True
-        for peer in self._peers.values():
-            peer.close()
+        for peers in self._peers.values():
+            for peer in peers.values():
+                peer.close()
 
     def _fail_soon(self, node_id: int, message: Message) -> None:
         asyncio.get_running_loop().call_soon(self._report, RequestFailed(node_id, message))
@@ -150,13 +169,14 @@ class QuorumPeers:
             channel = await self._open(peer.node_id, *peer.address)
         except ConnectFailed as error:
             self.failures[peer.node_id] = "refuses connections" if error.refused else str(error)
-            waiting, peer.waiting = peer.waiting, []
-            for message in waiting:
+            peer.is_connecting = peer.has_slow_lookup = False
+            for message in peer.take_waiting():
                 self._report(
                     RequestFailed(peer.node_id, message, peer.address, refused=error.refused)
                 )
             return
-        waiting, peer.waiting = peer.waiting, []
+        peer.is_connecting = False
+        waiting = peer.take_waiting()
         if peer.is_closed:
             channel.close()
             for message in waiting:
@@ -205,16 +225,36 @@ class QuorumPeers:
 
 
 class _Peer:
-    """The connection to one node. `waiting` holds requests until the connection is open."""
+    """The connection to one address of a node. `waiting` holds requests until it is open."""
 
-    __slots__ = ("address", "channel", "is_closed", "node_id", "waiting")
+    __slots__ = (
+        "address",
+        "channel",
+        "has_slow_lookup",
+        "is_closed",
+        "is_connecting",
+        "node_id",
+        "timer",
+        "waiting",
+    )
 
     def __init__(self, node_id: int, address: tuple[str, int]) -> None:
         self.node_id = node_id
         self.address = address
         self.channel: Channel | None = None
         self.waiting: list[Message] = []
-        self.is_closed = False
+        self.timer: asyncio.TimerHandle | None = None
+        self.is_connecting = self.has_slow_lookup = self.is_closed = False
+
+    @property
+    def is_open(self) -> bool:
+        return self.channel is not None and self.channel.closed is None
+
+    def take_waiting(self) -> list[Message]:
+        if self.timer is not None:
+            self.timer.cancel()
+        waiting, self.waiting = self.waiting, []
+        return waiting
 
     def close(self) -> None:
         self.is_closed = True
