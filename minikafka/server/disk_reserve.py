@@ -58,6 +58,10 @@ class DirectorySpace:
         """Whether producers are refused, or are about to be."""
         return False
 
+    def admits(self, size: int, writer: Writer) -> bool:
+        """Return whether `claim` would succeed, according to the last measurement."""
+        return True
+
     def claim(self, size: int, writer: Writer) -> None:
         """Announce a write of `size` bytes. Raises `OSError` with ENOSPC if `writer` must leave the
         remaining space to others.

@@ -7,11 +7,12 @@ import pytest
 from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
 from minikafka.server.metadata.directory_ids import DAMAGED
-from minikafka.server.replication.repair.damaged_replica import DamagedReplica, RepairState
+from minikafka.server.replication.repair.damaged_replica import RepairState
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
 from minikafka_client import Admin, CorruptData, ResourceType, TopicPartition
 
-EARLY_CHECK = {"log.initial.task.delay.ms": "100"}
+EARLY_CHECK = {"log.initial.task.delay.ms": "6000"}
+"""The only round of the background check begins soon after a scenario has damaged its files."""
 STARTS = "/data/log-start-offset-checkpoint"
 
 
@@ -95,18 +96,6 @@ def test_three_damaged_replicas_keep_their_data_and_accept_writes(caplog):
         assert all(world.nodes[n].durable_batches("t-0").startswith(before[n]) for n in brokers)
 
     run(scenario, EARLY_CHECK)
-
-
-def test_follower_does_not_wait_for_a_replica_to_which_its_damaged_leader_never_hands_over():
-    async def scenario(world, leader, follower, _):
-        image = world.cluster.metadata.image
-        replica = DamagedReplica(world.replicas(follower).partition("t", 0), now_ms=0)
-        replica.source_is_damaged(image, leader, now_ms=0)
-        replica.source_is_damaged(image, leader, now_ms=20_000)
-        found = [replica.next_state(image, now_ms) for now_ms in (21_000, 50_000, 60_000)]
-        assert found == [RepairState.WAITING, RepairState.WAITING, RepairState.NO_COPY]
-
-    run(scenario, NO_CHECK)
 
 
 def test_repair_makes_the_leader_notice_damage_in_data_that_it_wrote_itself(caplog):

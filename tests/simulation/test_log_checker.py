@@ -6,6 +6,7 @@ import errno
 import pytest
 from simulation.damage_world import NO_CHECK, run
 
+from minikafka.server.replication.repair import log_checker
 from minikafka.sim.device import Fault
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -73,6 +74,18 @@ def test_check_keeps_its_rate_and_resumes_after_a_restart():
         assert world.log(only).damage.startswith(world.segment(only, 2))
 
     run(scenario, SLOW_CHECK, topology="1")
+
+
+def test_check_reads_an_intact_log_once_a_day(monkeypatch):
+    async def scenario(world, only):
+        size, checker = world.log(only).segments.size_bytes, world.replicas(only).log_checker
+        await asyncio.sleep(20)
+        assert checker.checked_bytes == size
+        await asyncio.sleep(20)
+        assert checker.checked_bytes == 2 * size
+
+    monkeypatch.setattr(log_checker, "_RECHECK_S", 25)  # A whole day takes too long to simulate.
+    run(scenario, {"log.initial.task.delay.ms": "6000"}, topology="1")
 
 
 def test_check_clears_the_damage_of_a_segment_that_was_restored():

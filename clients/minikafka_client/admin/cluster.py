@@ -371,6 +371,7 @@ def _replica_size(found: describe_log_dirs.DescribeLogDirsPartition) -> ReplicaS
     replica = ReplicaSize(found.partition_size, found.offset_lag, found.is_future_key)
     replica.repair_state, replica.compaction_error = found.repair_state, found.compaction_error
     replica.lost_offsets = found.lost_offsets
+    replica.first_remaining_offset = found.first_remaining_offset
     return replica
 
 

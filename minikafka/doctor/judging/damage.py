@@ -45,7 +45,11 @@ def judge_damage(state: ClusterState) -> Iterator[Finding]:
         chosen = _broker_to_repair(state, topic_partition, list(states))
         # A leader that is not damaged has an intact copy, whatever its followers last found.
         if set(states.values()) == {"no_copy"} and chosen in states:
-            hopeless.setdefault(chosen, []).append(topic_partition)
+            offset = min(faulty[each, topic_partition].first_remaining_offset for each in states)
+            if offset >= 0:
+                yield _lost_start(topic_partition, offset)
+            else:
+                hopeless.setdefault(chosen, []).append(topic_partition)
             continue
         for broker_id, name in states.items():
             remedy = _REMEDIES.get(name, _REMEDIES[""])
@@ -82,6 +86,18 @@ def _broker_to_repair(state: ClusterState, damaged: TopicPartition, brokers: lis
     topic = state.health.topics.get(damaged.topic)
     partition = topic.partitions.get(damaged.partition) if topic else None
     return partition.leader if partition and partition.leader >= 0 else brokers[0]
+
+
+def _lost_start(damaged: TopicPartition, offset: int) -> Finding:
+    words = damaged.topic, "--partition", damaged.partition, "--before", offset
+    return Finding(
+        "no-intact-copy",
+        f"The oldest segments of partition {partition_name(damaged)} are missing on all in-sync "
+        f"replicas. Consumers cannot read from an offset below {offset}.",
+        "First start any broker that is down and has a replica. Otherwise, give up the missing "
+        f"records with {command('topics', 'delete-records', *words)}. No node has to stop.",
+        (partition_name(damaged),),
+    )
 
 
 def _no_intact_copy(state: ClusterState, broker: int, partitions: list[TopicPartition]) -> Finding:

@@ -67,3 +67,4 @@ class DescribeLogDirsPartition(Struct):
     repair_state: Annotated[String, tag(7900, 2), ignorable] = ""
     compaction_error: Annotated[String, tag(7901, 2), ignorable] = ""
     lost_offsets: Annotated[String, tag(7902, 2), ignorable] = ""
+    first_remaining_offset: Annotated[Int64, tag(7903, 2), ignorable] = -1

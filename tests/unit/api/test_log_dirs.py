@@ -22,6 +22,7 @@ from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
+from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.repair.damaged_replica import DamagedReplica
@@ -106,7 +107,9 @@ async def test_faults_are_described_in_the_versions_with_tags(
 ) -> None:
     replicas = two_directories.replicas
     log = replicas.log_manager.online_directories[0].logs["orders", 1]
-    replicas.repairs.append(DamagedReplica(Partition(1, "orders", DIRECTORY_ID, 1, log), now_ms=0))
+    replicas.repairs.append(
+        DamagedReplica(Partition(1, "orders", DIRECTORY_ID, 1, log), MetadataImage(), now_ms=0)
+    )
     replicas.uncleanable[log] = "no codec"
     answer = await two_directories.ask(DescribeLogDirsRequest(topics=None), version)
     described = answer.results[0].topics[0].partitions

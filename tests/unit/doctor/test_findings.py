@@ -130,12 +130,14 @@ def test_cluster_faults_are_reported(code: str, state: ClusterState) -> None:
     assert judged(state) == [code]
 
 
-def damaged(states: dict[int, str], isr: tuple[int, ...] = (1, 2, 3)) -> list[Finding]:
+def damaged(
+    states: dict[int, str], isr: tuple[int, ...] = (1, 2, 3), starts: tuple[int, ...] = (-1, -1, -1)
+) -> list[Finding]:
     """Return the findings for a partition whose leader is broker 2, given its repair states."""
     faulty, log_dirs = {}, {}
     for broker_id, name in states.items():
         replica = faulty[broker_id, PARTITION] = ReplicaSize(1, 0, False)
-        replica.repair_state = name
+        replica.repair_state, replica.first_remaining_offset = name, starts[broker_id - 1]
         disk = LogDirDescription(f"/data {broker_id}", ErrorCode.NONE, -1, -1, {PARTITION: replica})
         log_dirs[broker_id] = [disk]
     partition = PartitionInfo(0, 2, 0, (1, 2, 3), isr, ())
@@ -154,6 +156,14 @@ def test_repairable_replica_is_the_only_finding_and_has_no_lossy_advice(name: st
     assert "storage repair" not in finding.remedy
     assert ("Free as much space" in finding.remedy) == (name == "no_space")
     assert codes(damaged({1: name}, isr=(2,))) == ["replica-damaged", "under-replicated"]
+
+
+def test_online_cure_is_advised_only_if_all_replicas_have_lost_their_start() -> None:
+    hopeless = dict.fromkeys((1, 2, 3), "no_copy")
+    (finding,) = damaged(hopeless, starts=(30, 40, 20))
+    assert "`minikafka topics delete-records orders --partition 0 --before 20`" in finding.remedy
+    (finding,) = damaged(hopeless, starts=(30, -1, 20))
+    assert "storage repair" in finding.remedy
 
 
 def test_lossy_repair_is_advised_for_one_node_once_no_replica_expects_a_copy() -> None:

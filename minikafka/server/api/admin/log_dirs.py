@@ -99,17 +99,19 @@ def _describe(
     """Describe one log directory. Return None if reading its disk space fails."""
     topics: dict[str, DescribeLogDirsTopic] = {}
     replicas = context.services.replicas
-    repair_states = {each.partition.log: each.state_name for each in replicas.repairs}
+    damaged_logs = {each.partition.log: each for each in replicas.repairs}
     for (topic, index), log in directory.logs.copy().items():
         if wanted is not None and (topic, index) not in wanted:
             continue
         described = topics.setdefault(topic, DescribeLogDirsTopic(name=topic))
+        damaged = damaged_logs.get(log)
         described.partitions.append(
             DescribeLogDirsPartition(
                 partition_index=index,
                 partition_size=log.segments.size_bytes,
                 offset_lag=_offset_lag(context, topic, index),
-                repair_state=repair_states.get(log, ""),
+                repair_state=damaged.state_name if damaged else "",
+                first_remaining_offset=damaged.first_remaining_offset if damaged else -1,
                 compaction_error=replicas.uncleanable.get(log, ""),
                 lost_offsets=describe_losses(
                     each

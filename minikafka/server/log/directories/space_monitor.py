@@ -63,10 +63,13 @@ class WatchedSpace(DirectorySpace):
         is_near = self.measured is not None and self.reserve.is_near(self.measured)
         return is_near or self.level >= SpaceLevel.RESERVE
 
+    def admits(self, size: int, writer: Writer) -> bool:
+        return not self.measured or self.reserve.admits(self.measured, self.level, writer, size)
+
     def claim(self, size: int, writer: Writer) -> None:
         if size > self._unchecked_bytes:
             self.refresh(size if writer is Writer.ESSENTIAL else 0)
-            if self.measured and not self.reserve.admits(self.measured, self.level, writer, size):
+            if not self.admits(size, writer):
                 if self.level is SpaceLevel.LOW and writer in (Writer.PRODUCER, Writer.REPLICA):
                     self._refused_bytes = size
                     self.refresh()

@@ -8,6 +8,10 @@ from typing import TYPE_CHECKING
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ConnectFailed
 from minikafka.channel.identity import ExpectedNode
+from minikafka.protocol.messages.describe_log_dirs import (
+    DescribeLogDirsRequest,
+    DescribeLogDirsResponse,
+)
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse, ReplicaState
 from minikafka.protocol.messages.list_offsets import (
     ListOffsetsPartition,
@@ -115,6 +119,11 @@ class LeaderEndpoint:
         response = await channel.call(request, FetchResponse, self._timeout_s)
         self.session.handle_response(response)
         return response
+
+    async def describe_log_dirs(self, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse:
+        """Ask the broker about its replicas. Raises `ChannelError` on network errors."""
+        assert self._channel is not None
+        return await self._channel.call(request, DescribeLogDirsResponse, self._timeout_s)
 
     async def list_offset(self, fetch_state: PartitionFetchState, timestamp: int) -> int | None:
         """Send a ListOffsets request to the leader, and return a partition's offset for

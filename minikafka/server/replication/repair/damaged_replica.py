@@ -5,21 +5,20 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
+from minikafka.server.disk_reserve import Writer
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.metadata.intact_replicas import better_replicas
 from minikafka.server.metadata.record_versions import has_directories
 from minikafka.server.replication.partition import NO_LEADER
 
 if TYPE_CHECKING:
-    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.metadata.image import MetadataImage, PartitionImage
     from minikafka.server.replication.partition import Partition
 
-_HANDOVER_MS = 5_000
+NO_OFFSET = -1
 _NO_COPY_MS = 30_000
 """How long a replica waits for another one to get in sync before it reports that there is none."""
-_FIRST_RETRY_MS = 20_000
-_LONGEST_RETRY_MS = 3_600_000
-"""A broker whose log is damaged too is asked again at growing intervals, up to this one."""
 
 
 class RepairState(Enum):
@@ -31,10 +30,19 @@ class RepairState(Enum):
     NO_COPY = "no other in-sync replica has an intact copy"
 
 
-class _FailedCopy(NamedTuple):
+class PeerReport(NamedTuple):
+    """What another broker says about its replica. See `DamagedReplica.first_remaining_offset`."""
+
+    is_damaged: bool
+    first_remaining_offset: int = NO_OFFSET
+
+
+class _PeerDamage(NamedTuple):
+    """Damage on another broker. `failed_offset` is set if only a failed copy has revealed it."""
+
     broker_epoch: int
-    failed_ms: int
-    retry_after_ms: int
+    first_remaining_offset: int = NO_OFFSET
+    failed_offset: int | None = None
 
 
 class DamagedReplica:
@@ -43,69 +51,152 @@ class DamagedReplica:
     `needed_bytes` is the space that a copy needs, if it has turned out to be larger than the log.
     """
 
-    def __init__(self, partition: Partition, now_ms: int) -> None:
+    def __init__(self, partition: Partition, image: MetadataImage, now_ms: int) -> None:
         self.partition = partition
+        self._image = image
         self.state: RepairState | None = None
         self.needed_bytes = 0
+        self.is_copying = False
         self._had_source_ms = now_ms
-        self._failed: dict[int, _FailedCopy] = {}
+        self._damaged_peers: dict[int, _PeerDamage] = {}
+        self._asked_epochs: dict[int, int] = {}
 
     @property
     def state_name(self) -> str:
         """The state as DescribeLogDirs and the metrics report it, such as `no_copy`."""
         return (self.state or RepairState.WAITING).name.lower()
 
-    def should_step_aside(self, image: MetadataImage, now_ms: int) -> bool:
-        """Return whether the replica must leave the ISR, and must not lead."""
+    @property
+    def first_remaining_offset(self) -> int:
+        """The offset that follows the log's missing oldest segments.
+
+        It is `NO_OFFSET` if none are missing, or if the topic does not allow DeleteRecords.
+        """
+        log = self.partition.log
+        if log.topic in INTERNAL_TOPICS or "delete" not in log.settings.cleanup_policy:
+            return NO_OFFSET
+        first, *later = log.segments.from_offset(log.log_start_offset)
+        if first.size or not first.damage or not later:
+            return NO_OFFSET
+        return next((each for each in later if each.size), later[-1]).base_offset
+
+    # -- the other replicas -----------------------------------------------------------------------
+
+    def active_peers(self) -> list[int]:
+        """Return the other brokers with a replica that can be asked about it."""
+        partition, brokers = self.partition, self._image.brokers
+        return [
+            each
+            for each in partition.replicas
+            if each != partition.node_id and each in brokers and brokers[each].is_active
+        ]
+
+    def peer_reported(self, broker_id: int, broker_epoch: int, report: PeerReport | None) -> None:
+        """Record another broker's report. `report` is None if the broker has given none."""
+        self._asked_epochs[broker_id] = broker_epoch
+        known = self._damaged_peers.get(broker_id)
+        if report and report.is_damaged:
+            self._damaged_peers[broker_id] = _PeerDamage(
+                broker_epoch, report.first_remaining_offset
+            )
+        elif report and known and known.failed_offset is None:  # Kafka never reports damage.
+            del self._damaged_peers[broker_id]
+
+    def metadata_changed(self) -> None:
+        """Remember the replicas that have stepped aside, because they may return unrepaired."""
+        if (found := self._found()) is None:
+            return
+        for each in found.replicas:
+            known = self._damage_on(each)
+            is_news = known is None or known.failed_offset is not None
+            if is_news and found.directory_of(each) == DAMAGED:
+                self._damaged_peers[each] = _PeerDamage(self._epoch_of(each))
+
+    def copy_failed(self, broker_id: int, offset: int, now_ms: int) -> None:
+        """Record that a copy has found the log on another broker damaged at `offset`."""
+        if self._damage_on(broker_id) is None:
+            self._damaged_peers[broker_id] = _PeerDamage(
+                self._epoch_of(broker_id), NO_OFFSET, offset
+            )
+        self._had_source_ms = now_ms
+
+    def _damage_on(self, broker_id: int) -> _PeerDamage | None:
+        """Return a broker's damage, unless it has restarted or those records have been deleted."""
+        known = self._damaged_peers.get(broker_id)
+        if known is None or known.broker_epoch != self._epoch_of(broker_id):
+            return None
+        start_offset = self.partition.log.log_start_offset
+        is_deleted = known.failed_offset is not None and known.failed_offset < start_offset
+        return None if is_deleted else known
+
+    def _sources(self) -> list[int]:
+        """Return the brokers that may be able to provide an intact copy of the records."""
+        found = self._found()
+        better = better_replicas(self._image, found, self.partition.node_id) if found else []
+        return [each for each in better if not self._damage_on(each)]
+
+    def curing_offset(self) -> int:
+        """Return the lowest log start offset with which one replica has all its segments again.
+
+        It is `NO_OFFSET` unless this replica and all running ones have lost their oldest segments.
+        """
+        known = map(self._damage_on, self.active_peers())
+        offsets = [each.first_remaining_offset if each else NO_OFFSET for each in known]
+        return min([self.first_remaining_offset, *offsets])
+
+    # -- decisions --------------------------------------------------------------------------------
+
+    def has_better_replica(self) -> bool:
+        """Return whether another replica can take over from this one."""
         partition = self.partition
         if partition.leader == NO_LEADER and partition.log.settings.unclean_leader_election_enable:
             return False
-        return has_directories(image.metadata_version) and bool(self._sources(image, now_ms))
+        return has_directories(self._image.metadata_version) and bool(self._sources())
 
-    def next_state(self, image: MetadataImage, now_ms: int) -> RepairState:
+    def should_step_aside(self) -> bool:
+        """Return whether it helps that the replica stays out of the ISR, and does not lead."""
+        partition, found = self.partition, self._found()
+        if found is None or not self.has_better_replica():
+            return False
+        if found.leader == NO_LEADER or self.is_copying:
+            return True
+        peers = self.active_peers()
+        if any(self._asked_epochs.get(each) != self._epoch_of(each) for each in peers):
+            return partition.node_id not in found.isr  # Nothing changes until they have answered.
+        if found.leader == partition.node_id:
+            return True
+        # Damaged members do not count, because several of them could otherwise leave at once.
+        intact = [each for each in self._sources() if each in found.isr]
+        if len(intact) >= partition.effective_min_isr:
+            return True
+        if found.leader in intact:
+            return self._has_room()
+        # A leader that knows of its damage is about to hand over, but not to this replica.
+        damage = self._damage_on(found.leader)
+        return bool(intact) and damage is not None and damage.failed_offset is None
+
+    def next_state(self, now_ms: int) -> RepairState:
         """Return COPYING if a copy should begin now, and otherwise the reason why it cannot."""
-        partition = self.partition
-        if sources := self._sources(image, now_ms):
+        partition, found, sources = self.partition, self._found(), self._sources()
+        if sources and partition.leader in (*sources, partition.node_id, NO_LEADER):
             self._had_source_ms = now_ms
-        found = image.partition(partition.topic, partition.index)
-        # The leader would wait for a member of its ISR while that fetches old records.
-        has_left = found is not None and found.directory_of(partition.node_id) == DAMAGED
-        if partition.leader in sources and (
-            has_left or not has_directories(image.metadata_version)
-        ):
-            return RepairState.COPYING
+        if found and partition.leader in sources:
+            if not self._has_room():
+                return RepairState.NO_SPACE
+            # The leader would wait for a member of its ISR while that fetches old records.
+            has_left = found.directory_of(partition.node_id) == DAMAGED
+            if has_left or not has_directories(self._image.metadata_version):
+                return RepairState.COPYING
         may_come = len(partition.replicas) > 1 and now_ms - self._had_source_ms < _NO_COPY_MS
         return RepairState.WAITING if may_come else RepairState.NO_COPY
 
-    def source_is_damaged(self, image: MetadataImage, broker_id: int, now_ms: int) -> None:
-        """Record that a copy has failed because the log on another broker is damaged too."""
-        earlier = self._failed.get(broker_id)
-        delay_ms = (
-            min(4 * earlier.retry_after_ms, _LONGEST_RETRY_MS) if earlier else _FIRST_RETRY_MS
-        )
-        self._failed[broker_id] = _FailedCopy(_epoch_of(image, broker_id), now_ms, delay_ms)
-        self._had_source_ms = now_ms
+    def _has_room(self) -> bool:
+        size = max(self.partition.log.segments.size_bytes, self.needed_bytes)
+        return self.partition.space.admits(size, Writer.BACKGROUND)
 
-    def _recent_failure(
-        self, image: MetadataImage, broker_id: int, now_ms: int
-    ) -> _FailedCopy | None:
-        """Return the failed copy from a broker, unless that has restarted or is due for a retry."""
-        failed = self._failed.get(broker_id)
-        if failed is None or failed.broker_epoch != _epoch_of(image, broker_id):
-            return None
-        return failed if now_ms - failed.failed_ms < failed.retry_after_ms else None
+    def _found(self) -> PartitionImage | None:
+        return self._image.partition(self.partition.topic, self.partition.index)
 
-    def _sources(self, image: MetadataImage, now_ms: int) -> list[int]:
-        """Return the brokers that may be able to provide an intact copy of the records."""
-        failed = self._recent_failure(image, self.partition.leader, now_ms)
-        can_hand_over = has_directories(image.metadata_version)
-        if can_hand_over and failed and now_ms - failed.failed_ms > _HANDOVER_MS:
-            return []  # The leader is damaged too, and has found no replica to hand over to.
-        found = image.partition(self.partition.topic, self.partition.index)
-        better = [] if found is None else better_replicas(image, found, self.partition.node_id)
-        return [each for each in better if not self._recent_failure(image, each, now_ms)]
-
-
-def _epoch_of(image: MetadataImage, broker_id: int) -> int:
-    broker = image.brokers.get(broker_id)
-    return -1 if broker is None else broker.epoch
+    def _epoch_of(self, broker_id: int) -> int:
+        broker = self._image.brokers.get(broker_id)
+        return -1 if broker is None else broker.epoch

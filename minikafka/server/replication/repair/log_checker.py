@@ -1,9 +1,9 @@
-"""Slowly reads all logs of a broker, over and over, to find damage before a reader does.
+"""Slowly reads all logs of a broker once a day, to find damage before a reader does.
 
 A round visits the replicas in the order of their names, and the next one begins
-`log.retention.check.interval.ms` later. The position in a round survives a restart in the file
-`log-check-checkpoint` of one log directory. The reads bypass the page cache, so they test the disk
-itself and evict nothing.
+`log.retention.check.interval.ms` later. It skips the intact logs that this run of the broker has
+read within a day. The position in a round survives a restart in the file `log-check-checkpoint` of
+one log directory. The reads bypass the page cache, so they test the disk itself and evict nothing.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ _LOG = logging.getLogger("minikafka.replicas")
 
 CHECKPOINT = "log-check-checkpoint"
 _SAVE_INTERVAL_S = 60
+_RECHECK_S = 86_400
 _BATCH_COST_BYTES = 2 << 10
 _READ_COST_BYTES = 64 << 10
 """Small batches and small reads count as this much, which limits the CPU time as well."""
@@ -52,6 +53,7 @@ class LogChecker:
         self._checkpoint: OffsetCheckpoint | None = None
         self._position: _Position | None = None
         self._save_at_s = 0.0
+        self._due_s: dict[Partition, float] = {}
         self.checked_bytes = 0
 
     def start(self, scope: Scope) -> None:
@@ -76,21 +78,29 @@ class LogChecker:
         while True:
             first_key, first_offset = self._position or (("", 0), 0)
             for partition in sorted(self._replicas, key=_key):
-                if _key(partition) >= first_key:
+                if _key(partition) >= first_key and self._is_due(partition):
                     await self._check(
                         partition, first_offset if _key(partition) == first_key else 0
                     )
             self._position = None
+            self._due_s = {each: at_s for each, at_s in self._due_s.items() if not each.retired}
             await self._save()
             await asyncio.sleep(self._settings.log_retention_check_interval_ms / 1000)
 
+    def _is_due(self, partition: Partition) -> bool:
+        """Return whether to read a log. An operator may have restored a damaged one's files."""
+        now_s = asyncio.get_running_loop().time()
+        return self._due_s.get(partition, now_s) <= now_s or bool(partition.log.damage)
+
     async def _check(self, partition: Partition, offset: int) -> None:
         """Check a replica from `offset` up to its current end."""
-        end_offset = partition.log.log_end_offset
+        is_whole, end_offset = not offset, partition.log.log_end_offset
         await self._pace(0)
         while not partition.retired:
             offset = max(offset, partition.log.log_start_offset)
             if offset >= min(end_offset, partition.log.log_end_offset):
+                if is_whole and partition.log.segments.size_bytes:
+                    self._due_s[partition] = asyncio.get_running_loop().time() + _RECHECK_S
                 return
             try:
                 offset = await self._check_segment(partition.log, offset)

@@ -1,11 +1,12 @@
 """Takes damaged replicas out of service, and repairs them one at a time (ADR 79).
 
-1. If a better replica exists, the broker assigns the damaged one to the directory `DAMAGED`. The
-   controller then removes it from the ISR and moves its leadership.
+1. The broker assigns the damaged replica to the directory `DAMAGED`. The controller then removes it
+   from the ISR and moves its leadership.
 2. The broker copies the partition from the leader, and then replaces the damaged log.
 3. The broker assigns the replica back, and the replica catches up and rejoins the ISR.
 
-Without a better replica, the damaged one keeps its role and serves the records that it still has.
+Without an intact replica, the damaged one keeps its role and serves the records that it still has.
+Without room for a copy, it stays in the ISR as a follower if `min.insync.replicas` needs it.
 """
 
 from __future__ import annotations
@@ -20,12 +21,15 @@ from typing import TYPE_CHECKING, Protocol
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.entropy import random_uuid
-from minikafka.server.disk_reserve import Writer
 from minikafka.server.log.directories.future_log import create_future_log, replace_damaged_log
 from minikafka.server.log.errors import is_shortage
 from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.partition import NO_LEADER
-from minikafka.server.replication.repair.damaged_replica import DamagedReplica, RepairState
+from minikafka.server.replication.repair.damaged_replica import (
+    NO_OFFSET,
+    DamagedReplica,
+    RepairState,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -36,6 +40,7 @@ if TYPE_CHECKING:
     from minikafka.server.replication.follower.fetcher_context import FetcherContext
     from minikafka.server.replication.follower.fetcher_manager import ReplicaFetcherManager
     from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.repair.peer_reports import PeerReports
     from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
 
 _LOG = logging.getLogger("minikafka.replicas")
@@ -64,6 +69,7 @@ class ReplicaRepairs:
         self._image = image
         self._damaged: dict[Partition, DamagedReplica] = {}
         self._context: FetcherContext | None = None
+        self._peers: PeerReports | None = None
         self._task: asyncio.Task[None] | None = None
         self._changed = asyncio.Event()
         # This is the copy in progress, with the leader epoch in which it began, and its time limit.
@@ -75,11 +81,13 @@ class ReplicaRepairs:
 
     def start(self, context: FetcherContext) -> None:
         self._context = context
-        self._wake()
+        self.metadata_changed()
 
     async def stop(self) -> None:
         """Cancel the repair in progress, and discard its copy."""
         task, self._task, self._context = self._task, None, None
+        if self._peers is not None:
+            self._peers.close()
         if task is not None:
             task.cancel()
             await asyncio.wait([task])
@@ -87,13 +95,13 @@ class ReplicaRepairs:
     def check(self, partition: Partition | None) -> None:
         """Start repairing a replica if it is being served and its log is damaged."""
         if partition is not None and partition not in self._damaged and partition.log.damage:
-            self._damaged[partition] = DamagedReplica(partition, loop_time_ms())
-            self._replicas.on_misplaced(partition.topic, partition.index)
+            self._damaged[partition] = DamagedReplica(partition, self._image, loop_time_ms())
+            self._reconsider(self._damaged[partition])
             self._wake()
 
     def metadata_changed(self) -> None:
-        for partition in self._damaged:
-            self._replicas.on_misplaced(partition.topic, partition.index)
+        for damaged in self:
+            self._reconsider(damaged)
         if self._copying is not None:
             partition, leader_epoch, limit = self._copying
             is_outdated = partition.retired or partition.leader_epoch != leader_epoch
@@ -104,13 +112,29 @@ class ReplicaRepairs:
     def should_step_aside(self, partition: Partition) -> bool:
         """Return whether a replica is damaged, and must therefore leave the ISR and not lead."""
         damaged = self._damaged.get(partition)
-        return damaged is not None and damaged.should_step_aside(self._image, loop_time_ms())
+        return damaged is not None and damaged.should_step_aside()
 
     def error_for_client(self, partition: Partition, error: KafkaError) -> KafkaError:
         """Replace the `error` of a read with a retriable one if another replica will take over."""
-        if error.code is ErrorCode.CORRUPT_MESSAGE and self.should_step_aside(partition):
+        damaged = self._damaged.get(partition)
+        if error.code is ErrorCode.CORRUPT_MESSAGE and damaged and damaged.has_better_replica():
             return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
         return error
+
+    def _reconsider(self, damaged: DamagedReplica) -> None:
+        damaged.metadata_changed()
+        self._replicas.on_misplaced(damaged.partition.topic, damaged.partition.index)
+        if self._context is not None and damaged.active_peers():
+            # Imported on first use, because a single node follows no partitions (ADR 16).
+            from minikafka.server.replication.repair.peer_reports import PeerReports
+
+            self._peers = self._peers or PeerReports(self._context, self, self._peer_reported)
+            self._peers.ask_soon(damaged)
+
+    def _peer_reported(self, replicas: list[DamagedReplica]) -> None:
+        for each in replicas:
+            self._replicas.on_misplaced(each.partition.topic, each.partition.index)
+        self._wake()
 
     def _wake(self) -> None:
         self._changed.set()
@@ -134,7 +158,7 @@ class ReplicaRepairs:
     async def _advance(self, damaged: DamagedReplica, context: FetcherContext) -> None:
         partition = damaged.partition
         if not partition.retired and partition.log.damage:
-            state = damaged.next_state(self._image, loop_time_ms())
+            state = damaged.next_state(loop_time_ms())
             if state is RepairState.COPYING:
                 await self._repair(damaged, context)
             else:
@@ -149,14 +173,8 @@ class ReplicaRepairs:
         partition = damaged.partition
         if state is previous or (previous and state in (RepairState.WAITING, RepairState.COPYING)):
             return
-        if state is RepairState.NO_COPY and partition.leader not in (partition.node_id, NO_LEADER):
-            details = "; `minikafka doctor` shows what to do"  # The leader may be intact by now.
-        elif state is RepairState.NO_COPY:
-            command = f"minikafka storage repair {quote(partition.log.directory)}"
-            details = (
-                ". If no other replica can come back, you can skip the damaged records for good: "
-                f"stop the node and run: {command}"
-            )
+        if state is RepairState.NO_COPY:
+            details = _advice(damaged)
         _LOG.error("%s: this replica is damaged, and %s%s", partition.name, state.value, details)
 
     async def _repair(self, damaged: DamagedReplica, context: FetcherContext) -> None:
@@ -165,8 +183,6 @@ class ReplicaRepairs:
         directory = context.log_manager.directory_of(partition.topic, partition.index)
         assert directory is not None, "a replica that is being served must have a log directory"
         try:
-            needed_bytes = max(partition.log.segments.size_bytes, damaged.needed_bytes)
-            partition.space.claim(needed_bytes, Writer.BACKGROUND)
             await self._copy(damaged, directory, context)
             return
         except TimeoutError:
@@ -177,10 +193,7 @@ class ReplicaRepairs:
                 return
             self._replicas.directory_failed(directory, error)
         except (ChannelError, KafkaError) as error:
-            is_damaged = isinstance(error, KafkaError) and error.code is ErrorCode.CORRUPT_MESSAGE
-            if is_damaged:
-                damaged.source_is_damaged(self._image, source, loop_time_ms())
-            level = logging.ERROR if is_damaged else logging.INFO
+            level = logging.ERROR if _is_corrupt(error) else logging.INFO
             _LOG.log(level, "%s: cannot copy from broker %d: %s", partition.name, source, error)
         self._enter(damaged, RepairState.WAITING)
 
@@ -191,7 +204,7 @@ class ReplicaRepairs:
         from minikafka.server.replication.repair.leader_copy import LeaderCopy
 
         partition, clock = damaged.partition, context.wall_clock
-        old, epoch = partition.log, partition.leader_epoch
+        old, source, epoch = partition.log, partition.leader, partition.leader_epoch
         unique = random_uuid(context.random)
         future = create_future_log(directory, old, partition.topic_id, unique, clock.now_ms())
         patience_s = context.settings.replica_socket_timeout_ms / 1000
@@ -207,19 +220,21 @@ class ReplicaRepairs:
             self._cancel_move(partition)
             with self._replicas.fetcher_manager.suspended(partition):
                 async with asyncio.timeout(patience_s) as limit:
-                    self._copying = partition, epoch, limit
+                    self._copying, damaged.is_copying = (partition, epoch, limit), True
                     await LeaderCopy(context, partition, future).run(extend_limit)
                     extend_limit()
                 self._replace(partition, directory, future, clock.now_ms())
         except BaseException as error:
             if isinstance(error, OSError) and error.errno == ENOSPC:
                 damaged.needed_bytes = future.segments.size_bytes * 3 // 2
+            elif _is_corrupt(error):
+                damaged.copy_failed(source, future.log_end_offset, loop_time_ms())
             future.close(clean=False)
             if directory in context.log_manager.online_directories:
                 directory.discard_future(future.directory, clock.now_ms())
             raise
         finally:
-            self._copying = None
+            self._copying, damaged.is_copying = None, False
 
     def _cancel_move(self, partition: Partition) -> None:
         if self._replicas.alter_log_dirs.copy_of(partition.log):
@@ -257,3 +272,24 @@ class ReplicaRepairs:
             if may_lack_records
             else "",
         )
+
+
+def _is_corrupt(error: BaseException) -> bool:
+    return isinstance(error, KafkaError) and error.code is ErrorCode.CORRUPT_MESSAGE
+
+
+def _advice(damaged: DamagedReplica) -> str:
+    """Complete the message that a partition has no intact replica."""
+    partition, offset = damaged.partition, damaged.curing_offset()
+    if offset != NO_OFFSET:
+        return (
+            ". All running replicas lack their oldest segments. If no other replica can come back, "
+            "give up those records while the nodes keep running: minikafka topics delete-records "
+            f"{quote(partition.topic)} --partition {partition.index} --before {offset}"
+        )
+    if partition.leader not in (partition.node_id, NO_LEADER):
+        return "; `minikafka doctor` shows what to do"  # The leader may be intact by now.
+    return (
+        ". If no other replica can come back, you can skip the damaged records for good: "
+        f"stop the node and run: minikafka storage repair {quote(partition.log.directory)}"
+    )

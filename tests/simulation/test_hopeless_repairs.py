@@ -1,0 +1,107 @@
+"""A damaged replica that cannot be repaired steps aside only if that helps (ADR 79)."""
+
+import asyncio
+
+from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
+
+from minikafka.server.replication.repair.damaged_replica import (
+    DamagedReplica,
+    PeerReport,
+    RepairState,
+)
+from minikafka.sim.combined.storage_faults import PLENTY_BYTES, leave_free
+from minikafka_client import Admin, TopicPartition
+
+RESERVE_BYTES = 10 << 20
+SETTINGS = NO_CHECK | {"minikafka.disk.reserve.bytes": str(RESERVE_BYTES)}
+
+
+async def delete_oldest_segments(world, node_id, count):
+    """Delete segments of a node that has no room for a copy. Return the first remaining offset."""
+    offset = world.log(node_id).segments.base_offsets[count]
+    await world.stop(node_id)
+    mount = world.nodes[node_id].disk.mount()
+    for name in mount.listdir("/data/t-0"):
+        if name[:20].isdigit() and int(name[:20]) < offset:
+            mount.unlink(f"/data/t-0/{name}")
+    leave_free(world.nodes[node_id], RESERVE_BYTES * 6 // 5)
+    await world.start(node_id)
+    await asyncio.sleep(3)
+    return offset
+
+
+def damaged(world, node_id):
+    return list(world.replicas(node_id).repairs)
+
+
+async def assert_steady(world, isr, seconds=7):
+    await world.until(lambda: sorted(world.partition.isr) == sorted(isr))
+    epoch = world.partition.partition_epoch
+    await asyncio.sleep(seconds)
+    await asyncio.wait_for(world.write([b"later"]), 1)
+    assert world.partition.partition_epoch == epoch
+
+
+def test_follower_without_room_is_in_the_isr_only_while_it_is_needed():
+    async def scenario(world, first, second, third):
+        await delete_oldest_segments(world, second, 1)
+        await assert_steady(world, [first, third])
+        await world.stop(third)
+        await assert_steady(world, [first, second])
+        assert damaged(world, second)[0].state is RepairState.NO_SPACE
+        leave_free(world.nodes[second], PLENTY_BYTES)
+        await world.start(third)
+        await world.assert_all_intact()
+
+    run(scenario, SETTINGS)
+
+
+def test_leadership_reaches_the_only_intact_replica_and_the_others_rejoin():
+    async def scenario(world, first, second, third):
+        for node_id in (first, second):
+            await delete_oldest_segments(world, node_id, 1)
+        await assert_steady(world, [first, second, third])
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.elect_leaders([TopicPartition("t", 0)])
+        await asyncio.sleep(3)
+        await assert_steady(world, [first, second, third])
+        assert (world.partition.leader, await world.read()) == (third, VALUES)
+
+    run(scenario, SETTINGS)
+
+
+def test_replicas_that_all_lack_their_start_accept_writes_and_name_the_cure(caplog):
+    async def scenario(world, *brokers):
+        offsets = [
+            await delete_oldest_segments(world, node_id, count)
+            for node_id, count in zip(brokers, (2, 1, 3), strict=True)
+        ]
+        for node_id in brokers:
+            leave_free(world.nodes[node_id], PLENTY_BYTES)
+        await assert_steady(world, brokers, seconds=35)
+        assert [world.log(each).log_start_offset for each in brokers] == [0, 0, 0]
+        command = f"minikafka topics delete-records t --partition 0 --before {offsets[1]}"
+        assert caplog.text.count(command) == 3
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.delete_records({TopicPartition("t", 0): offsets[1]})
+        await world.until(lambda: not any(damaged(world, each) for each in brokers))
+        assert await world.read(offsets[1], COUNT) == VALUES[offsets[1] :]
+
+    run(scenario, SETTINGS)
+
+
+def test_leader_that_reports_no_damage_is_tried_again_once_the_records_are_deleted():
+    """Apache Kafka neither reports damage nor hands over, so only a failed copy reveals it."""
+
+    async def scenario(world, leader, follower, third):
+        await world.stop(third)
+        image = world.cluster.metadata.image
+        replica = DamagedReplica(world.replicas(follower).partition("t", 0), image, now_ms=0)
+        replica.copy_failed(leader, offset=10, now_ms=0)
+        replica.peer_reported(leader, image.brokers[leader].epoch, PeerReport(is_damaged=False))
+        assert not replica.should_step_aside()
+        assert replica.next_state(86_400_000) is RepairState.NO_COPY
+        world.log(follower).advance_log_start(11)
+        assert replica.should_step_aside()
+
+    run(scenario, SETTINGS)
