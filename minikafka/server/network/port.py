@@ -11,7 +11,7 @@ import asyncio
 import errno
 import logging
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
 from minikafka.runtime.disconnecting import listen_again, stop_listening
@@ -24,6 +24,7 @@ NewProtocol = Callable[[], asyncio.BaseProtocol]
 _SAME_PORT_TRIES: Final = 10
 _ACCEPTS_PER_TURN: Final = 64
 _PAUSE_S: Final = 0.1
+_NO_SUCH_ADDRESS: Final = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
 
 class DescriptorBudget(Protocol):
@@ -168,17 +169,39 @@ class Port:
 async def bind(new_protocol: NewProtocol, host: str, port: int) -> asyncio.Server:
     """Bind a port, or any free port if `port` is 0. Raises `OSError` on failure.
 
-    An empty `host` means all IPv4 and IPv6 interfaces.
+    An empty `host` means all IPv4 and IPv6 interfaces. A name means those of its addresses that
+    this machine has. For example, `localhost` often stands for `::1` even if IPv6 is disabled.
     """
     try:
         return await _bind_one_number(new_protocol, host, port)
     except OSError as error:
-        if host or error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
+        if error.errno not in _NO_SUCH_ADDRESS:
             raise
-        return await _bind_one_number(new_protocol, "0.0.0.0", port)  # This machine has no IPv6.
+        available = await _available_addresses(new_protocol, host) if host else "0.0.0.0"
+        if not available:
+            raise
+        return await _bind_one_number(new_protocol, available, port)
 
 
-async def _bind_one_number(new_protocol: NewProtocol, host: str, port: int) -> asyncio.Server:
+async def _available_addresses(new_protocol: NewProtocol, host: str) -> list[str]:
+    """Return the addresses of `host` that this machine can bind."""
+    loop, available = asyncio.get_running_loop(), []
+    found = await loop.getaddrinfo(host, 0, type=socket.SOCK_STREAM)
+    for address in dict.fromkeys(str(each[4][0]) for each in found):
+        try:
+            (await loop.create_server(new_protocol, address, 0, start_serving=False)).close()
+        except OSError as error:
+            if error.errno not in _NO_SUCH_ADDRESS:
+                raise
+            logger.debug("this machine does not have the address %s of %s", address, host)
+        else:
+            available.append(address)
+    return available
+
+
+async def _bind_one_number(
+    new_protocol: NewProtocol, host: str | Sequence[str], port: int
+) -> asyncio.Server:
     """Bind the same port number on all addresses of `host`.
 
     If the requested port is 0, the event loop may pick a different port for each address family.

@@ -147,10 +147,10 @@ class NodeLoop(FastLoop):
     network: Network
 
     async def create_server(  # type: ignore[override]  # The broker uses only this signature.
-        self, factory: Callable[[], Any], host: str | None, port: int, **options: Any
+        self, factory: Callable[[], Any], host: str | list[str] | None, port: int, **options: Any
     ) -> Any:
         # For a host given as a string, uvloop imports the IDNA codec, which takes 3 ms.
-        hosts: Any = [host.encode()] if host else None
+        hosts: Any = [host.encode()] if isinstance(host, str) else host
         return await super().create_server(factory, hosts, port, **options)
 
     # The broker uses only this signature.

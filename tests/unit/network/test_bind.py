@@ -1,0 +1,45 @@
+"""Binding a host name of which this machine has only some addresses."""
+
+import asyncio
+import errno
+import socket
+from contextlib import closing
+
+import pytest
+
+from minikafka.server.network.port import bind
+
+#: These addresses are reserved for documentation, so no machine has them.
+FOREIGN = ["2001:db8::1", "192.0.2.1"]
+
+
+def bound_hosts(addresses, port=0):
+    class Loop(asyncio.SelectorEventLoop):
+        async def getaddrinfo(self, host, port, **_):
+            found = (socket.getaddrinfo(each, port, type=socket.SOCK_STREAM) for each in addresses)
+            return [entries[0] for entries in found]
+
+    async def hosts():
+        with closing(await bind(asyncio.Protocol, "name", port)) as server:
+            return [each.getsockname()[0] for each in server.sockets]
+
+    with asyncio.Runner(loop_factory=Loop) as runner:
+        return runner.run(hosts())
+
+
+def test_name_is_bound_on_the_addresses_that_the_machine_has():
+    assert bound_hosts([FOREIGN[0], "127.0.0.1", FOREIGN[1]]) == ["127.0.0.1"]
+
+
+def test_name_without_an_address_of_the_machine_fails():
+    with pytest.raises(OSError, match="bind on"):
+        bound_hosts(FOREIGN)
+
+
+def test_port_that_is_in_use_on_the_remaining_address_fails():
+    with (
+        socket.create_server(("127.0.0.1", 0)) as other,
+        pytest.raises(OSError, match="bind on") as raised,
+    ):
+        bound_hosts([*FOREIGN, "127.0.0.1"], other.getsockname()[1])
+    assert raised.value.errno == errno.EADDRINUSE
