@@ -64,6 +64,17 @@ def without_quotes(settings: Mapping[str, str]) -> dict[str, str]:
     return values if all(key.endswith(".password") for key in inner) else values | inner
 
 
+def join_continued_lines(value: str) -> str:
+    """Join each line of a value that ends with a backslash to the next, as a properties file would.
+
+    Kafka's container images copy environment variables into such a file. Other escape sequences are
+    not decoded, so that a password can contain a backslash.
+    """
+    if "\\" not in value:
+        return value
+    return re.sub(rf"(?<!\\)((?:\\\\)*)\\(?:\r\n?|\n)[{_BLANKS}]*", r"\1", value)
+
+
 def format_properties(pairs: Mapping[str, str]) -> str:
     """Return the text of a properties file. It is ASCII, because Kafka's tools read Latin-1."""
     return "".join(

@@ -136,6 +136,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/node/banner.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/server/raft_core/election_state.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/server/node/command.py", rules.imports, "TemporaryDirectory", _OPTIONAL),
+    ("minikafka/server/node/command.py", rules.imports, "format_if_empty", _OPTIONAL),
     ("minikafka/server/node/co*.py", rules.imports, "node.container", _NOT_AT_START),
     ("minikafka/server/node/broker.py", rules.imports, "provision", _NOT_AT_START),
     ("minikafka/server/*/quorum_controller.py", rules.imports, "quota_hosts", _NOT_AT_START),

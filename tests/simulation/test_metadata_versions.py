@@ -6,8 +6,6 @@ import pytest
 from harness.waiting import eventually
 from simulation.test_other_versions import Scenario, quorum, start, stop
 
-from minikafka.cli.commands.storage.initial_features import initial_levels
-from minikafka.cli.commands.storage.releases import release_name
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterRequest,
@@ -23,6 +21,8 @@ from minikafka.protocol.records.metadata.feature_level_record import FeatureLeve
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.metadata.features import BOOTSTRAP_LEVELS, METADATA_VERSION, SUPPORTED
 from minikafka.server.metadata.image import BROKER_RESOURCE
+from minikafka.server.node.formatting.initial_features import initial_levels
+from minikafka.server.node.formatting.releases import release_name
 from minikafka.server.raft_runtime.storage import FirstMetadata, format_directory
 from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT, TOPOLOGIES, make_nodes

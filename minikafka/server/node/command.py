@@ -22,7 +22,7 @@ from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.node.configuration_files import read_properties, write_properties
 from minikafka.server.node.log_output import set_up_logging
 from minikafka.server.node.process import Announcement, run_broker
-from minikafka.server.node.volumes import is_formatted
+from minikafka.server.node.volumes import is_formatted, require_usable
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.derived import listed_voters
@@ -67,7 +67,7 @@ def run_command(args: Sequence[str]) -> int:
         except (SettingError, TextFileError, OSError) as error:
             return _usage_error(str(error))
         set_up_logging(settings.minikafka_log_level, settings.minikafka_log_format)
-        announce = _announcement(line, temporary=temporary)
+        announce = _announcement(line, settings, temporary=temporary)
         if loaded.translation is not None:
             from minikafka.server.node.container import prepare
 
@@ -76,9 +76,11 @@ def run_command(args: Sequence[str]) -> int:
         _warn_of_unresolved_references(loaded)
         _warn_of_ineffective_settings(settings)
         _warn_of_tildes(settings)
+        cluster_id = line.cluster_id or _cluster_id_of_image(loaded, settings)
         return run_broker(
             settings,
-            cluster_id=line.cluster_id or _cluster_id_of_image(loaded, settings),
+            cluster_id=cluster_id,
+            check_volumes=partial(_prepare_volumes, loaded, cluster_id),
             announce=announce,
             parent=follow_stdin
             if line.exit_with_stdin
@@ -88,9 +90,11 @@ def run_command(args: Sequence[str]) -> int:
         )
 
 
-def _announcement(line: CommandLine, *, temporary: bool) -> Announcement | None:
+def _announcement(
+    line: CommandLine, settings: BrokerSettings, *, temporary: bool
+) -> Announcement | None:
     if not line.json and (line.banner or os.isatty(1)):
-        return partial(banner, temporary=temporary)
+        return partial(banner, temporary=temporary, advertised=settings.advertised)
     return ready_line if line.json or line.dev or line.port == "0" else None
 
 
@@ -103,6 +107,17 @@ def _cluster_id_of_image(loaded: LoadedConfig, settings: BrokerSettings) -> str 
     if loaded.translation is None or any(map(is_formatted, settings.log_dirs)):
         return None
     return loaded.translation.cluster_id
+
+
+def _prepare_volumes(
+    loaded: LoadedConfig, cluster_id: str | None, settings: BrokerSettings
+) -> None:
+    """Check the node's directories, and apply `STORAGE_FORMAT_ARGS` if they are empty."""
+    require_usable(settings)
+    if loaded.translation is not None and loaded.translation.format_arguments.strip():
+        from minikafka.server.node.formatting.at_startup import format_if_empty
+
+        format_if_empty(settings, loaded.translation.format_arguments, cluster_id)
 
 
 def _usage_error(text: str) -> int:

@@ -5,6 +5,7 @@ Kafka's container images.
 import logging
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 from minikafka.server.node.banner import Addresses
@@ -16,9 +17,11 @@ from minikafka.server.node.configuration_files import (
 )
 from minikafka.server.node.image_secrets import image_secrets
 from minikafka.server.node.process import Announcement
-from minikafka.server.node.volumes import stored_properties
+from minikafka.server.node.volumes import is_writable, stored_properties
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.environment.bitnami import CONFIG
+from minikafka.server.settings.environment.data_directory import BITNAMI_DATA, DataDirectory
+from minikafka.server.settings.environment.mounts import MOUNT_TABLE
 from minikafka.server.settings.environment.translation import Sources, Translation, translate
 from minikafka.text_file import TextFileError
 
@@ -42,6 +45,20 @@ class LocalFiles:
     def read(self, path: str) -> str:
         return read_text(path)
 
+    def is_writable(self, directory: str) -> bool:
+        return is_writable(directory)
+
+    def real_path(self, path: str) -> str:
+        return os.path.realpath(path)
+
+    def mount_table(self) -> str:
+        try:
+            # The table contains paths of the host, which can have any encoding.
+            with open(MOUNT_TABLE, "rb") as file:  # noqa: PTH123  # pathlib loads slowly.
+                return os.fsdecode(file.read())
+        except OSError:
+            return ""  # This is not Linux, or /proc is not mounted.
+
 
 def translate_environment(
     environ: Mapping[str, str],
@@ -59,8 +76,8 @@ def translate_environment(
 def prepare(
     translation: Translation, settings: BrokerSettings, announce: Announcement | None
 ) -> Announcement:
-    """Log warnings about the environment variables. In a container, also write the properties files
-    for local clients, if there are any.
+    """Log warnings about the environment variables. In a container, also report the data
+    directory, and create the files that scripts for Bitnami's image expect.
 
     Return a callback for the moment when the node is ready. It signals readiness to the container's
     health check and to scripts that watch the log, and then calls `announce`.
@@ -73,6 +90,8 @@ def prepare(
         return "" if announce is None else announce(clients, controllers, log_dirs, metrics)
 
     _report_variables(translation)
+    if translation.data_directory is not None:
+        _prepare_data_directory(translation.data_directory)
     _report_other_cluster_id(translation, settings.log_dirs[0])
     if translation.in_image and translation.client_settings:
         _write_client_settings(translation.client_settings)
@@ -89,6 +108,21 @@ def _report_variables(translation: Translation) -> None:
     for first in range(0, len(translation.ignored), _NAMES_PER_LINE):
         names = ", ".join(translation.ignored[first : first + _NAMES_PER_LINE])
         _LOG.warning("ignoring these environment variables, which have no effect: %s", names)
+
+
+def _prepare_data_directory(directory: DataDirectory) -> None:
+    _LOG.info("storing the data in %s, because %s", directory.path, directory.reason)
+    if not directory.is_mounted:
+        _LOG.info("the data is in the container itself, and is lost if the container is replaced")
+    if not directory.needs_bitnami_link or os.path.realpath(BITNAMI_DATA) == directory.path:
+        return
+    # The image cannot contain the link, because Docker would copy it into a new volume.
+    try:
+        with suppress(FileNotFoundError):
+            os.rmdir(BITNAMI_DATA)  # noqa: PTH106  # pathlib loads slowly.
+        os.symlink(directory.path, BITNAMI_DATA)  # noqa: PTH211  # As above.
+    except OSError as error:
+        _LOG.info("%s cannot become a link to %s: %s", BITNAMI_DATA, directory.path, error.strerror)
 
 
 def _report_other_cluster_id(translation: Translation, path: str) -> None:

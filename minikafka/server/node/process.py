@@ -67,14 +67,16 @@ def run_broker(
     cluster_id: str | None,
     announce: Announcement | None,
     parent: Parent | None,
+    check_volumes: Callable[[BrokerSettings], None] = require_usable,
 ) -> int:
     """Run a node and return the exit status. The node runs until it receives a stop signal, until
-    it fails, or until the process `parent` exits.
+    it fails, or until the process `parent` exits. It calls `check_volumes` before it opens its
+    directories.
     """
     handle_defects()
     raise_descriptor_limit()
     allow_background_output()
-    serving = _serve(settings, cluster_id, announce, parent)
+    serving = _serve(settings, cluster_id, announce, parent, check_volumes)
     return run_in_new_loop(serving, prefers_uvloop=settings.minikafka_uvloop_enable)
 
 
@@ -83,6 +85,7 @@ async def _serve(
     cluster_id: str | None,
     announce: Announcement | None,
     parent: Parent | None,
+    check_volumes: Callable[[BrokerSettings], None],
 ) -> int:
     stop_signal = _first_signal(parent)
     disk = LocalDisk()
@@ -94,7 +97,7 @@ async def _serve(
         metadata_disk=metadata_disk,
         wall_clock=WallClock(),
         random=random_source(),
-        check_volumes=require_usable,
+        check_volumes=check_volumes,
         watchdog=ThreadWatchdog(disk, metadata_disk),
     )
     with _service_manager(broker):

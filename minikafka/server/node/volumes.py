@@ -17,6 +17,10 @@ def is_formatted(path: str) -> bool:
     return os.access(f"{path}/{META_PROPERTIES}", os.F_OK)
 
 
+def is_writable(path: str) -> bool:
+    return not any(_unwritable(path))
+
+
 def stored_properties(path: str) -> dict[str, str]:
     """Return the properties in a directory's meta.properties, or an empty dict if the file is
     missing or unreadable.

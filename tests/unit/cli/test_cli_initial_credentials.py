@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from minikafka.cli.commands.storage.initial_credentials import initial_credentials
-from minikafka.cli.exits import ToolError
+from minikafka.server.node.formatting.errors import FormatError
+from minikafka.server.node.formatting.initial_credentials import initial_credentials
 
 NEWEST = 30
 
@@ -54,7 +54,7 @@ def test_generated_salts_are_random() -> None:
     ],
 )
 def test_invalid_credentials_are_rejected_with_kafkas_messages(word: str, message: str) -> None:
-    with pytest.raises(ToolError) as refused:
+    with pytest.raises(FormatError) as refused:
         initial_credentials([word], NEWEST, Random(1))
     assert message in str(refused.value)
 
@@ -62,5 +62,5 @@ def test_invalid_credentials_are_rejected_with_kafkas_messages(word: str, messag
 def test_old_metadata_version_rejects_scram() -> None:
     word = "SCRAM-SHA-256=[name=a,password=a]"
     assert len(initial_credentials([word], 11, Random(1))) == 1
-    with pytest.raises(ToolError, match=r"only supported in metadata\.version 3\.5-IV2 or later"):
+    with pytest.raises(FormatError, match=r"only supported in metadata\.version 3\.5-IV2 or later"):
         initial_credentials([word], 10, Random(1))

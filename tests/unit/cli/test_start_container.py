@@ -146,3 +146,8 @@ def test_console_gets_the_security_settings_for_kafka_and_the_registry():
 def test_console_without_a_cluster_is_refused_with_the_command_to_use(name):
     with pytest.raises(UsageError, match="minikafka console -b"):
         launch({name: "true"})
+
+
+def test_client_setting_continues_after_a_backslash():
+    variables = REGISTRY | {f"{STORE}SASL_JAAS_CONFIG": "Module required \\\n  a=b;"}
+    assert launch(variables).client_settings["sasl.jaas.config"] == "Module required a=b;"

@@ -2,6 +2,7 @@ import pytest
 
 from minikafka.server.node.banner import banner
 from minikafka.server.node.command_line import UsageError, parse_command_line
+from minikafka.server.settings.broker import BrokerSettings
 
 
 def test_no_arguments() -> None:
@@ -54,6 +55,15 @@ def test_banner_shows_the_addresses_in_ten_lines() -> None:
     assert "./data" in text
     assert len(text.splitlines()) <= 10
     assert text.count("localhost:9092") == 5
+
+
+def test_banner_shows_the_advertised_addresses() -> None:
+    listeners = {"listeners": "PLAINTEXT://:9092", "advertised.listeners": "PLAINTEXT://kafka:1234"}
+    advertised = BrokerSettings.parse(listeners).advertised
+    text = banner([("PLAINTEXT", "", 9092)], [], ["./data"], temporary=False, advertised=advertised)
+    assert "listens on port 9092 of all interfaces (advertised as kafka:1234);" in text
+    assert "--bootstrap-server kafka:1234" in text
+    assert "localhost" not in text
 
 
 def test_controller_only_banner_has_no_examples() -> None:

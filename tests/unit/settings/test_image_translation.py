@@ -8,6 +8,7 @@ from minikafka.properties import format_properties
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import has_variables
+from minikafka.server.settings.environment.mounts import MOUNT_TABLE
 from minikafka.server.settings.environment.translation import Sources, translate
 from minikafka.server.settings.jaas import read_entry
 from minikafka.server.settings.properties import parse_properties
@@ -23,9 +24,12 @@ TLS = SASL | {"KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENT:SSL"}
 CERTS = "/bitnami/kafka/config/certs"
 PLAIN_JAAS = "listener.name.client.plain.sasl.jaas.config"
 THREE = "1@a:9093,2@b:9093,3@c:9093"
+READ_ONLY = "read-only"
 
 
 class Files(dict):
+    """Maps a path to its content or to `READ_ONLY`, and `PATH ->` to the target of a link."""
+
     def exists(self, path):
         return path in self
 
@@ -33,6 +37,15 @@ class Files(dict):
         if path not in self:
             raise OSError(errno.ENOENT, "No such file or directory")
         return self[path]
+
+    def is_writable(self, directory):
+        return self.get(directory) != READ_ONLY
+
+    def real_path(self, path):
+        return self.get(f"{path} ->", path)
+
+    def mount_table(self):
+        return self.get(MOUNT_TABLE, "")
 
 
 def translated(variables, files=(), file=None, defaults=(), **overrides):
@@ -155,7 +168,7 @@ def test_host_name_is_advertised_and_the_port_of_a_kubernetes_service_is_ignored
     ("variables", "formatted", "expected"),
     [
         (IMAGE, None, "/var/lib/kafka/data"),
-        (IMAGE | {"KAFKA_CFG_NODE_ID": "1"}, None, "/bitnami/kafka/data"),
+        (IMAGE | {"KAFKA_CFG_NODE_ID": "1"}, None, "/var/lib/kafka/data"),
         (IMAGE | {"KAFKA_ENABLE_KRAFT": "yes"}, "/var/lib/kafka/data", "/var/lib/kafka/data"),
         (IMAGE, "/tmp/kraft-combined-logs", "/tmp/kraft-combined-logs"),
         (IMAGE | {"KAFKA_CFG_LOG_DIRS": "/own"}, "/var/lib/kafka/data", "/own"),
@@ -385,7 +398,7 @@ def test_mounted_files_combine_with_variables_as_in_their_images():
     mounted = {"/bitnami/kafka/config/server.properties": text}
     bitnami = translated(variables, mounted)
     assert (bitnami.values["num.partitions"], bitnami.ignored) == ("3", ["KAFKA_NUM_PARTITIONS"])
-    assert bitnami.values["log.dirs"] == "/bitnami/kafka/data"
+    assert bitnami.data_directory.needs_bitnami_link
     with pytest.raises(SettingError, match="overridden"):
         translated(IMAGE | SASL, mounted)
 
@@ -402,3 +415,26 @@ def test_images_own_server_properties_applies_only_after_a_change(copy, rack):
 def test_written_properties_are_read_back_unchanged():
     values = {"a b:c=": " x\\y\n#ü😀", "empty": ""}
     assert parse_properties(format_properties(values)) == values
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("a \\\n   b\\\r\n\tc\n", "a bc\n"),
+        ("a\\\\\\\n b", "a\\\\b"),
+        *((kept, kept) for kept in ("a\\\\\n b", "a\\tb\\\\c\\ d", "ends with \\", "a\nb")),
+    ],
+)
+def test_value_continues_after_a_backslash_at_the_end_of_a_line(text, expected):
+    found = translated({"KAFKA_SSL_KEY_PASSWORD": text})
+    assert (found.values["ssl.key.password"], found.ignored) == (expected, [])
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["KAFKA_SSL_PRINCIPAL_MAPPING_RULES", "KAFKA_LISTENER_NAME_A_SSL_PRINCIPAL_MAPPING_RULES"],
+)
+def test_doubled_backslashes_in_mapping_rules_get_a_warning(name):
+    (warning,) = translated({name: r"RULE:^CN=(\\w+)$/$1/"}).warnings
+    assert warning.startswith(f"{name} contains doubled backslashes")
+    assert not translated({name: "RULE:^CN=(\\w+)$/$1/,\\\n DEFAULT"}).warnings

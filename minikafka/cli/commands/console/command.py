@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import os
 from argparse import Namespace
+from urllib.parse import urlsplit
 
 from minikafka.cli.commands.console.starting import running_console
 from minikafka.cli.connecting.arguments import REGISTRY_VARIABLE
@@ -20,6 +21,8 @@ from minikafka.cli.connecting.client_configs import (
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.connecting.schema_registry import registry_connection
 from minikafka.cli.exits import OK, UsageError
+from minikafka.protocol.hosts import WILDCARD_HOSTS
+from minikafka.server.settings.environment import IN_IMAGE
 
 
 def run(options: Namespace) -> int:
@@ -45,6 +48,11 @@ def run(options: Namespace) -> int:
             registry_client=registry_client,
         ) as url:
             print(f"minikafka: the console of {bootstrap} is at {url}", flush=True)
+            if os.environ.get(IN_IMAGE) and options.host in WILDCARD_HOSTS:
+                # Only other containers can resolve the container's name.
+                parts = urlsplit(url)
+                local = parts._replace(netloc=f"localhost:{parts.port}").geturl()
+                print(f"minikafka: on the host, open {local} if that port is published", flush=True)
             await asyncio.Event().wait()
         return OK
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from minikafka.cli.exits import UsageError
+from minikafka.properties import join_continued_lines
 
 _SERVICE_LINK: Final = r"\w+_(SERVICE_(HOST=|PORT)|PORT_\d+_(TCP|UDP)|PORT=(tcp|udp)://)"
 _SECURITY: Final = (
@@ -44,7 +45,7 @@ class Variables:
 
     def __init__(self, environ: Mapping[str, str]) -> None:
         self._unused = {
-            _normalized(name): text
+            _normalized(name): join_continued_lines(text)
             for name, text in sorted(environ.items(), reverse=True)
             if not re.match(_SERVICE_LINK, f"{name}={text}")
         }

@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from minikafka.cli.commands.storage.releases import default_features, release_level, release_name
 from minikafka.cli.exits import ToolError
 from minikafka.server.metadata.features import (
     ELIGIBLE_LEADER_REPLICAS,
@@ -14,6 +13,7 @@ from minikafka.server.metadata.features import (
     SUPPORTED,
 )
 from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
+from minikafka.server.node.formatting.releases import default_features, release_level, release_name
 
 _NEEDED: Final = {(ELIGIBLE_LEADER_REPLICAS, 1): {METADATA_VERSION: FEATURE_4_0_IV1}}
 """Maps each (feature, level) pair that depends on other features to the levels that those features

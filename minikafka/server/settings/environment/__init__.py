@@ -9,6 +9,8 @@ from typing import Final
 
 IN_IMAGE: Final = "MINIKAFKA_IMAGE"
 """The variable that the Dockerfile sets. It selects the directories and ports of a container."""
+FORMAT_VARIABLE: Final = "STORAGE_FORMAT_ARGS"
+"""The variable with the options of `kafka-storage format` for a new node."""
 
 _PREFIXES: Final = ("KAFKA_", "CONFLUENT_", "BITNAMI_", "JMX_", "LOG4J_")
 _OTHERS: Final = (
@@ -20,7 +22,7 @@ _OTHERS: Final = (
     "HOSTNAME_COMMAND",
     "PORT_COMMAND",
     "RACK_COMMAND",
-    "STORAGE_FORMAT_ARGS",
+    FORMAT_VARIABLE,
 )
 
 

@@ -5,6 +5,7 @@ settings.
 from collections.abc import Mapping
 from typing import Protocol
 
+from minikafka.properties import join_continued_lines
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import IN_IMAGE, is_image_variable
 from minikafka.server.settings.keys.listeners import LISTENERS, Listener, parse_protocol_map
@@ -21,6 +22,15 @@ class Files(Protocol):
 
     def read(self, path: str) -> str:
         """Return the text of a file. Raises `OSError` or `TextFileError`."""
+
+    def is_writable(self, directory: str) -> bool:
+        """Return whether the node could store its data in `directory`, which need not exist."""
+
+    def real_path(self, path: str) -> str:
+        """Return the absolute form of `path`, without symbolic links."""
+
+    def mount_table(self) -> str:
+        """Return the text of /proc/self/mountinfo, or an empty string if there is no such file."""
 
 
 class VariableError(SettingError):
@@ -46,7 +56,11 @@ class Draft:
     def __init__(self, environ: Mapping[str, str], files: Files) -> None:
         self.files = files
         self.in_image = bool(environ.get(IN_IMAGE))
-        self.variables = {name: text for name, text in environ.items() if is_image_variable(name)}
+        self.variables = {
+            name: join_continued_lines(text)
+            for name, text in environ.items()
+            if is_image_variable(name)
+        }
         self.unused = set(self.variables)
         self.given: dict[str, str] = {}
         self.values: dict[str, str] = {}

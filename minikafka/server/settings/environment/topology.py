@@ -1,4 +1,4 @@
-"""Derives a node's listeners, data directory, initial topics and expected cluster size from the
+"""Derives a node's listeners, initial topics and expected cluster size from the
 environment variables of Kafka's container images.
 """
 
@@ -9,10 +9,6 @@ from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.server.settings.keys.listeners import Listener, listeners_text
 from minikafka.server.settings.keys.provisioning import parse_topics
 from minikafka.server.settings.presets import ALONE
-
-DATA: Final = "/var/lib/kafka/data"
-BITNAMI_DATA: Final = "/bitnami/kafka/data"
-_APACHE_DATA: Final = ("/tmp/kraft-combined-logs", "/tmp/kafka-logs")
 
 _TOPICS: Final = "minikafka.create.topics"
 _OFFSETS_REPLICAS: Final = "offsets.topic.replication.factor"
@@ -94,27 +90,6 @@ def derive_topics(draft: Draft) -> None:
     except ValueError as error:
         raise VariableError(names[0], str(error)) from None
     draft.derive(_TOPICS, " ".join(text.split()), *names)
-
-
-def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> None:
-    """In a container, default `log.dirs` to the data directory of the Kafka image that the
-    environment variables were written for.
-
-    Published compose files often mix the variables of several images, so that guess can be wrong.
-    If another image's directory already holds data, it is used instead, so that the node does not
-    start empty.
-    """
-    if not draft.in_image or draft.values.keys() & {"log.dirs", "log.dir"}:
-        return
-    usual = BITNAMI_DATA if is_bitnami else DATA
-    known = (usual, DATA, BITNAMI_DATA, *_APACHE_DATA)
-    chosen = next((path for path in known if draft.files.exists(f"{path}/meta.properties")), usual)
-    if chosen != usual:
-        draft.warnings.append(
-            f"using {chosen} as the log directory instead of {usual}, because {chosen} already "
-            "holds data"
-        )
-    draft.values["log.dirs"] = chosen
 
 
 def replace_zookeeper(draft: Draft) -> bool:

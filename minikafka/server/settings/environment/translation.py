@@ -12,8 +12,12 @@ from typing import Final, NamedTuple
 
 from minikafka.properties import PropertiesError
 from minikafka.server.settings.broker import find_setting, is_known, unknown_keys, unprefixed
-from minikafka.server.settings.environment import bitnami, safety, topology
+from minikafka.server.settings.environment import FORMAT_VARIABLE, bitnami, safety, topology
 from minikafka.server.settings.environment.accounts import Accounts
+from minikafka.server.settings.environment.data_directory import (
+    DataDirectory,
+    choose_data_directory,
+)
 from minikafka.server.settings.environment.draft import Draft, Files
 from minikafka.server.settings.environment.names import (
     BITNAMI_ALIASES,
@@ -73,6 +77,8 @@ class Translation(NamedTuple):
     Attributes:
         given: The settings from the variables, the properties file and `--override` options.
         values: The settings in `given`, plus the defaults and the derived settings.
+        format_arguments: The options of `kafka-storage format` for empty directories.
+        data_directory: The data directory and the reason for it, or None outside a container.
         misspelt: Each variable that looks like a misspelled setting, paired with that setting.
         ignored: The other variables that have no effect.
         broker_count: The expected number of brokers, for the defaults of the internal topics.
@@ -87,6 +93,8 @@ class Translation(NamedTuple):
     system_properties: dict[str, str]
     cluster_id: str | None
     cluster_id_variable: str
+    format_arguments: str
+    data_directory: DataDirectory | None
     misspelt: list[tuple[str, str]]
     ignored: list[str]
     warnings: list[str]
@@ -112,7 +120,7 @@ def translate(environ: Mapping[str, str], sources: Sources, files: Files) -> Tra
     topology.derive_listeners(draft, is_bitnami=is_bitnami)
     topology.derive_topics(draft)
     has_bitnami_file = files.exists(bitnami.mounted_settings(draft))
-    topology.choose_data_directory(draft, is_bitnami=is_bitnami or has_bitnami_file)
+    data_directory = choose_data_directory(draft, is_bitnami=is_bitnami or has_bitnami_file)
     properties = system_properties({**environ, **draft.variables})
     client_settings = {}
     if is_bitnami:
@@ -129,8 +137,10 @@ def translate(environ: Mapping[str, str], sources: Sources, files: Files) -> Tra
     )
     keeps_startup_lines = _derive_log_level(draft)
     _serve_health_check(draft)
+    _warn_of_doubled_backslashes(draft)
     id_variable = next(filter(draft.variables.get, _CLUSTER_ID_VARIABLES), "")
     cluster_id = draft.take(id_variable)
+    format_arguments = draft.take(FORMAT_VARIABLE)
     return Translation(
         given=draft.given,
         values=draft.values,
@@ -138,6 +148,8 @@ def translate(environ: Mapping[str, str], sources: Sources, files: Files) -> Tra
         system_properties=properties,
         cluster_id=cluster_id or None,
         cluster_id_variable=id_variable,
+        format_arguments=format_arguments,
+        data_directory=data_directory,
         misspelt=[(name, key) for name, key in misspelt.items() if name in draft.unused],
         ignored=_ignored(draft, draft.unused - misspelt.keys()),
         warnings=draft.warnings,
@@ -255,6 +267,20 @@ def _serve_health_check(draft: Draft) -> None:
     if draft.in_image and "minikafka.metrics.port" not in draft.values:
         draft.values["minikafka.metrics.port"] = "0"
         draft.values.setdefault("minikafka.metrics.host", "127.0.0.1")
+
+
+def _warn_of_doubled_backslashes(draft: Draft) -> None:
+    """Warn about mapping rules that were escaped for a properties file. They remain valid regular
+    expressions, but match other names than intended.
+    """
+    for name, text in draft.variables.items():
+        is_rule = (key_of(name) or "").endswith("ssl.principal.mapping.rules")
+        if is_rule and "\\\\" in text and name not in draft.unused:
+            draft.warnings.append(
+                f"{name} contains doubled backslashes. Kafka's images reduce each pair to one "
+                "backslash, but minikafka uses the value as it is; write single backslashes "
+                "unless the rule should match a backslash"
+            )
 
 
 def _ignored(draft: Draft, unused: set[str]) -> list[str]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from minikafka.cli.exits import ToolError
 from minikafka.server.metadata.features import (
     ELIGIBLE_LEADER_REPLICAS,
     GROUP_VERSION,
@@ -13,6 +12,7 @@ from minikafka.server.metadata.features import (
     STREAMS_VERSION,
     TRANSACTION_VERSION,
 )
+from minikafka.server.node.formatting.errors import FormatError
 
 _LOWEST: Final = 7
 _RELEASES: Final = (
@@ -47,12 +47,12 @@ def release_name(metadata_version: int) -> str | None:
 def release_level(release: str) -> int:
     """Return the metadata.version of a release, such as 30 for "4.3-IV0", "4.3" or "4.3.1".
 
-    Raises ToolError if the release is unknown.
+    Raises FormatError if the release is unknown.
     """
     line = ".".join(release.split(".")[:2])
     found = [number for number, name in enumerate(_RELEASES) if line in (name, name[:3])]
     if not found:
-        raise ToolError(
+        raise FormatError(
             f"Unknown metadata.version '{release}'. Supported metadata.version are: "
             + ", ".join(_RELEASES)
         )

@@ -1,0 +1,123 @@
+"""Chooses the data directory of a node in a container (ADR 57).
+
+Kafka's images keep their data in different directories, and compose files mix the variables of
+several images. The variables therefore say less about the right directory than the mounts do.
+"""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from minikafka.server.settings.environment.draft import Draft, Files
+from minikafka.server.settings.environment.mounts import Mount, is_within, mount_of, parse_mounts
+
+DATA: Final = "/var/lib/kafka/data"
+BITNAMI_DATA: Final = "/bitnami/kafka/data"
+_DIRECTORIES: Final = (DATA, BITNAMI_DATA, "/tmp/kraft-combined-logs", "/tmp/kafka-logs")
+
+#: People also mount volumes for the data here, but the node does not choose them. The anonymous
+#: volume hides the data directory in the first, and the second is that of wurstmeister/kafka.
+_MISTAKEN_MOUNT_POINTS: Final = ("/var/lib/kafka", "/kafka")
+
+
+class DataDirectory(NamedTuple):
+    """Where a node in a container stores its data, and why.
+
+    Attributes:
+        needs_bitnami_link: Whether `BITNAMI_DATA` should become a link to `path`, for scripts that
+            were written for Bitnami's image.
+        is_mounted: Whether all data is on mounts, and none in the container's own file system.
+    """
+
+    path: str
+    reason: str
+    needs_bitnami_link: bool = False
+    is_mounted: bool = True
+
+
+def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> DataDirectory | None:
+    """In a container, give `log.dirs` its default and warn about volumes that stay unused.
+
+    Return None outside a container.
+    """
+    if not draft.in_image:
+        return None
+    files, mounts = draft.files, parse_mounts(draft.files.mount_table())
+    usual = BITNAMI_DATA if is_bitnami else DATA
+    chosen = _holding_data(files, usual) or _for_new_node(files, mounts, usual)
+    if not draft.values.keys() & {"log.dirs", "log.dir"}:
+        draft.values["log.dirs"] = chosen.path
+    key = "log.dirs" if "log.dirs" in draft.values else "log.dir"
+    # Confluent's start script writes the choice into a file, and starts the node with that file.
+    if draft.words(key) != (chosen.path,):
+        chosen = DataDirectory(draft.values[key], f"{key} is set")
+    elif is_bitnami and chosen.path != BITNAMI_DATA and mount_of(BITNAMI_DATA, mounts) is None:
+        chosen = chosen._replace(needs_bitnami_link=True)
+    used = [files.real_path(each) for each in (*draft.words(key), *draft.words("metadata.log.dir"))]
+    draft.warnings += [
+        _unused_warning(files, point, directory, chosen)
+        for point, directory in _offered(mounts).items()
+        if not any(_is_stored_on(path, point, mounts) for path in used)
+    ]
+    return chosen._replace(is_mounted=all(mount_of(path, mounts) for path in used))
+
+
+def _holding_data(files: Files, usual: str) -> DataDirectory | None:
+    for path in (usual, *_DIRECTORIES):
+        if files.exists(f"{path}/meta.properties"):
+            target = files.real_path(path)  # An earlier start may have made Bitnami's path a link.
+            return DataDirectory(
+                target if target in _DIRECTORIES else path, "it already holds data"
+            )
+    return None
+
+
+def _for_new_node(files: Files, mounts: Sequence[Mount], usual: str) -> DataDirectory:
+    """Choose the directory of a node that has no data. `usual` is the data directory of the image
+    that the variables were written for.
+    """
+    if (mount := mount_of(usual, mounts)) is not None and mount.is_in_memory:
+        return DataDirectory(usual, f"a {mount.file_system} is mounted at {mount.point}")
+    for path in (usual, *_DIRECTORIES):
+        volume = _users_volume(path, mounts)
+        # A volume at the usual place is certainly meant for the data. If the node cannot write
+        # there, it must fail at startup instead of storing its data elsewhere.
+        if volume is not None and (path == usual or files.is_writable(path)):
+            return DataDirectory(path, f"a volume is mounted at {volume.point}")
+    return DataDirectory(DATA, "it is the default, and no writable volume is at a known data path")
+
+
+def _users_volume(directory: str, mounts: Sequence[Mount]) -> Mount | None:
+    """Return the volume that the user has mounted for one of `_DIRECTORIES`, if there is one."""
+    mount = mount_of(directory, mounts)
+    if mount is None or mount.is_in_memory or (directory == DATA and mount.is_anonymous):
+        return None
+    # Bitnami's manual mounts a parent directory. A mount at /tmp or /var/lib has other purposes.
+    return mount if directory in (mount.point, BITNAMI_DATA) else None
+
+
+def _offered(mounts: Sequence[Mount]) -> dict[str, str]:
+    """Map the mount point of each volume that seems meant for data to a data directory on it."""
+    found = {each.point: path for path in _DIRECTORIES if (each := _users_volume(path, mounts))}
+    for point in _MISTAKEN_MOUNT_POINTS:
+        mount = mount_of(point, mounts)
+        if mount is not None and mount.point == point and not mount.is_in_memory:
+            found[point] = f"{point}/kafka-logs"
+    return found
+
+
+def _is_stored_on(path: str, point: str, mounts: Sequence[Mount]) -> bool:
+    """Return whether `path` is on the volume at `point`, or on a volume that the user has mounted
+    within that one.
+    """
+    mount = mount_of(path, mounts)
+    if mount is None or not is_within(mount.point, point):
+        return False
+    return mount.point == point or not mount.is_anonymous
+
+
+def _unused_warning(files: Files, point: str, directory: str, chosen: DataDirectory) -> str:
+    if files.is_writable(directory):
+        advice = f"To use the volume, move any data to {directory} and set log.dirs to that path"
+    else:
+        advice = "This user cannot write to the volume; check its owner and mount options"
+    return f"the volume at {point} is not used, because the data is in {chosen.path}. {advice}"

@@ -1,0 +1,155 @@
+"""The choice of a container's data directory, with mount tables in the form of each engine."""
+
+import pytest
+from unit.settings.test_image_translation import IMAGE, READ_ONLY, translated
+
+from minikafka.server.settings.environment.mounts import MOUNT_TABLE, mount_of, parse_mounts
+
+DATA, BITNAMI_DATA = "/var/lib/kafka/data", "/bitnami/kafka/data"
+COMBINED, KAFKA_LOGS = "/tmp/kraft-combined-logs", "/tmp/kafka-logs"
+BITNAMI = IMAGE | {"ALLOW_PLAINTEXT_LISTENER": "yes"}
+ID = "5d1c9e0f" * 8
+POD = "/var/lib/kubelet/pods/0b6f1c1e-7d0a-4c55-9a3e-2f1d6c8e4b77"
+PODMAN = "/home/me/.local/share/containers/storage/volumes"
+CONTAINERD = "/var/lib/containerd/io.containerd.grpc.v1.cri/containers"
+
+SYSTEM = f"""\
+612 540 0:52 / / rw,relatime master:201 - overlay overlay rw,lowerdir=/var/lib/docker/overlay2/l/A
+613 612 0:55 / /proc rw,nosuid,nodev,noexec,relatime - proc proc rw
+614 612 0:56 / /dev rw,nosuid - tmpfs tmpfs rw,size=65536k,mode=755
+619 614 0:58 / /dev/shm rw,nosuid,nodev,noexec,relatime - tmpfs shm rw,size=65536k
+620 612 8:1 /var/lib/docker/containers/{ID}/hosts /etc/hosts rw,relatime - ext4 /dev/sda1 rw
+"""
+
+
+def line(root, file_system="ext4 /dev/sda1 rw", tags=""):
+    return f"621 612 8:1 {root} {{}} rw,relatime{tags} - {file_system}\n"
+
+
+DOCKER_ANONYMOUS = line(f"/var/lib/docker/volumes/{ID}/_data", tags=" master:1")
+NAMED = line("/var/lib/docker/volumes/app_kafka/_data", tags=" master:1")
+TMPFS = line("/", "tmpfs tmpfs rw,size=65536k")
+DESKTOP_ANONYMOUS = line(f"/docker/volumes/{ID}/_data", "ext4 /dev/vda1 rw,discard", " master:24")
+PODMAN_ANONYMOUS = line(f"{PODMAN}/{ID}/_data", "btrfs /dev/sda3 rw,seclabel,subvol=/home")
+CONTAINERD_ANONYMOUS = line(f"{CONTAINERD}/{ID}/volumes/{ID}")
+
+#: What the engine mounts for the image's VOLUME, and one kind of volume that its users mount.
+ENGINES = {
+    "docker-volume": (DOCKER_ANONYMOUS, NAMED),
+    "docker-bind": (DOCKER_ANONYMOUS, line(r"/home/me/a\040-\040b/data")),
+    "docker-own-disk": (line(f"/{ID}/_data"), line("/app_kafka/_data")),
+    "docker-nfs": (DOCKER_ANONYMOUS, line("/", "nfs4 :/exports/kafka rw,vers=4.2")),
+    "desktop-volume": (DESKTOP_ANONYMOUS, line("/docker/volumes/app_kafka/_data")),
+    "desktop-mac": (DESKTOP_ANONYMOUS, line("/me/data", "fakeowner /run/host_mark/Users rw")),
+    "desktop-windows": (DESKTOP_ANONYMOUS, line("/Users/me/data", r"9p C:\134 rw,aname=drvfs")),
+    "podman": (PODMAN_ANONYMOUS, line(f"{PODMAN}/kafka/_data", "btrfs /dev/sda3 rw")),
+    "kubernetes-claim": (CONTAINERD_ANONYMOUS, line("/", "ext4 /dev/nvme1n1 rw")),
+    "kubernetes-sub-path": (CONTAINERD_ANONYMOUS, line("/kafka", "xfs /dev/sdb rw")),
+    "kubernetes-cri-o": ("", line(f"{POD}/volumes/kubernetes.io~empty-dir/data")),
+}
+
+
+def chosen(variables, mounts, files=(), anonymous=DOCKER_ANONYMOUS, **sources):
+    """Translate `variables` in a container with `mounts`, which maps mount points to lines."""
+    lines = sorted(({DATA: anonymous} | mounts).items())
+    table = SYSTEM + "".join(text.format(point) for point, text in lines)
+    found = translated(variables, {MOUNT_TABLE: table, **dict(files)}, **sources)
+    assert found.values["log.dirs"] == found.data_directory.path
+    return found
+
+
+def unused(found):
+    return [text.split()[3] for text in found.warnings if text.startswith("the volume at")]
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+def test_new_node_uses_the_users_volume_whatever_its_variables(engine):
+    anonymous, volume = ENGINES[engine]
+    places = {each: each for each in (DATA, COMBINED, KAFKA_LOGS)}
+    places |= dict.fromkeys(("/bitnami", "/bitnami/kafka", BITNAMI_DATA), BITNAMI_DATA)
+    for variables in (IMAGE, BITNAMI):
+        for point, directory in places.items():
+            found = chosen(variables, {point: volume}, anonymous=anonymous)
+            assert found.data_directory[:2] == (directory, f"a volume is mounted at {point}")
+            assert not found.warnings
+        found = chosen(variables, {}, anonymous=anonymous)
+        assert (found.data_directory.path, found.warnings) == (DATA, [])
+
+
+@pytest.mark.parametrize(
+    ("variables", "mounts", "read_only", "directory", "warned"),
+    [
+        (BITNAMI, {"/tmp": NAMED, "/bitnami/kafka/config": NAMED}, None, DATA, []),
+        (IMAGE, {KAFKA_LOGS: TMPFS, "/bitnami": TMPFS, "/bitnami-old": NAMED}, None, DATA, []),
+        (IMAGE, {KAFKA_LOGS: DOCKER_ANONYMOUS}, None, KAFKA_LOGS, []),
+        (IMAGE, {"/tmp": TMPFS, KAFKA_LOGS: NAMED}, None, KAFKA_LOGS, []),
+        (IMAGE, {DATA: NAMED, "/bitnami": NAMED}, None, DATA, ["/bitnami"]),
+        (BITNAMI, {DATA: NAMED, "/bitnami": NAMED}, None, BITNAMI_DATA, [DATA]),
+        (IMAGE, {DATA: TMPFS, KAFKA_LOGS: NAMED}, None, DATA, [KAFKA_LOGS]),
+        (BITNAMI, {"/bitnami": TMPFS, DATA: NAMED}, None, BITNAMI_DATA, [DATA]),
+        (BITNAMI, {"/bitnami": NAMED, DATA: NAMED}, BITNAMI_DATA, BITNAMI_DATA, [DATA]),
+        (IMAGE, {"/bitnami": NAMED, KAFKA_LOGS: NAMED}, BITNAMI_DATA, KAFKA_LOGS, ["/bitnami"]),
+        (IMAGE, {COMBINED: NAMED}, COMBINED, DATA, [COMBINED]),
+        (IMAGE, {"/kafka": NAMED}, None, DATA, ["/kafka"]),
+        (IMAGE, {"/var/lib/kafka": NAMED}, None, DATA, ["/var/lib/kafka"]),
+        (IMAGE, {"/var/lib/kafka": NAMED, DATA: NAMED}, None, DATA, []),
+        (IMAGE, {"/var/lib/kafka": NAMED, DATA: ""}, None, DATA, []),
+    ],
+)
+def test_choice_among_several_mounts(variables, mounts, read_only, directory, warned):
+    found = chosen(variables, mounts, {read_only: READ_ONLY})
+    assert (found.data_directory.path, unused(found)) == (directory, warned)
+
+
+@pytest.mark.parametrize("directory", [DATA, COMBINED, KAFKA_LOGS])
+def test_directory_with_data_comes_before_an_empty_volume(directory):
+    found = chosen(BITNAMI, {"/bitnami": NAMED}, {f"{directory}/meta.properties": ""})
+    assert found.data_directory == (directory, "it already holds data", False, directory == DATA)
+    assert unused(found) == ["/bitnami"]
+
+
+@pytest.mark.parametrize(
+    ("more", "warned"),
+    [
+        ({"KAFKA_LOG_DIRS": COMBINED}, ["/bitnami"]),
+        ({"KAFKA_LOG_DIRS": "/own,/bitnami/logs"}, []),
+        ({"KAFKA_LOG_DIRS": "/own", "KAFKA_METADATA_LOG_DIR": "/bitnami/metadata"}, []),
+    ],
+)
+def test_log_dirs_comes_first(more, warned):
+    found = chosen(BITNAMI | more, {"/bitnami": NAMED}, {f"{DATA}/meta.properties": ""})
+    assert found.data_directory == (more["KAFKA_LOG_DIRS"], "log.dirs is set", False, False)
+    assert unused(found) == warned
+
+
+def test_choice_is_the_same_with_the_file_that_was_written_from_it():
+    first = chosen(BITNAMI, {KAFKA_LOGS: NAMED})
+    again = chosen(BITNAMI, {KAFKA_LOGS: NAMED}, file=first.values)
+    assert again.data_directory == first.data_directory
+
+
+@pytest.mark.parametrize(
+    ("variables", "mounts", "is_linked"),
+    [
+        (BITNAMI, {}, True),
+        (BITNAMI, {DATA: NAMED, "/bitnami/kafka/config": NAMED}, True),
+        (BITNAMI, {"/bitnami": NAMED}, False),
+        (IMAGE, {}, False),
+    ],
+)
+def test_bitnamis_path_becomes_a_link_only_outside_volumes(variables, mounts, is_linked):
+    assert chosen(variables, mounts).data_directory.needs_bitnami_link == is_linked
+
+
+@pytest.mark.parametrize(("target", "directory"), [(DATA, DATA), ("/own", BITNAMI_DATA)])
+def test_data_is_found_through_a_link(target, directory):
+    files = {f"{BITNAMI_DATA}/meta.properties": "", f"{BITNAMI_DATA} ->": target}
+    assert chosen(BITNAMI, {}, files).data_directory.path == directory
+
+
+def test_mount_table_with_escapes_hidden_mounts_and_garbage():
+    table = NAMED.format(KAFKA_LOGS) + TMPFS.format("/tmp") + NAMED.format(r"/a\040b") + "1 2 - x\n"
+    mounts = parse_mounts(table + TMPFS.format("/"))
+    assert mount_of(KAFKA_LOGS, mounts).point == "/tmp"
+    assert mount_of("/a b/c", mounts).point == "/a b"
+    assert mount_of(DATA, mounts) is None
