@@ -9,6 +9,8 @@ name: minikafka-cluster
 x-image: &image
   image: minikafka
   pull_policy: never
+  # By default, Docker may wait 30 seconds before the first check.
+  healthcheck: {test: [CMD, minikafka-health], interval: 1s, retries: 30}
 
 x-settings: &settings
   KAFKA_PROCESS_ROLES: broker,controller

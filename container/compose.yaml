@@ -3,12 +3,14 @@
 #     docker compose -f container/compose.yaml up --build
 #
 # Clients on the host connect to localhost:9092, and other containers to kafka:19092. The console
-# prints its URL, which contains an access token.
+# prints a URL with localhost, which contains an access token.
 name: minikafka
 
 x-image: &image
   image: minikafka
   pull_policy: never
+  # By default, Docker may wait 30 seconds before the first check.
+  healthcheck: {test: [CMD, minikafka-health], interval: 1s, retries: 30}
 
 services:
   kafka:
