@@ -1,4 +1,4 @@
-"""Builds the image and runs `checks.py` against it. Further arguments are passed to pytest.
+"""Builds the image and runs the checks against it. Further arguments are passed to pytest.
 
 It needs root on Debian or Ubuntu, and installs the missing tools with apt-get. The checks run in a
 network namespace that has only a loopback interface, so that they can contact nothing else.
@@ -19,12 +19,13 @@ def main() -> int:
         sys.exit("make image needs root on Linux, for namespaces and mounts")
     building.install_tools()
     building.build_base()
+    building.build_released_image()
     building.build_image()
     added = building.size_bytes(building.IMAGE) - building.size_bytes(building.BASE)
     sys.stdout.write(f"The image adds {added / 1e6:.0f} MB to its base.\n")
     sys.stdout.flush()
-    checks = str(Path(__file__).with_name("checks.py"))
-    pytest = [sys.executable, "-m", "pytest", "--quiet", "-s", checks, *sys.argv[1:]]
+    checks = [str(Path(__file__).with_name(name)) for name in ("checks.py", "volume_checks.py")]
+    pytest = [sys.executable, "-m", "pytest", "--quiet", "-s", *checks, *sys.argv[1:]]
     status = subprocess.call(["unshare", "--net", "--mount", *pytest])
     return status or int(added >= ADDED_BYTES_MAX)
 

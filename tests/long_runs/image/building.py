@@ -6,11 +6,14 @@ import shutil
 import subprocess
 import tempfile
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 PROJECT = Path(__file__).parents[3]
 BASE, IMAGE = "localhost/minikafka-base", "localhost/minikafka"
+RELEASED_IMAGE: Final = "localhost/minikafka-0.5.0"
+"""The last release that chose its data directory without looking at the mounts."""
 
+_RELEASED_COMMIT = "2569cba1"
 _CACHE = Path.home() / ".cache" / "minikafka-image"
 _CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 _PACKAGE_OF_TOOL = {
@@ -25,6 +28,10 @@ def buildah(*words: str) -> str:
     return subprocess.check_output(["buildah", *words], text=True).strip()
 
 
+def _exists(image: str) -> bool:
+    return image in buildah("images", "--format", "{{.Name}}").split()
+
+
 def install_tools() -> None:
     if missing := [name for tool, name in _PACKAGE_OF_TOOL.items() if not shutil.which(tool)]:
         subprocess.run(["apt-get", "update"], check=True)
@@ -33,7 +40,7 @@ def install_tools() -> None:
 
 def build_base() -> None:
     """Make a minimal Debian with Python, unless it exists. `DEBIAN_MIRROR` selects a mirror."""
-    if f"{BASE}:" in buildah("images", "--format", "{{.Name}}:"):
+    if _exists(BASE):
         return
     root, partial = _CACHE / "rootfs", _CACHE / "rootfs.partial"
     if not root.exists():
@@ -54,7 +61,17 @@ def build_base() -> None:
     buildah("commit", "--quiet", "--rm", "--format", "docker", container, BASE)
 
 
-def build_image() -> None:
+def build_released_image() -> None:
+    """Build the image of release 0.5.0 from Git's history, unless it exists."""
+    if _exists(RELEASED_IMAGE):
+        return
+    with tempfile.TemporaryDirectory() as source:
+        archive = subprocess.check_output(["git", "archive", _RELEASED_COMMIT], cwd=PROJECT)
+        subprocess.run(["tar", "--extract", "--directory", source], input=archive, check=True)
+        build_image(Path(source), RELEASED_IMAGE)
+
+
+def build_image(source: Path = PROJECT, image: str = IMAGE) -> None:
     """Build the image. Its pip uses this machine's package index and certificate authorities."""
     with tempfile.NamedTemporaryFile("w", encoding="utf-8") as pip_conf:
         index = os.environ.get("PIP_INDEX_URL", "https://pypi.org/simple")
@@ -62,16 +79,16 @@ def build_image() -> None:
         pip_conf.flush()
         command = [
             *("buildah", "bud", "--isolation=chroot", "--pull-never", "--format=docker"),
-            *("--layers", f"--build-arg=BASE={BASE}", f"--tag={IMAGE}"),
+            *("--layers", f"--build-arg=BASE={BASE}", f"--tag={image}"),
             f"--volume={pip_conf.name}:/etc/pip.conf:ro",
             f"--volume={_CERTIFICATES}:/run/authorities.crt:ro",
         ]
-        subprocess.run([*command, str(PROJECT)], check=True)
+        subprocess.run([*command, str(source)], check=True)
 
 
-def configuration() -> dict[str, Any]:
+def configuration(image: str) -> dict[str, Any]:
     """Return the image's user, variables, command and health check, as Docker would read them."""
-    return dict(json.loads(buildah("inspect", "--type=image", IMAGE))["Docker"]["config"])
+    return dict(json.loads(buildah("inspect", "--type=image", image))["Docker"]["config"])
 
 
 def size_bytes(image: str) -> int:

@@ -1,11 +1,8 @@
 """Runs the built image with public compose files, our own examples and testcontainers' commands."""
 
 import shlex
-import socket
 import statistics
-import subprocess
 import tomllib
-from contextlib import ExitStack
 from pathlib import Path
 from signal import SIGTERM
 
@@ -14,31 +11,15 @@ import yaml
 from harness.certificates import Identity, jks
 
 from long_runs.image import building
-from long_runs.image.containers import Network
+from long_runs.image.containers import DATA
 from long_runs.image.start_commands import NODE_WITH_SCRAM, SCRIPT, STARTS
 from minikafka.properties import format_properties
 from minikafka.server.settings.jaas_text import jaas_entry
 
 SETUPS = tomllib.loads(Path(__file__).with_name("public_setups.toml").read_text(encoding="utf-8"))
-DATA, BITNAMI = "/var/lib/kafka/data", "/opt/bitnami/kafka"
+BITNAMI = "/opt/bitnami/kafka"
 AUTHORITY = Identity("CN=authority")
 BROKER = Identity("CN=broker", AUTHORITY, hosts=["localhost", "127.0.0.1"])
-
-
-@pytest.fixture(scope="module")
-def image():
-    interfaces = {name for _, name in socket.if_nameindex()}
-    assert interfaces == {"lo"}, "these checks need their own network namespace: use make image"
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    container = building.buildah("from", "--pull-never", building.IMAGE)
-    yield building.buildah("mount", container), building.configuration()
-    building.buildah("rm", container)
-
-
-@pytest.fixture
-def network(image, tmp_path):
-    with ExitStack() as cleanup:
-        yield Network(*image, tmp_path, cleanup)
 
 
 def assert_round_trip(client, bootstrap, properties=None):
@@ -124,12 +105,13 @@ def test_example_with_registry_and_console(network):
     for container in created:
         container.start(shlex.split(services[container.name].get("command", "")))
         container.wait_until_healthy()
+        container.output(services[container.name]["healthcheck"]["test"][1:])
     kafka, _, console = created
     assert_round_trip(kafka, "localhost:9092")
     schema = '{"schemaType": "PROTOBUF", "schema": "syntax = \\"proto3\\"; message A {}"}'
     url = "http://registry:8081/subjects/orders-value/versions"
     assert '"id"' in kafka.output(["curl", "-fsS", "--json", schema, url])
-    console.wait_for_line(r"http://\S+:9080/")
+    console.wait_for_line(r"http://console:9080/#\S+token=(\S+)\n.* http://localhost:9080/#\S+=\1 ")
     assert kafka.output(["curl", "-sS", "-i", "http://console:9080/"]).startswith("HTTP/1.1")
     assert [each.stop() for each in reversed(created)] == [128 + SIGTERM, 0, 0]
 
@@ -215,19 +197,6 @@ def test_init_container_waits_for_a_broker_that_confluents_script_starts(network
     assert node.stop() == 0
 
 
-def test_volume_of_another_user_is_left_untouched(network):
-    node = network.create("kafka", {"KAFKA_CFG_NODE_ID": "1"})
-    node.user = "1001"
-    node.start().wait_until_healthy()
-    node.stop()
-    volume = node.root / "bitnami"
-    before = {path: path.stat().st_mtime_ns for path in volume.rglob("*")}
-    node.user = "1000"
-    assert node.start().wait() == 1
-    assert 'user: "1001"' in node.log()
-    assert {path: path.stat().st_mtime_ns for path in volume.rglob("*")} == before
-
-
 def test_registry_and_console_start_from_the_variables_of_their_images(network):
     broker = {
         "KAFKA_CFG_LISTENERS": "SASL_PLAINTEXT://:9092",
@@ -288,3 +257,103 @@ def test_directories_and_tools_of_the_replaced_images(network, directory):
     node.wait_until_healthy()
     assert node.output(["pgrep", "-f", "kafka"]) == "1\n"
     assert ":9092" in node.output("netstat -ltn")
+
+
+@pytest.fixture
+def without_ipv6(image):
+    """Disable IPv6 in the network namespace of the checks, which `image` has verified."""
+    switch = Path("/proc/sys/net/ipv6/conf/lo/disable_ipv6")
+    if not switch.exists():  # The kernel has no IPv6.
+        yield
+        return
+    switch.write_text("1")
+    yield
+    switch.write_text("0")
+
+
+@pytest.mark.usefixtures("without_ipv6")
+@pytest.mark.parametrize("uses_uvloop", ["true", "false"])
+def test_listeners_on_localhost_start_without_ipv6(network, uses_uvloop):
+    variables = {
+        "KAFKA_NODE_ID": "1",
+        "KAFKA_PROCESS_ROLES": "broker,controller",
+        "KAFKA_LISTENERS": "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093",
+        "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+        "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@localhost:9093",
+        "KAFKA_MINIKAFKA_METRICS_PORT": "9404",
+        "KAFKA_MINIKAFKA_UVLOOP_ENABLE": uses_uvloop,
+    }
+    node = network.create("kafka", variables)
+    node.put("/etc/hosts", "127.0.0.1 localhost kafka\n::1 localhost ip6-localhost\n")
+    node.start().wait_until_healthy()
+    assert_round_trip(node, "localhost:9092")
+
+
+def test_listener_fails_if_the_machine_has_no_address_of_its_name(network):
+    node = network.create("kafka", {"KAFKA_LISTENERS": "PLAINTEXT://elsewhere:9092"})
+    node.put(
+        "/etc/hosts", "127.0.0.1 localhost kafka\n192.0.2.1 elsewhere\n2001:db8::1 elsewhere\n"
+    )
+    assert node.start().wait() == 1
+    assert "cannot listen on PLAINTEXT://elsewhere:9092" in node.log()
+
+
+@pytest.mark.parametrize("command", ["minikafka-start", "/etc/confluent/docker/run"])
+def test_jaas_configuration_continues_over_several_lines(network, command):
+    compose = r"""
+    KAFKA_ADVERTISED_LISTENERS: SASL_PLAINTEXT://localhost:9092
+    KAFKA_INTER_BROKER_LISTENER_NAME: SASL_PLAINTEXT
+    KAFKA_SASL_ENABLED_MECHANISMS: PLAIN
+    KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL: PLAIN
+    KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG: |
+      org.apache.kafka.common.security.plain.PlainLoginModule required \
+        username="app" password="secret" \
+        user_app="secret";
+    """
+    node = network.create("kafka", yaml.safe_load(compose))
+    client = {
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "PLAIN",
+        "sasl.jaas.config": jaas_entry("PLAIN", {"username": "app", "password": "secret"}),
+    }
+    node.put("/tmp/client.properties", format_properties(client))
+    node.start([command]).wait_until_healthy()
+    assert_round_trip(node, "localhost:9092", "/tmp/client.properties")
+
+
+@pytest.mark.parametrize("cluster_id", ["4L6g3nShT-eMCtK--X86sw", ""])
+def test_storage_format_args_form_a_dynamic_quorum(network, cluster_id):
+    directories = {number: f"{number}{'A' * 20}Q" for number in (1, 2, 3)}
+    voters = ",".join(f"{n}@kafka-{n}:9093:{directory}" for n, directory in directories.items())
+    nodes = []
+    for number in directories:
+        variables = {
+            "CLUSTER_ID": cluster_id,
+            "STORAGE_FORMAT_ARGS": f"--initial-controllers {voters}",
+            "KAFKA_NODE_ID": str(number),
+            "KAFKA_PROCESS_ROLES": "broker,controller",
+            "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "kafka-1:9093,kafka-2:9093,kafka-3:9093",
+            "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+            "KAFKA_LISTENERS": "PLAINTEXT://:9092,CONTROLLER://:9093",
+            "KAFKA_ADVERTISED_LISTENERS": (
+                f"PLAINTEXT://kafka-{number}:9092,CONTROLLER://kafka-{number}:9093"
+            ),
+        }
+        nodes.append(network.create(f"kafka-{number}", variables, shares_ports=True))
+    for node in nodes:
+        node.start()
+    for node in nodes:
+        node.wait_until_healthy()
+    assert_round_trip(nodes[0], "kafka-1:9092")
+    again = network.replace(nodes[2], keeps_anonymous_volume=True).start()
+    again.wait_until_healthy()
+    assert "ignoring STORAGE_FORMAT_ARGS" in again.log()
+    status = again.output("kafka-metadata-quorum --bootstrap-server kafka-3:9092 describe --status")
+    assert all(directory in status for directory in directories.values()), status
+
+
+def test_unsupported_storage_format_args_fail_at_startup(network):
+    node = network.create("kafka", {"STORAGE_FORMAT_ARGS": "--standalone --frobnicate"})
+    assert node.start().wait() == 1
+    assert "STORAGE_FORMAT_ARGS: the option --frobnicate is not supported" in node.log()
+    assert not any(node.volumes[DATA].iterdir())

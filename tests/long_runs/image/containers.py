@@ -6,26 +6,43 @@ containers share one loopback interface, on which each has its own address.
 
 import os
 import re
+import secrets
 import signal
 import subprocess
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.waiting import wait_until
+
+DATA = "/var/lib/kafka/data"
+TMPFS = Path("tmpfs")
+"""Stands for a tmpfs in `Container.volumes`."""
 
 _CLIENT_TIMEOUT_S = 90
 
 
+class Image(NamedTuple):
+    """The directory with an image's files, and the image's configuration."""
+
+    root: str
+    configuration: Mapping[str, Any]
+
+
 class Container:
-    """A container that has been created. Files can be put into it before and after `start`."""
+    """A container that has been created. Files can be put into it before and after `start`.
+
+    `volumes` maps each mount point to a directory of this machine.
+    """
 
     def __init__(
         self, root: Path, image: Mapping[str, Any], name: str, variables: Mapping[str, str]
     ) -> None:
         self.root, self.name, self.user = root, name, image["User"]
+        self.variables = dict(variables)
+        self.volumes: dict[str, Path] = {}
         self._image = image
         self._variables = dict(each.split("=", 1) for each in image["Env"])
         self._variables |= {"HOME": "/home/appuser", "HOSTNAME": name, **variables}
@@ -44,10 +61,13 @@ class Container:
 
     def start(self, command: Sequence[str] = (), *, read_only: bool = False) -> "Container":
         """Run a command, by default the image's, as process 1."""
-        data = "/var/lib/kafka/data"
+        mounts: list[str] = []
+        for point, source in sorted(self.volumes.items()):
+            kind = ("--perms", "1777", "--tmpfs") if source == TMPFS else ("--bind", str(source))
+            mounts += (*kind, point)
         sandbox = [
             *("bwrap", "--ro-bind" if read_only else "--bind", str(self.root), "/"),
-            *("--bind", f"{self.root}{data}", data, "--dev", "/dev", "--proc", "/proc"),
+            *(*mounts, "--dev", "/dev", "--proc", "/proc"),
             *("--chmod", "1777", "/dev/shm", "--chdir", self._image["WorkingDir"]),
             *("--unshare-pid", "--as-pid-1", "--unshare-uts", "--hostname", self.name),
         ]
@@ -129,15 +149,18 @@ class Container:
 class Network:
     """Creates containers that know each other by name, and removes them when `cleanup` closes."""
 
-    def __init__(
-        self, image_root: str, image: Mapping[str, Any], directory: Path, cleanup: ExitStack
-    ) -> None:
-        self._image_root, self._image = image_root, image
+    def __init__(self, image: Image, directory: Path, cleanup: ExitStack) -> None:
+        self._image = image
         self._directory, self._cleanup = directory, cleanup
         self._containers: dict[str, Container] = {}
 
     def create(
-        self, name: str, variables: Mapping[str, str], *, shares_ports: bool = False
+        self,
+        name: str,
+        variables: Mapping[str, str],
+        *,
+        shares_ports: bool = False,
+        image: Image | None = None,
     ) -> Container:
         """Create a container. With `shares_ports`, its listeners and `localhost` use only its own
         address, because other containers listen on the same ports of the shared interface.
@@ -148,9 +171,7 @@ class Network:
             variables.keys() & {"KAFKA_LISTENERS", "KAFKA_CFG_LISTENERS"} if shares_ports else ()
         ):
             variables[key] = re.sub(r"//(0\.0\.0\.0)?:", f"//{address}:", variables[key])
-        container = Container(self._mount(name), self._image, name, variables)
-        self._cleanup.callback(container.kill)
-        container.put("/etc/resolv.conf", "")
+        container = self._new_container(name, variables, image or self._image)
         hosts = "".join(
             f"127.0.0.{n} {each}\n" for n, each in enumerate([*self._containers, name], 2)
         )
@@ -162,11 +183,42 @@ class Network:
         self._containers[name] = container
         return container
 
-    def _mount(self, name: str) -> Path:
+    def replace(self, old: Container, *, keeps_anonymous_volume: bool = False) -> Container:
+        """Stop a container, and create one from the current image with the same volumes.
+
+        `docker compose up` keeps the anonymous volume, whereas `docker compose down` abandons it.
+        """
+        assert old.stop() == 0, old.log()
+        new = self._containers[old.name] = self._new_container(old.name, old.variables, self._image)
+        new.put("/etc/hosts", (old.root / "etc/hosts").read_text())
+        for point, source in old.volumes.items():
+            if keeps_anonymous_volume or not re.fullmatch("[0-9a-f]{64}", source.parent.name):
+                new.volumes[point] = source
+        return new
+
+    def add_volume(self, container: Container, point: str, name: str = "named") -> Path:
+        """Mount a new volume. Like Docker, fill it with the image's files at its mount point."""
+        volume = container.volumes[point] = self._directory / "volumes" / name / "_data"
+        volume.parent.mkdir(parents=True)
+        subprocess.run(["cp", "--archive", f"{container.root}{point}", volume], check=True)
+        return volume
+
+    def _new_container(self, name: str, variables: Mapping[str, str], image: Image) -> Container:
+        identity = secrets.token_hex(32)
+        container = Container(
+            self._mount(identity[:12], image), image.configuration, name, variables
+        )
+        self._cleanup.callback(container.kill)
+        container.put("/etc/resolv.conf", "")
+        for point in image.configuration["Volumes"]:
+            self.add_volume(container, point, identity)
+        return container
+
+    def _mount(self, name: str, image: Image) -> Path:
         root, upper, work = (self._directory / name / each for each in ("root", "upper", "work"))
         for directory in (root, upper, work):
             directory.mkdir(parents=True)
-        options = f"lowerdir={self._image_root},upperdir={upper},workdir={work}"
+        options = f"lowerdir={image.root},upperdir={upper},workdir={work}"
         subprocess.run(["mount", "-t", "overlay", "overlay", "-o", options, root], check=True)
         self._cleanup.callback(subprocess.run, ["umount", "--lazy", root], check=True)
         return root
