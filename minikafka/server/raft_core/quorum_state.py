@@ -224,8 +224,15 @@ class QuorumState:
 
     @property
     def announced_endpoints(self) -> tuple[VoterEndpoint, ...]:
-        """The endpoints that this node gives to the others while it is the leader."""
-        return self.own_endpoints or self.voters.endpoints_of(self.node_id)
+        """The endpoints that this node gives to the others while it is the leader.
+
+        A static voter's address in `controller.quorum.voters` takes precedence, because static
+        quorums never needed a correct `advertised.listeners` (KAFKA-20380).
+        """
+        own, stored = self.own_endpoints, self.voters.endpoints_of(self.node_id)
+        if self.voter_set_history.kraft_version > 0:
+            return own or stored
+        return (*stored, *(each for each in own if address_on(stored, each[0]) is None))
 
     def needs_probe(self, voter: Voter) -> bool:
         """Return whether the leader must reach `voter` before it stores that entry.

@@ -27,10 +27,13 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class _Update:
-    """A voter's new entry that is waiting for `probe`. `token` is None if no response is owed."""
+    """A voter's new entry that is not stored yet.
+
+    `probe` is None if the last probe has failed, and `token` is None if no response is owed.
+    """
 
     voter: Voter
-    probe: ProbeVoter
+    probe: ProbeVoter | None
     token: object | None
     respond_by_ms: int
 
@@ -97,10 +100,14 @@ class VoterUpdates:
             self._store(voter)
             self._respond(token, ErrorCode.NONE)
             return
-        is_repeated = earlier is not None and earlier.voter == voter
-        probe = earlier.probe if earlier and is_repeated else self._changes.probe(voter)
         # The voter's next fetch waits behind this request, so the response cannot wait for long.
-        respond_by_ms = quorum.now_ms + quorum.timeouts.max_fetch_wait_ms
+        # It does not wait at all for an address that has already been slow or wrong.
+        probe, respond_by_ms = None, quorum.now_ms
+        if earlier is not None and earlier.voter == voter:
+            probe = earlier.probe
+        else:
+            respond_by_ms += quorum.timeouts.max_fetch_wait_ms
+        probe = probe or self._changes.probe(voter)
         self._updates[voter.node_id] = _Update(voter, probe, token, respond_by_ms)
 
     def handle_probe(self, event: VoterProbed) -> None:
@@ -108,12 +115,13 @@ class VoterUpdates:
         update = self._updates.get(event.probe.voter_id)
         if update is None or update.probe is not event.probe:
             return
-        del self._updates[event.probe.voter_id]
         is_reached = event.kraft_versions is not None
         error = self._error(update.voter) if is_reached else ErrorCode.REQUEST_TIMED_OUT
-        if not error:
-            self._store(update.voter)
         self._respond(update.token, error)
+        update.probe = update.token = None
+        if not error:
+            del self._updates[event.probe.voter_id]
+            self._store(update.voter)
 
     def _is_stored(self, voter: Voter) -> bool:
         quorum = self._quorum

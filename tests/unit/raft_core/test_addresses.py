@@ -125,12 +125,31 @@ def test_observer_finds_the_quorum_after_all_voters_were_replaced() -> None:
     assert observer.node.voters.ids == (new.node_id,)
 
 
-def test_observer_uses_its_bootstrap_server_if_the_leader_advertises_a_wrong_address() -> None:
+@pytest.mark.parametrize("is_refusing", [True, False])
+def test_observer_uses_its_bootstrap_server_if_the_leader_advertises_a_wrong_address(
+    is_refusing: bool,
+) -> None:
     cluster = RaftCluster(1, 2, voters=1)
+    cluster.is_refusing = is_refusing
     cluster.members[0].advertised_ports = {"CONTROLLER": WRONG_PORT}
     cluster.members[0].ports["CONTROLLER"] += 100
     restart(cluster, cluster.members)
     settle(cluster)
+
+
+def test_static_quorum_works_with_wrong_advertised_addresses_but_is_not_upgraded() -> None:
+    cluster = RaftCluster(1, 3)
+    cluster.is_refusing = False
+    for member in cluster.members:
+        member.advertised_ports = {"CONTROLLER": WRONG_PORT}
+    restart(cluster, cluster.members)
+    leader = leader_of(cluster)
+    assert leader.node.address_of(leader.node_id) == ("h", leader.port)
+    for _ in range(50):
+        assert cluster.append(b"record")
+        cluster.run(cluster.now_ms + 100)
+        assert cluster.committed_end == leader.log.log_end_offset
+    assert not cluster.raise_kraft_version()
 
 
 @pytest.mark.parametrize("size", [1, 3])
