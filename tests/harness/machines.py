@@ -54,7 +54,7 @@ class Machine:
 
     def localized(self, script: str) -> str:
         script = script.replace("id=1 host=10.0.0.1", f"id={self.number} host=10.0.0.{self.number}")
-        script = re.sub(r"\b9(?:092|093|404)\b", lambda port: str(self._ports[port[0]]), script)
+        script = re.sub(r"\b9(?:09[2-5]|404)\b", lambda port: str(self._ports[port[0]]), script)
         script = _USER.sub(self.user, script.replace("10.0.0.", "127.0.0.1"))
         return _PATHS.sub(f"{self.root}/", script)
 
@@ -109,7 +109,7 @@ def machines(count: int, *, as_ourselves: bool = False) -> Iterator[list[Machine
     if sys.platform != "linux":
         pytest.skip("the page is for Linux")
     user = pwd.getpwuid(os.geteuid()).pw_name if as_ourselves else _unprivileged_user()
-    ports = {port: free_port() for port in ("9092", "9093", "9404")}
+    ports = {port: free_port() for port in ("9092", "9093", "9094", "9095", "9404")}
     with TemporaryDirectory() as folder:  # Other users cannot read pytest's directories.
         Path(folder).chmod(0o755)
         made = [Machine(Path(folder, str(n)), n, ports, user) for n in range(1, count + 1)]

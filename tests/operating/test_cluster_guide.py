@@ -14,6 +14,8 @@ from harness.machines import Machine, assert_orders, block, machines, write_orde
 START = "Starting a new cluster of three nodes"
 DISK = "Replacing a failed disk"
 NODE = "Replacing a failed node"
+MOVE = "Moving nodes to new addresses"
+SECURE = "Securing a running cluster"
 UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
 
 
@@ -83,6 +85,64 @@ async def test_cluster_is_restarted_node_by_node_and_as_a_whole(nodes: list[Mach
     run_concurrently(cluster, "systemctl start minikafka")
     assert_no_problems(first)
     await assert_orders(first, b"new", b"restarted")
+
+
+async def test_one_node_and_then_all_nodes_move_to_new_addresses(nodes: list[Machine]) -> None:
+    first, second, third, _ = nodes
+    await write_orders(first, b"before")
+    for machine in (third, second, first):
+        run_step(machine, MOVE)
+        run_step(machine, "Rolling restart", 0)
+    assert_no_problems(first)
+    await write_orders(first, b"one")
+
+    for machine in nodes[:3]:
+        moves = "s/10.0.0.1:/10.0.0.7:/g; s/10.0.0.2:/10.0.0.8:/g; s/10.0.0.6:/10.0.0.9:/g"
+        machine.run(f"sed -i '{moves}' /etc/minikafka/server.properties; systemctl stop minikafka")
+    run_concurrently(nodes[:3], "systemctl start minikafka")
+    first.bootstrap = first.localized("10.0.0.7:9092")
+    first.run(f"export MINIKAFKA_BOOTSTRAP_SERVER=10.0.0.7:9092\n{UNTIL_HEALTHY}")
+    await write_orders(first, b"all")
+    await assert_orders(first, b"before", b"one", b"all")
+
+
+CERTIFICATES = """
+new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
+$new -subj /CN=authority -keyout ca.key -out ca.pem
+$new -subj /CN=node -CA ca.pem -CAkey ca.key -keyout node.pem -out node.pem \\
+  -addext subjectAltName=IP:10.0.0.1,IP:10.0.0.2,IP:10.0.0.3,IP:10.0.0.4 \\
+  -addext basicConstraints=CA:FALSE
+"""
+PLAINTEXT = "-b 10.0.0.1:9092,10.0.0.2:9092"
+WITH_TLS = (
+    "-b 10.0.0.1:9094,10.0.0.2:9094 -X security.protocol=SSL "
+    "-X ssl.ca.location=/etc/minikafka/ca.pem -X ssl.key.location=/etc/minikafka/node.pem "
+    "-X ssl.certificate.location=/etc/minikafka/node.pem"
+)
+
+
+def test_running_cluster_is_secured_without_an_outage(nodes: list[Machine]) -> None:
+    first, *_, broker = nodes
+    run_step(broker, "Adding a broker", 0)
+    broker.run(block("Install", 2))
+    first.run(CERTIFICATES + "minikafka topics create orders")
+    for machine in nodes:
+        machine.run(f"install -o minikafka {first.root}/*.pem /etc/minikafka")
+    written = []
+    for step, at in enumerate((PLAINTEXT, PLAINTEXT, WITH_TLS)):
+        for machine in nodes:
+            run_step(machine, SECURE, step)
+            if machine is broker:
+                broker.run("sed -i 's|,CONTROLLER_SSL://.*||' /etc/minikafka/server.properties")
+            machine.run("systemctl stop minikafka")
+            # The other nodes must be able to commit both metadata and records.
+            written.append(name := f"{step}-{machine.number}")
+            first.run(f"minikafka topics create t{name} {at}")
+            first.run(f"echo {name} | minikafka produce orders {at}")
+            machine.run("systemctl start minikafka")
+            first.run(f"until minikafka cluster health {at}; do sleep 1; done")
+    assert first.run(f"minikafka consume orders -e {WITH_TLS}").split() == written
+    assert not any("PLAINTEXT://" in machine.properties.read_text() for machine in nodes)
 
 
 async def test_node_votes_again_after_its_only_disk_is_replaced(nodes: list[Machine]) -> None:
