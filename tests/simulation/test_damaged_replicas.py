@@ -9,7 +9,7 @@ from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.replication.repair.damaged_replica import RepairState
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
-from minikafka_client import Admin, CorruptData, ResourceType, TopicPartition
+from minikafka_client import Admin, Consumer, CorruptData, ResourceType, TopicPartition
 
 EARLY_CHECK = {"log.initial.task.delay.ms": "6000"}
 """The only round of the background check begins soon after a scenario has damaged its files."""
@@ -157,6 +157,21 @@ def test_only_replica_serves_the_rest_and_expires_the_damage(kind, number):
             await admin.alter_configs(ResourceType.TOPIC, "t", {"retention.ms": "1"})
         await world.until(lambda: not states(world, only), 60)
         assert world.log(only).log_start_offset == COUNT + 1
+
+    run(scenario, NO_CHECK, topology="1")
+
+
+def test_only_replica_skips_old_segments_that_are_deleted_while_it_runs():
+    async def scenario(world, only):
+        log = world.log(only)
+        first = log.segments.base_offsets[2]
+        for segment in log.segments.all[:2]:
+            segment.close()  # An open file would stay readable.
+            remove_files(world, only, world.segment(only, 0))
+        async with Consumer(world.cluster.bootstrap, "t", start="earliest") as consumer:
+            assert (await anext(aiter(consumer))).offset == first
+        assert (log.lost_offsets, states(world, only)) == ([range(first)], [])
+        await world.until(lambda: log.segments.base_offsets[0] == first, 400)
 
     run(scenario, NO_CHECK, topology="1")
 

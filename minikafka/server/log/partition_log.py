@@ -31,6 +31,7 @@ from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
 from minikafka.server.log.recovery.log_loader import load
 from minikafka.server.log.recovery.losses import Expectations
+from minikafka.server.log.recovery.only_copy import report_lost_start
 from minikafka.server.log.segments.gaps import end_of_batches
 from minikafka.server.log.segments.indexing import find_offset, load_indexes, write_indexes
 from minikafka.server.log.segments.log_segments import LogSegments, check_end
@@ -278,6 +279,12 @@ class PartitionLog:
         if offset > self.log_start_offset:
             with self._change():
                 self._start_at(offset)
+
+    def skip_lost_start(self, lost: range) -> None:
+        """Report that the partition's only replica has lost its oldest offsets, and skip them."""
+        self.advance_log_start(lost.stop)
+        self.lost_offsets = [*self.lost_offsets, lost]
+        report_lost_start(self._disk, self.directory, lost)
 
     def _start_at(self, offset: int) -> None:
         if offset > self.log_start_offset:

@@ -6,6 +6,7 @@ import pytest
 from unit.log.making import NOW_MS, append, batch
 from unit.log.stored_node import SIZE, Node, segment
 
+from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS
 from minikafka.server.log.formats.placeholders import placeholder
 from minikafka.server.log.repair import LogRepair
 
@@ -87,6 +88,16 @@ async def test_one_wrong_offset_makes_no_segment_stale(wrong_offset):
     assert (node.log.segments.base_offsets, node.can_read(3)) == ([0, 4, 8, 12], False)
     await node.stop(clean=True)
     assert repair(node) == [(3, 4)]
+
+
+async def test_wrong_offset_inside_a_gap_from_kafka_makes_no_segment_stale():
+    node = await four_segments()
+    node.rewrite(segment(0), lambda data: data[: 3 * SIZE + 7] + b"\7" + data[3 * SIZE + 8 :])
+    node.rewrite(segment(4), lambda data: data[:SIZE])
+    node.disk.unlink("/d/t-0/.segments-0-4")
+    node.disk.replace(f"/d/{RECOVERY_POINTS}", b"0\n1\nt 0 16\n")
+    node.start()
+    assert node.log.segments.base_offsets == [0, 4, 8, 12]
 
 
 async def test_damaged_replacement_is_left_to_the_repair_which_keeps_its_intact_batches():

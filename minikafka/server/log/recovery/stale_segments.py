@@ -153,12 +153,15 @@ def _confirms(stale: Segment, segment: Segment, last: WholeBatch, has_surplus: b
     """Return whether the `last` batch of `segment` belongs at the end of the segment `stale`.
 
     It does if `stale` has the batch from which it was compacted, or was copied before that was
-    written. An emptied batch resembles any other, so the inventory must then confirm the surplus.
+    written. Kafka's compaction also leaves segments that end early, and an emptied batch resembles
+    any other, so these cases need the timestamps or the inventory's surplus as well.
     """
     try:
         original = (yield from _read_ending(stale)).last
-        if original is None or original.header.next_offset <= last.header.base_offset:
-            return True
+        if original is None:
+            return has_surplus
+        if original.header.next_offset <= last.header.base_offset:
+            return has_surplus or original.header.max_timestamp < last.header.max_timestamp
         if not last.header.record_count:
             return has_surplus and original.header.base_offset == last.header.base_offset
         with suppress(CorruptRecordError, MissingExtraError):

@@ -23,6 +23,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.log.directories.future_log import create_future_log, replace_damaged_log
 from minikafka.server.log.errors import is_shortage
+from minikafka.server.log.recovery.only_copy import find_removed_start
 from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.partition import NO_LEADER
 from minikafka.server.replication.repair.damaged_replica import (
@@ -59,6 +60,14 @@ class Replicas(Protocol):
     def log_replaced(
         self, partition: Partition, log: PartitionLog, directory: LogDirectory
     ) -> None: ...
+
+
+def _lost_start_of_only_copy(partition: Partition) -> range:
+    """Return the offsets to skip, because their files were deleted and no replica has them."""
+    if partition.retired or len(partition.replicas) > 1:
+        return range(0)
+    lost = find_removed_start(partition.log.segments, partition.log.log_start_offset)
+    return lost if lost.stop <= partition.high_watermark else range(0)
 
 
 class ReplicaRepairs:
@@ -115,9 +124,11 @@ class ReplicaRepairs:
         return damaged is not None and damaged.should_step_aside()
 
     def error_for_client(self, partition: Partition, error: KafkaError) -> KafkaError:
-        """Replace the `error` of a read with a retriable one if another replica will take over."""
+        """Replace the `error` of a read with a retriable one if the damage will be bypassed."""
         damaged = self._damaged.get(partition)
-        if error.code is ErrorCode.CORRUPT_MESSAGE and damaged and damaged.has_better_replica():
+        if error.code is not ErrorCode.CORRUPT_MESSAGE or damaged is None:
+            return error
+        if damaged.has_better_replica() or _lost_start_of_only_copy(partition):
             return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
         return error
 
@@ -157,6 +168,7 @@ class ReplicaRepairs:
 
     async def _advance(self, damaged: DamagedReplica, context: FetcherContext) -> None:
         partition = damaged.partition
+        self._skip_lost_start(partition, context)
         if not partition.retired and partition.log.damage:
             state = damaged.next_state(loop_time_ms())
             if state is RepairState.COPYING:
@@ -235,6 +247,15 @@ class ReplicaRepairs:
             raise
         finally:
             self._copying, damaged.is_copying = None, False
+
+    def _skip_lost_start(self, partition: Partition, context: FetcherContext) -> None:
+        try:
+            if lost := _lost_start_of_only_copy(partition):
+                partition.log.skip_lost_start(lost)
+        except OSError as error:
+            directory = context.log_manager.directory_of(partition.topic, partition.index)
+            if directory is not None and not is_shortage(error):
+                self._replicas.directory_failed(directory, error)
 
     def _cancel_move(self, partition: Partition) -> None:
         if self._replicas.alter_log_dirs.copy_of(partition.log):
