@@ -236,6 +236,9 @@ class RaftNode:
         quorum.now_ms = now_ms
         was_leader = self.is_leader
         self._handle(event)
+        if isinstance(event, (TimerFired, Flushed)):
+            # A step that appends the controller's records must append nothing else.
+            self._voter_updates.update_own_entry()
         self._handle_timeouts()
         if was_leader and not self.is_leader:
             self._leader.deposed()

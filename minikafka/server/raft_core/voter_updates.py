@@ -150,12 +150,15 @@ class VoterUpdates:
         return min((update.respond_by_ms for update in owed), default=NEVER)
 
     def tick(self) -> None:
-        """Respond to the requests whose probe is slow, and update the leader's own entry."""
-        quorum = self._quorum
+        """Respond to the requests whose probe is slow."""
         for update in self._updates.values():
-            if update.respond_by_ms <= quorum.now_ms:
+            if update.respond_by_ms <= self._quorum.now_ms:
                 self._respond(update.token, ErrorCode.REQUEST_TIMED_OUT)
                 update.token = None
+
+    def update_own_entry(self) -> None:
+        """If this node leads, bring its own entry up to date, at most once per fetch timeout."""
+        quorum = self._quorum
         if quorum.now_ms >= self._next_own_update_ms and not self._error(own := quorum.own_voter):
             self._next_own_update_ms = quorum.now_ms + quorum.timeouts.fetch_timeout_ms
             self._update(own, None)

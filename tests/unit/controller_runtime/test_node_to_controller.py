@@ -86,6 +86,20 @@ async def test_request_waits_for_an_active_controller(stage: ControllerStage) ->
     assert answer.topics[0].error_code == ErrorCode.NONE
 
 
+async def test_connection_follows_the_leaders_address_within_an_epoch(
+    stage: ControllerStage,
+) -> None:
+    stage.known.learn(1, stage.port)
+    await stage.to_controller.handle(creation("before"), 7, "c", CLIENT)
+    moved = await ControllerStage(stage.node).start()
+    stage.known.endpoint = ("127.0.0.1", moved.port)
+    try:
+        await stage.to_controller.handle(creation("after"), 7, "c", CLIENT)
+        assert len(moved.listeners.connections) == 1
+    finally:
+        await moved.stop()
+
+
 async def test_request_in_flight_is_resent_after_a_failover(
     stage: ControllerStage,
 ) -> None:

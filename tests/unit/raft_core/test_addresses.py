@@ -162,6 +162,19 @@ def test_first_leader_records_its_own_listeners(size: int) -> None:
     assert_healthy(cluster)
 
 
+def test_leaders_own_update_never_shares_a_step_with_the_controllers_records() -> None:
+    """The controller takes the end of the log after such a step as the offset of its records."""
+    cluster = RaftCluster(1, 1, voters=1)
+    (only,) = cluster.members
+    restart(cluster, [only], 5000)
+    only.node.set_own_endpoints([("CONTROLLER", "h", 7777)])
+    before = only.log.log_end_offset
+    assert cluster.append(b"record")
+    assert only.log.log_end_offset == before + 1
+    cluster.run(cluster.now_ms + 100)
+    assert stored_ports(only) == {0: {"CONTROLLER": 7777}}
+
+
 def test_quorum_moves_to_another_listener_by_rolling_restarts(cluster: RaftCluster) -> None:
     """The harness fails if a node connects to a listener other than its first."""
     for names in (["CONTROLLER", "SECURE"], ["SECURE", "CONTROLLER"], ["SECURE"]):

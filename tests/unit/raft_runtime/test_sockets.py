@@ -112,6 +112,16 @@ async def test_last_voter_resigns_without_waiting_for_a_successor(quorum: Quorum
         await last.resign(1000)
 
 
+async def test_response_gives_the_leaders_address_on_the_listener_of_the_request(
+    quorum: Quorum,
+) -> None:
+    leader = (await quorum.elected()).quorum
+    fetch = first_fetch(CLUSTER_ID, leader.leader_epoch, max_wait_ms=0)
+    for listener, expected in (("CONTROLLER", [quorum.addresses[leader.node_id]]), ("OTHER", [])):
+        response = await leader.serve(fetch, 17, listener)
+        assert [(each.host, each.port) for each in response.node_endpoints] == expected
+
+
 async def test_responses_to_unknown_nodes(quorum: Quorum) -> None:
     leader = (await quorum.elected()).quorum
     channel = await quorum.open(leader.node_id)
