@@ -273,3 +273,38 @@ def test_follower_saves_the_committed_records_that_an_unclean_leader_lacks(caplo
         assert f"they are saved in {path}" in caplog.text
 
     run(scenario, configs={"unclean.leader.election.enable": "true"})
+
+
+def test_slow_copy_of_a_running_node_serves_its_groups_and_consumers():
+    async def read_and_commit(world, count):
+        options = {"group_id": "g", "start": "earliest"}
+        async with Consumer(world.cluster.bootstrap, "t", **options) as consumer:
+            records = aiter(consumer)
+            return [(await anext(records)).value for _ in range(count)]
+
+    async def scenario(world, only):
+        await read_and_commit(world, 11)  # The last record is unfinished, so it is not committed.
+        disk = world.nodes[only].disk
+        mount = disk.mount()
+        folders = ["/data/t-0", "/data/__consumer_offsets-0"]
+        paths = [f"{folder}/{name}" for folder in folders for name in mount.listdir(folder)]
+        copied = {path: mount.read_bytes(path) for path in paths}
+        await world.write(VALUES)
+        await read_and_commit(world, 10)
+        await world.stop(only)  # The copy reads the recovery points last.
+        mount = disk.mount()
+        mount.unlink("/data/.kafka_cleanshutdown")
+        for folder in folders:
+            for name in mount.listdir(folder):
+                mount.unlink(f"{folder}/{name}")
+        for path, data in copied.items():
+            mount.replace_atomically_now(path, data)
+        for committed in world.cluster.partitions.logs.values():
+            committed.at_risk(0, 0)
+        await world.start(only)
+        await world.write([b"later"])
+        assert world.log(only).log_end_offset == 2 * COUNT + 1
+        assert await read_and_commit(world, COUNT - 9) == [*VALUES[10:], b"later"]
+
+    offsets = {"offsets.topic.num.partitions": "1", "offsets.topic.replication.factor": "1"}
+    run(scenario, NO_CHECK | offsets, topology="1")
