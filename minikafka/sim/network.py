@@ -8,8 +8,8 @@ import os
 from collections.abc import Callable
 from typing import Any, Final
 
-from minikafka.runtime.link import Link
 from minikafka.sim.process import LoopServices, Process
+from minikafka.sim.retransmission import Flow, TcpLink
 from minikafka.sim.sending import reset_error
 from minikafka.sim.transport import SimTransport
 
@@ -80,22 +80,36 @@ class Network:
 
     A link is created when it is first used, and takes its jitter from `jitter_s` at that moment.
     Changing `jitter_s` therefore does not affect existing links.
+
+    If `backs_off` is true, each connection resumes at its own time after a cut (`retransmission`).
+    Otherwise all resume at once, so that a cut lasts exactly as long as its caller intends.
     """
 
-    __slots__ = ("_connections", "_links", "_loop", "_next_port", "jitter_s", "servers")
+    __slots__ = (
+        "_connections",
+        "_links",
+        "_loop",
+        "_next_port",
+        "_resumed_at",
+        "backs_off",
+        "jitter_s",
+        "servers",
+    )
 
     def __init__(self, loop: LoopServices) -> None:
         self._loop = loop
-        self._links: dict[tuple[str, str], Link] = {}
+        self._links: dict[tuple[str, str], TcpLink] = {}
         self._next_port = _FIRST_FREE_PORT
         self._connections = 0
+        self._resumed_at = 0.0
+        self.backs_off = False
         self.jitter_s = 0.0003
         self.servers: dict[tuple[str, int], SimServer] = {}
 
-    def link(self, source: str, target: str) -> Link:
+    def link(self, source: str, target: str) -> TcpLink:
         """Return the link from `source` to `target`, creating it on first use."""
         if (source, target) not in self._links:
-            self._links[source, target] = Link(self._loop, f"{source}>{target}", self.jitter_s)
+            self._links[source, target] = TcpLink(self._loop, f"{source}>{target}", self.jitter_s)
         return self._links[source, target]
 
     # -- faults -----------------------------------------------------------------------------------
@@ -107,9 +121,9 @@ class Network:
         machines.
         """
         self._loop.note("cut", source, target, both, lose)
-        self.link(source, target).cuts += 1
+        self.link(source, target).cut()
         if both:
-            self.link(target, source).cuts += 1
+            self.link(target, source).cut()
         if lose:
             self.reset(source, target)
 
@@ -120,9 +134,20 @@ class Network:
         If `both` is true, do the same for the opposite direction.
         """
         self._loop.note("heal", source, target, both)
-        self.link(source, target).heal()
+        self._heal(self.link(source, target))
         if both:
-            self.link(target, source).heal()
+            self._heal(self.link(target, source))
+
+    def _heal(self, link: TcpLink) -> None:
+        if self.backs_off and link.cuts == 1:
+            random = self._loop.stream(f"backoff {link.name} {self._loop.now}").random
+            self._resumed_at = max(self._resumed_at, link.back_off(random))
+        link.heal()
+
+    async def wait_until_resumed(self) -> None:
+        """Wait until no connection is still backing off after a cut that has ended."""
+        while (rest_s := self._resumed_at - self._loop.now) > 0:  # noqa: ASYNC110 -- virtual time
+            await asyncio.sleep(rest_s + 0.001)
 
     def reset(self, one: str, other: str) -> None:
         """Reset all connections between two machines, and notify both ends."""
@@ -169,6 +194,9 @@ class Network:
         target = source if host in LOCAL_HOSTS else host
         out, back = self.link(source, target), self.link(target, source)
 
+        def send(link: TcpLink, arrive: Callable[[], None]) -> None:
+            Flow(self._loop, link).send(CONTROL_BYTES, arrive)
+
         def fail(error: OSError) -> None:
             if not process.dead and not future.done():
                 future.set_exception(error)
@@ -182,14 +210,14 @@ class Network:
                 refusal = ConnectionRefusedError(
                     errno.ECONNREFUSED, f"{host}:{port} refused the connection"
                 )
-                back.send(CONTROL_BYTES, lambda: fail(refusal))
+                send(back, lambda: fail(refusal))
                 return
             near, far = self._pair(process, server, out, back, (host, port))
             # The kernel accepts connections even while the process is paused.
             self._loop.post(server.process, far.begin, server.factory, None)
-            back.send(CONTROL_BYTES, lambda: self._loop.post(process, near.begin, factory, future))
+            send(back, lambda: self._loop.post(process, near.begin, factory, future))
 
-        out.send(CONTROL_BYTES, on_syn)
+        send(out, on_syn)
         timeout = TimeoutError(errno.ETIMEDOUT, os.strerror(errno.ETIMEDOUT))
         self._loop.at(self._loop.now + CONNECT_TIMEOUT_S, fail, timeout)
 
@@ -197,8 +225,8 @@ class Network:
         self,
         process: Process,
         server: SimServer,
-        out: Link,
-        back: Link,
+        out: TcpLink,
+        back: TcpLink,
         peer_address: tuple[str, int],
     ) -> tuple[SimTransport, SimTransport]:
         self._connections += 1

@@ -105,6 +105,7 @@ def simulate(
     options = Options(**given)
     with simulation(f"{name} {seed}", order=options.order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if options.with_trace else None
+        loop.network.backs_off = True
         plan = draw_plan(loop, options)
         cluster = SimCluster(loop, plan.parameters, (*findings.BRANCHES, *plan.branches))
         parts = plan.make_parts(cluster)

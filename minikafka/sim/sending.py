@@ -14,9 +14,9 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Final
 
-from minikafka.runtime.link import Link
 from minikafka.sim.errors import SimulationError
 from minikafka.sim.process import Process
+from minikafka.sim.retransmission import Flow, TcpLink
 
 WINDOW_BYTES: Final = 256 << 10
 """The maximum number of bytes on a simulated connection that are in transit or that the peer has
@@ -47,7 +47,7 @@ class Sender:
     deliver: Callable[[Item], None]
 
     def __init__(
-        self, process: Process, number: int, link: Link, on_flushed: Callable[[], None]
+        self, process: Process, number: int, link: TcpLink, on_flushed: Callable[[], None]
     ) -> None:
         self.protocol: asyncio.BaseProtocol | None = None
         self.buffered_bytes = 0
@@ -56,7 +56,7 @@ class Sender:
         self._process = process
         self._loop = process.loop
         self._number = number
-        self._link = link
+        self._flow = Flow(process.loop, link)
         self._random = link.random
         self._on_flushed = on_flushed
         # `_out` is the process's write buffer. `_flight_bytes` counts the bytes that are in transit
@@ -151,9 +151,9 @@ class Sender:
         # Each packet has a random latency. The connection stays in order because each arrival
         # delivers the oldest item in transit.
         if now < self._stalled_until:
-            self._loop.at(self._stalled_until, self._link.send, size, self._arrived)
+            self._loop.at(self._stalled_until, self._flow.send, size, self._arrived)
         else:
-            self._link.send(size, self._arrived)
+            self._flow.send(size, self._arrived)
 
     def _arrived(self) -> None:
         """Deliver the oldest packet in transit on a connection to the peer's simulated kernel.

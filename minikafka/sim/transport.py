@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from minikafka.runtime.disconnecting import DISCONNECT
-from minikafka.runtime.link import Link
 from minikafka.sim.process import Process
 from minikafka.sim.receiving import Receiver
+from minikafka.sim.retransmission import TcpLink
 from minikafka.sim.sending import HIGH_WATER, Item, Sender, reset_error
 
 _REBOOT_S: Final = 30.0
@@ -31,7 +31,7 @@ class SimTransport(asyncio.Transport):
         process: Process,
         number: int,
         peer_machine: str,
-        link: Link,
+        link: TcpLink,
         sockname: tuple[str, int],
         peername: tuple[str, int],
     ) -> None:

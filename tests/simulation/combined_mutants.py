@@ -22,6 +22,7 @@ from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.replication.leader import isr_manager
+from minikafka.server.replication.reading import PartitionReader
 from minikafka.server.replication.repair.log_checker import LogChecker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
@@ -33,6 +34,7 @@ from minikafka.sim.combined.audit import (
     STAYS_DELETED,
 )
 from minikafka.sim.combined.catalog import PARTS
+from minikafka.sim.combined.idle import WHILE_IDLE
 from minikafka.sim.combined.ledger import NONE_SKIPPED, ONCE, ONLY_COMMITTED
 from minikafka.sim.combined.workload import run_combined
 from minikafka.sim.combined.world import NO_FALSE_ALARM
@@ -205,7 +207,22 @@ def expire_on_followers(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(PartitionLog, "apply_retention", apply_as_leader)
 
 
+def keep_offset_of_late_fetch(patch: pytest.MonkeyPatch) -> None:
+    """Let each fetch session believe that no other request has reported its follower's offset."""
+    read = PartitionReader._read_for_replica
+
+    def read_as_only_session(self: Any, partition: Any, fetch: Any, params: Any, *rest: Any) -> Any:
+        if follower := partition.followers.get(params.replica_id):
+            follower.reported_by = fetch
+        return read(self, partition, fetch, params, *rest)
+
+    patch.setattr(PartitionReader, "_read_for_replica", read_as_only_session)
+
+
 MUTANTS: dict[str, Mutant] = {
+    "late fetch never corrected": mutant(
+        keep_offset_of_late_fetch, "short fetch timeout, idle outage", WHILE_IDLE, topology="1+3"
+    ),
     "moved log never compacted": mutant(
         never_compact_after_move, "compaction, move log", "is due for compaction"
     ),

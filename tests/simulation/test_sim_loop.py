@@ -253,6 +253,42 @@ def test_cut_link_holds_back_data_until_healed(both: bool) -> None:
         assert loop.run_until_complete(run()) == (b"", b"there")
 
 
+@pytest.mark.parametrize("backs_off", [False, True])
+def test_connections_resume_at_their_own_times_after_a_cut(backs_off: bool) -> None:
+    with simulation() as loop:
+        loop.network.backs_off = backs_off
+        accepted: list[Peer] = []
+
+        def accept() -> Peer:
+            accepted.append(Peer())
+            return accepted[-1]
+
+        async def listen() -> None:
+            await loop.create_server(accept, None, 1)
+
+        async def run() -> None:
+            abandoned = [(await loop.create_connection(Peer, "server", 1))[0] for _ in range(20)]
+            loop.network.cut("client", "server")
+            for transport in abandoned:
+                transport.write(b"first ")
+                await asyncio.sleep(0.01)
+                transport.write(b"second")
+                transport.close()
+            await asyncio.sleep(10)
+            loop.network.heal("client", "server")
+            healed_s = loop.now
+            await loop.create_connection(Peer, "server", 1)
+            assert loop.now - healed_s < 0.01, "a new connection does not wait"
+            await loop.network.wait_until_resumed()
+            await asyncio.sleep(0.01)
+            assert {peer.data for peer in accepted[:20]} == {b"first second"}
+            seconds = {int(peer.lost_at_s - healed_s) for peer in accepted[:20]}
+            assert (len(seconds) > 5 and max(seconds) <= 10) if backs_off else seconds == {0}
+
+        loop.run_until_complete(loop.machine("server").start(listen))
+        loop.run_until_complete(loop.machine("client").start(run))
+
+
 def test_cut_can_reset_connections() -> None:
     with simulation() as loop:
 

@@ -159,6 +159,7 @@ class FaultInjector:
             await self.workload_faults[fault.kind](random)
         else:
             await self._inject_into_node(fault, random)
+        await self._loop.network.wait_until_resumed()
         self._active -= 1
         self._last_ended_s = self._loop.now
 

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from minikafka.sim.combined import (
     audit,
     damage,
+    idle,
     lasting_faults,
     operations,
     readers,
@@ -132,6 +133,7 @@ PARTS: Final = {
     "compression": PartSpec(0.2),
     "many keys": PartSpec(0.5),
     "racks": PartSpec(0.3, needs=(PEERS,)),
+    "idle period": PartSpec(0.4, idle.IdlePeriod, needs=(PEERS,)),
     # Topics
     "second topic": PartSpec(0.5),
     "compaction": PartSpec(0.7, configs={"cleanup.policy": ("compact", "compact,delete")}),
@@ -159,6 +161,7 @@ PARTS: Final = {
     "fsync": PartSpec(0.3, settings={"log.flush.interval.messages": 1}),
     "small key map": PartSpec(0.2, settings={"log.cleaner.io.buffer.load.factor": "0.000004"}),
     "small fetches": PartSpec(0.3, settings={"replica.fetch.max.bytes": 300}, needs=(PEERS,)),
+    "short fetch timeout": PartSpec(0.6, settings=idle.SHORT_FETCH_TIMEOUT, needs=(PEERS,)),
     "internal segments": PartSpec(0.4, settings={"log.roll.ms": 700}),
     "checkpoints": PartSpec(
         0.5,
@@ -215,6 +218,9 @@ FAULTS: Final = {
     # The network
     **dict.fromkeys(("cut", "isolate", "split", "reset", "slow link"), FaultSpec(needs=(PEERS,))),
     **dict.fromkeys(("cut client", "packet loss"), FaultSpec()),
+    "idle outage": FaultSpec(
+        partial(afterwards, idle.outage_before_idle_period), (PEERS, "short fetch timeout"), 3, 2
+    ),
     # Disks
     **dict.fromkeys(("slow disk", "full disk", "failing append"), FaultSpec(at_most=2)),
     **dict.fromkeys(("stalled disk", "refused writes"), FaultSpec(at_most=1)),

@@ -57,6 +57,7 @@ class World(Part):
         restarts: For each client's machine, a function that kills the client and starts it again.
         final_faults: The faults that run one at a time, after the recovery from all others.
         is_calm: Whether the faults are over.
+        is_idle: Whether the writers must wait before they write new records.
         is_damaged: Whether a fault has damaged or deleted a file.
         harmed: The brokers whose logs a fault may have damaged or removed.
         damaged_checkpoints: For each broker, the names of the checkpoints that a fault has damaged.
@@ -76,7 +77,7 @@ class World(Part):
         self.restarts: dict[str, Callable[[], None]] = {}
         self.preparations: list[Callable[[World], Awaitable[None]]] = []
         self.final_faults: list[Callable[[], Awaitable[None]]] = []
-        self.is_calm = self.is_damaged = False
+        self.is_calm = self.is_idle = self.is_damaged = False
         self.harmed: set[int] = set()
         self.damaged_checkpoints: defaultdict[int, set[str]] = defaultdict(set)
         self._configs = configs
@@ -101,6 +102,7 @@ class World(Part):
         for fault in self.final_faults:
             await self.cluster.until(3 * RECOVERY_TIMEOUT_S, self._describe_unrecovered)
             await fault()
+            await self.loop.network.wait_until_resumed()
         self.is_calm = True
         self.log_event("the faults are over")
         for node in self.cluster.nodes.values():
@@ -121,6 +123,10 @@ class World(Part):
     async def pause(self, random: Random) -> None:
         """Let a client work for a moment. After the faults, clients hurry."""
         await asyncio.sleep(0.001 + (0 if self.is_calm else self.pause_s * random()))
+
+    async def wait_while_idle(self) -> None:
+        while self.is_idle:  # noqa: ASYNC110  # The time is virtual.
+            await asyncio.sleep(0.1)
 
     def admin(self) -> Admin:
         return Admin(self.cluster.bootstrap, api_timeout_ms=2_500, request_timeout_ms=1_200)

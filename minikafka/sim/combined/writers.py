@@ -78,6 +78,7 @@ async def writer(world: World, name: str, random: Random) -> None:
     """Write with an idempotent producer, until a write has succeeded after the faults."""
     async with _producer(world) as producer:
         while not world.is_calm:
+            await world.wait_while_idle()
             await _write(world, producer, name, random, {})
             await _sometimes_expire(world, random)
         await _write(world, producer, name, random, {})
@@ -87,6 +88,7 @@ async def transactor(world: World, name: str, random: Random) -> None:
     """Commit and abort transactions, until one has been committed after the faults."""
     async with _producer(world, name) as producer:
         while True:
+            await world.wait_while_idle()
             world.ledger.transactions.append(transaction := Transaction())
             try:
                 async with producer.transaction(timeout_ms=API_TIMEOUT_MS):
