@@ -41,6 +41,7 @@ def client_of(context: RequestContext) -> Client:
         f"/{java_address(context.client_host)}",
         context.version,
         context.caller,
+        context.exchange.connection.peer[1],
     )
 
 

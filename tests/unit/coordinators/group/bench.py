@@ -188,7 +188,7 @@ class ConsumerMember:
         self.owned: dict[UUID, list[int]] = {}
         self.unsaid: list[TopicPartitions] | None = None
 
-    def beat(self, version: int = 1, **fields: Any) -> Any:
+    def beat(self, version: int = 1, port: int = 0, **fields: Any) -> Any:
         """Send one heartbeat and return the response or the error code."""
         said: dict[str, Any] = {"instance_id": self.instance_id, "topic_partitions": self.unsaid}
         request = ConsumerGroupHeartbeatRequest(
@@ -200,7 +200,7 @@ class ConsumerMember:
                 **fields,
             }
         )
-        client = Client("c", "/192.0.2.1", version)
+        client = Client("c", "/192.0.2.1", version, port=port)
         response = self.bench.ask(
             lambda waiter, decision, now: consumer_heartbeat(
                 self.bench.shard.state, request, client, waiter, decision, now

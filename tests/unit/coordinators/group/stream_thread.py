@@ -84,7 +84,7 @@ class Thread:
         self.statuses: dict[int, str] = {}
         self.missing_topics: dict[str, int] = {}
 
-    def beat(self, **fields: Any) -> Any:
+    def beat(self, port: int = 0, **fields: Any) -> Any:
         """Send one heartbeat and return the response or the error code."""
         owned = {
             f"{role}_tasks": [
@@ -103,7 +103,7 @@ class Thread:
                 **fields,
             }
         )
-        client = Client("c", "/192.0.2.1", 1)
+        client = Client("c", "/192.0.2.1", 1, port=port)
         result = self.bench.ask(
             lambda *rest: heartbeat(self.bench.shard.state, request, client, *rest)
         )

@@ -37,14 +37,14 @@ class Worker:
         self.epoch = 0
         self.partitions: list[int] = []
 
-    def beat(self, **fields: Any) -> Any:
+    def beat(self, port: int = 0, **fields: Any) -> Any:
         """Send one heartbeat and return the response or the error code."""
         topics = None if self.epoch else self.topics
         said = {"member_id": self.member_id, "member_epoch": self.epoch}
         request = ShareGroupHeartbeatRequest(
             **{"group_id": "g", "subscribed_topic_names": topics, **said, **fields}
         )
-        state, client = self.bench.shard.state, Client("c", "/192.0.2.1", 1)
+        state, client = self.bench.shard.state, Client("c", "/192.0.2.1", 1, port=port)
         response = self.bench.ask(lambda *rest: heartbeat(state, request, client, *rest))
         if isinstance(response, KafkaError):
             return response.code

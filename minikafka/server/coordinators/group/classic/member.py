@@ -16,12 +16,16 @@ Protocols = list[tuple[str, bytes]]
 
 
 class Client(NamedTuple):
-    """The client that sent a request, and the API version that it used."""
+    """The client that sent a request, and the API version that it used.
+
+    `port` distinguishes the connections of one host.
+    """
 
     client_id: str
     host: str
     version: int
     caller: Caller = THIS_NODE
+    port: int = 0
 
 
 class Member:

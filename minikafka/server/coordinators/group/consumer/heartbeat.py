@@ -83,7 +83,8 @@ def heartbeat(
         ),
     )
     if (
-        before is None
+        state.may_have_missed_response(draft.group, member.member_id, client)
+        or before is None
         or is_behind
         or _is_full_request(request)
         or not member.assignment.has_same_partitions(before.assignment)

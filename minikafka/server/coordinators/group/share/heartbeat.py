@@ -85,8 +85,12 @@ def heartbeat(
     response.heartbeat_interval_ms = state.configs.number(
         group_id, group.kind.heartbeat_interval_key
     )
-    asks = request.subscribed_topic_names is not None
-    if asks or before is None or not assignment.has_same_partitions(before.assignment):
+    if (
+        state.may_have_missed_response(draft.group, member_id, client)
+        or request.subscribed_topic_names is not None
+        or before is None
+        or not assignment.has_same_partitions(before.assignment)
+    ):
         response.assignment = Assignment(
             topic_partitions=[
                 TopicPartitions(topic_id=topic_id, partitions=sorted(indexes))

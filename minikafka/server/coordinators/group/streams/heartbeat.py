@@ -115,6 +115,8 @@ def heartbeat(
         membership.set_assignment(state, draft, member, reached, now)
     state.extend_modern_session(draft.group, member, now.monotonic_ms)
     response = _response(state, draft.group, request, before, delayed_by, owned)
+    if state.may_have_missed_response(draft.group, member_id, client):
+        _add_tasks(response, draft.group.members[member_id].assignment.partitions)
     if client.version >= _MISSING_TAGS_SINCE:
         response.status = [*(response.status or ()), *_missing_tags(draft.group, member)]
     missing_topics = draft.group.configured(state.topics).missing_topics
@@ -276,12 +278,16 @@ def _response(
         or not current.has_same_partitions(known.assignment)
         or (owned is not None and _differ(owned, current.partitions))
     ):
-        response.active_tasks = task_ids(TaskIds, current.partitions, ACTIVE)
-        response.standby_tasks = task_ids(TaskIds, current.partitions, STANDBY)
-        response.warmup_tasks = []
+        _add_tasks(response, current.partitions)
     if request.endpoint_information_epoch != announcements.endpoint_epoch:
         response.partitions_by_user_endpoint = partitions_by_endpoint(group, state.topics)
     return response
+
+
+def _add_tasks(response: StreamsGroupHeartbeatResponse, assigned: Partitions) -> None:
+    response.active_tasks = task_ids(TaskIds, assigned, ACTIVE)
+    response.standby_tasks = task_ids(TaskIds, assigned, STANDBY)
+    response.warmup_tasks = []
 
 
 def _differ(owned: Target, assigned: Partitions) -> bool:
