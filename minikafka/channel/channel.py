@@ -28,6 +28,7 @@ from minikafka.protocol.errors import MalformedMessage, ProtocolError
 from minikafka.protocol.headers import ResponseHeader
 from minikafka.protocol.messages.api_versions import ApiVersionsResponse
 from minikafka.protocol.types import Buffer, Message
+from minikafka.runtime.disconnecting import discard_on_close
 
 R = TypeVar("R", bound=Message)
 
@@ -224,6 +225,11 @@ class Channel(FrameReceiver):
                 self.on_wrong_node(reason)
             self.close(reason)
         return other_cluster is None
+
+    def discard_on_close(self) -> None:
+        """Prevent TCP from delivering a request after this channel has been closed."""
+        if self.closed is None:
+            discard_on_close(self._transport)
 
     def close(self, reason: str = "closed by the client") -> None:
         """Close the connection immediately. Requests in flight fail with ConnectionLost."""

@@ -1,11 +1,13 @@
-"""Turns clients away from another thread, while the event loop that owns the sockets is blocked.
+"""Ends connections in ways that asyncio does not offer.
 
-The sockets are shut down but never closed, so the event loop's descriptors stay valid.
+Another thread can turn clients away while the event loop that owns the sockets is blocked. The
+sockets are then shut down but never closed, so the event loop's descriptors stay valid.
 """
 
 import asyncio
 import errno
 import socket
+import struct
 import sys
 from contextlib import suppress
 from typing import Final
@@ -14,7 +16,22 @@ DISCONNECT: Final = "disconnect"
 """The key of `get_extra_info` for a function that replaces `disconnect`, which a transport must
 provide if it exposes no socket.
 """
+DISCARD_ON_CLOSE: Final = "discard on close"
+"""The corresponding key for `discard_on_close`."""
 _REJECTIONS_MAX: Final = 1024
+_NO_LINGER: Final = struct.pack("HH" if sys.platform == "win32" else "ii", 1, 0)
+
+
+def discard_on_close(transport: asyncio.BaseTransport) -> None:
+    """Make the kernel drop a connection's undelivered data when the connection is closed.
+
+    By default, the kernel keeps retransmitting that data, and may deliver it minutes later.
+    """
+    if (replacement := transport.get_extra_info(DISCARD_ON_CLOSE)) is not None:
+        replacement()
+    elif (exposed := transport.get_extra_info("socket")) is not None:
+        with suppress(OSError, ValueError):  # The connection has ended already.
+            exposed.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _NO_LINGER)
 
 
 def disconnect(transport: asyncio.BaseTransport) -> None:

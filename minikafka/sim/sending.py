@@ -41,7 +41,7 @@ class Sender:
 
     `number` identifies the connection in the trace. `deliver` passes an item to the peer's kernel.
     `on_flushed` is called whenever the process's write buffer is empty after a flush. `is_silent`
-    is true once the sender's machine has lost power.
+    is true once the sender's kernel has dropped the data in transit, as it does at a power loss.
     """
 
     deliver: Callable[[Item], None]
@@ -158,11 +158,11 @@ class Sender:
     def _arrived(self) -> None:
         """Deliver the oldest packet in transit on a connection to the peer's simulated kernel.
 
-        Data is dropped instead if the sending machine has lost power.
+        Data is dropped instead if the sender `is_silent`.
         """
         item = self._wire.popleft()
         if self.is_silent and isinstance(item, memoryview):
-            return  # The sender has lost power, so the data is lost.
+            return
         size = len(item) if isinstance(item, memoryview) else "end" if item is None else "reset"
         self._loop.note("net", self._number, size)
         self.deliver(item)

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from minikafka.runtime.disconnecting import DISCONNECT
+from minikafka.runtime.disconnecting import DISCARD_ON_CLOSE, DISCONNECT
 from minikafka.sim.process import Process
 from minikafka.sim.receiving import Receiver
 from minikafka.sim.retransmission import TcpLink
@@ -44,6 +44,7 @@ class SimTransport(asyncio.Transport):
         self._receiver = Receiver(process, link, self)
         self._protocol: asyncio.BaseProtocol | None = None
         self._closing = self._lost = self._end_wanted = self._end_sent = False
+        self._discards = False
         process.transports[self] = None
 
     def pair(self, peer: "SimTransport") -> None:
@@ -131,14 +132,20 @@ class SimTransport(asyncio.Transport):
     # -- the asyncio interface --------------------------------------------------------------------
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
+        if name == DISCARD_ON_CLOSE:
+            return self._discard_on_close
         return self.abort if name == DISCONNECT else super().get_extra_info(name, default)
+
+    def _discard_on_close(self) -> None:
+        self._discards = True
 
     def abort(self) -> None:
         """Close the connection immediately. As with real kernels, the peer sees either a reset or a
         normal close.
         """
         if not self._lost:
-            self._sender.send_end(reset=self._random() < 0.5)
+            self._sender.is_silent = self._discards
+            self._sender.send_end(reset=self._random() < 0.5 or self._discards)
             self.lose(None)
 
     def write(self, data: Any) -> None:

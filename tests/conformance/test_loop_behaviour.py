@@ -16,6 +16,7 @@ import pytest
 import uvloop
 from harness.waiting import eventually
 
+from minikafka.runtime.disconnecting import discard_on_close
 from minikafka.sim.loop import simulation
 
 P = TypeVar("P", bound=asyncio.BaseProtocol)
@@ -281,6 +282,13 @@ async def connection_made_comes_before_create_connection_returns() -> None:
     assert client.events == ["made"]
     client.transport.abort()
     await server.lost
+
+
+async def a_connection_that_discards_on_close_ends_with_a_reset() -> None:
+    client, server = await pair()
+    discard_on_close(client.transport)
+    client.transport.abort()
+    assert isinstance(await server.lost, ConnectionResetError)
 
 
 async def a_port_without_listener_refuses() -> None:

@@ -223,6 +223,9 @@ class _Connection:
                 timeout_s=timeout_s,
                 expected=self._expected,
             )
+            # A marker that arrived after its retry could end the producer's next transaction,
+            # because version 1 of the transaction protocol gives both the same epoch.
+            self._channel.discard_on_close()
             return self._channel
 
     def close_if_gone(self) -> None:

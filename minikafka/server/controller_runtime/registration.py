@@ -40,7 +40,8 @@ async def stay_registered(
     incarnation_id: UUID,
     endpoints: Sequence[Endpoint],
 ) -> None:
-    """Register this controller, and do so again whenever it is unregistered (KIP-1312).
+    """Register this controller, and do so again whenever it is unregistered (KIP-1312) or a late
+    request of its previous process has replaced the registration.
 
     Without a registration, the feature levels could be raised beyond what this node supports.
     """
@@ -52,8 +53,9 @@ async def stay_registered(
     while True:
         await register_controller(controller, node_id, incarnation_id, endpoints)
         await asyncio.sleep(_RETRY_S)  # This node may not have replicated its registration yet.
-        while (
-            node_id in quorum.image.controllers or quorum.image.metadata_version < FEATURE_3_7_IV0
+        while quorum.image.metadata_version < FEATURE_3_7_IV0 or (
+            (known := quorum.image.controllers.get(node_id))
+            and known.incarnation_id == incarnation_id
         ):
             has_changed.clear()
             await has_changed.wait()

@@ -87,7 +87,10 @@ class AssignmentsManager:
         replicas.on_misplaced = self._check
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Check the replicas whose assignment may depend on a metadata change."""
+        """Check the replicas whose assignment may depend on a metadata change.
+
+        The change may also be the work of an earlier request of this broker that arrived late.
+        """
         self._published.set()
         if not self._is_supported and has_directories(image.metadata_version):
             self._is_supported = True
@@ -97,7 +100,9 @@ class AssignmentsManager:
         for key in sorted(delta.changed_partitions):
             found = image.partition(*key)
             if found and (
-                self._short_directories or not {NO_SPACE, DAMAGED}.isdisjoint(found.directories)
+                self._short_directories
+                or not {NO_SPACE, DAMAGED}.isdisjoint(found.directories)
+                or self._replicas.find(key[0], image.topics[key[0]].topic_id, key[1])
             ):
                 self._check(*key)
 

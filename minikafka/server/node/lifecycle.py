@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope
     from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
     from minikafka.server.metadata.delta import MetadataDelta
-    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.metadata.image import BrokerImage, MetadataImage
     from minikafka.server.network.listeners import Endpoint
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -134,10 +134,7 @@ class BrokerLifecycleManager:
         """
         self.endpoints = list(endpoints)
         await self._until_registered()
-        wanted = {(name, host, port) for name, host, port, _ in endpoints}
-        while (broker := self._image.brokers.get(self._settings.node_id)) is None or wanted != {
-            (each.name, each.host, each.port) for each in broker.endpoints
-        }:
+        while not _advertises(self._image.brokers.get(self._settings.node_id), endpoints):
             await self._applied.wait()
             self._applied.clear()
 
@@ -257,7 +254,7 @@ class BrokerLifecycleManager:
             self._heartbeat_now.clear()
             try:
                 answer = await self._heartbeat()
-                if self._must_register_directories():
+                if self._is_registration_outdated():
                     await self._register()
                 if answer.is_fenced and not self._wants_fence:
                     # The broker was fenced after a network failure, or has just registered again.
@@ -269,10 +266,15 @@ class BrokerLifecycleManager:
                 if self._must_register_again(error):
                     await self._register_again()
 
-    def _must_register_directories(self) -> bool:
+    def _is_registration_outdated(self) -> bool:
+        """Return whether the registration lacks the log directories that the controller can now
+        record, or a late request has restored this broker's former endpoints.
+        """
         known = self._image.brokers.get(self._settings.node_id)
-        has_none = known is not None and not known.log_dirs
-        return has_none and has_directories(self._image.metadata_version)
+        if known is None:
+            return False
+        lacks_directories = not known.log_dirs and has_directories(self._image.metadata_version)
+        return lacks_directories or not _advertises(known, self.endpoints)
 
     def _must_register_again(self, error: KafkaError) -> bool:
         """Return whether the controller and this broker's own metadata agree that the broker's
@@ -348,6 +350,13 @@ class BrokerLifecycleManager:
             raise KafkaError(error_code(response.error_code))
         self._reported_offline.update(request.offline_log_dirs)
         return response
+
+
+def _advertises(broker: BrokerImage | None, endpoints: Sequence[Endpoint]) -> bool:
+    registered = (
+        {(each.name, each.host, each.port) for each in broker.endpoints} if broker else None
+    )
+    return registered == {(name, host, port) for name, host, port, _ in endpoints}
 
 
 def _as_listeners(endpoints: Sequence[Endpoint]) -> list[Listener]:

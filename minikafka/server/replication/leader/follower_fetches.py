@@ -6,7 +6,7 @@ the high watermark and bring the follower into the ISR.
 The last fetch to arrive is not always the last one sent, because TCP can still deliver a request
 from a connection that the follower has abandoned. The leader cannot tell which is newer, and an
 offset can really fall, so it believes every fetch. A fetch session may therefore skip an idle
-partition only while the follower's state is the one that this session has reported (ADR 49).
+partition only while the follower's state is the one that this session has reported.
 """
 
 from __future__ import annotations
