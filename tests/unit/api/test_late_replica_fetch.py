@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from unit.api.serving import Broker
-from unit.api.test_replica_fetch import ORDERS, REPLICA, Replica, append
+from unit.api.test_replica_fetch import ORDERS, REPLICA, Replica, append, register_again
 
 from minikafka.protocol.messages.fetch import ReplicaState
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
@@ -92,6 +92,20 @@ async def test_idle_follower_does_not_lag_until_the_correction(idle: Reconnected
     idle.session.last_used_ms = loop_time_ms()
     idle.former.ask(0)
     assert not out_of_sync_replicas(idle.partition, loop_time_ms(), 30_000)
+
+
+async def test_request_of_a_former_process_is_ignored(broker: Broker, idle: Reconnected) -> None:
+    """KAFKA-15221: the follower has restarted with an empty log."""
+    register_again(broker.cluster)
+    Replica(broker)
+    idle.former.ask(2, max_wait_ms=0)
+    assert idle.follower.log_end_offset == 0
+
+
+async def test_request_from_a_diverging_log_is_ignored(idle: Reconnected) -> None:
+    """KAFKA-13141: the follower has truncated its log since it sent the request."""
+    idle.former.ask(3)
+    assert (idle.follower.log_end_offset, idle.session.dirty) == (2, {})
 
 
 async def test_fetcher_of_other_partitions_is_not_disturbed(
