@@ -18,6 +18,7 @@ from contextvars import Context, copy_context
 from typing import Any, Final, TypeVar
 
 from minikafka.sim.errors import StopSimulation
+from minikafka.sim.name_service import NameService
 from minikafka.sim.network import Network, SimServer
 from minikafka.sim.process import PROCESS, Machine, Process, SimHandle
 from minikafka.sim.scheduler import Order, Scheduler
@@ -70,6 +71,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         self.errors: list[dict[str, Any]] = []
         self.machines: dict[str, Machine] = {}
         self.network = Network(self)
+        self.name_service = NameService(self)
         self._executor_random = self.stream("executor").random
         self._tasks = 0
         self._generators: list[object] = []
@@ -283,8 +285,8 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         return server
 
     async def getaddrinfo(self, host: Any, port: Any, **_: Any) -> list[Any]:
-        """Return the host name unchanged, because machines are addressed by name."""
-        return [(0, 0, 0, "", (host, port))]
+        """Resolve a host name with the simulated name service."""
+        return [(0, 0, 0, "", (await self.name_service.look_up(self.current.machine, host), port))]
 
     async def create_connection(  # type: ignore[override]  # no sockets, no TLS
         self,
@@ -293,11 +295,12 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         port: int | None = None,
         **_: Any,
     ) -> tuple[asyncio.Transport, asyncio.BaseProtocol]:
-        """Connect to `port` on the machine named `host`."""
+        """Connect to `port` on the machine whose name or address is `host`, without a lookup."""
         assert host is not None, "a simulated connection needs a host name"
         assert port is not None, "a simulated connection needs a port"
         future = self.create_future()
-        self.network.connect(self.current, protocol_factory, host, port, future)
+        machine = self.name_service.machine_at(host)
+        self.network.connect(self.current, protocol_factory, machine, port, future)
         connected: tuple[asyncio.Transport, asyncio.BaseProtocol] = await future
         return connected
 

@@ -27,6 +27,9 @@ class BrokerNode:
     """A simulated machine with a disk and a broker process.
 
     Attributes:
+        host: The name under which the node is reached.
+        settings: The settings with which the next process starts.
+        running_settings: The settings with which the last process started.
         down: An event that is set while no broker process is running.
         failure: The error with which the last process exited, if any.
         broker: The running broker, for inspection by checkers.
@@ -49,6 +52,7 @@ class BrokerNode:
     ) -> None:
         self.loop = loop
         self.machine = loop.machine(name)
+        self.host = name
         self.disk = SimDisk(f"{loop.seed}/{name}")
         self.machine.attach(self.disk)
         self.disk.on_crash = self.crash
@@ -72,19 +76,25 @@ class BrokerNode:
         listeners = f"PLAINTEXT://{name}:{PORT},CONTROLLER://{name}:{PORT + 1}"
         self._properties = {"listeners": listeners, "log.dirs": LOG_DIR}
         self.configure(settings)
+        self.running_settings, self._started_properties = self.settings, self._properties
         self.down.set()
 
     def configure(self, settings: dict[str, str]) -> None:
         """Change the given broker settings. The new values take effect when the broker next
         starts.
         """
-        self._properties |= settings
-        self._settings = BrokerSettings.parse(self._properties)
+        self._properties = self._properties | settings
+        self.settings = BrokerSettings.parse(self._properties)
+
+    @property
+    def has_outdated_settings(self) -> bool:
+        """Whether the settings have changed since the last process started."""
+        return self._started_properties != self._properties
 
     @property
     def address(self) -> str:
         """The `host:port` address that clients connect to."""
-        return f"{self.machine.name}:{PORT}"
+        return f"{self.host}:{PORT}"
 
     @property
     def is_stopping(self) -> bool:
@@ -94,6 +104,7 @@ class BrokerNode:
     def start(self) -> None:
         """Start a broker process on the current content of the disk."""
         self.loop.note("start", self.machine.name)
+        self.running_settings, self._started_properties = self.settings, self._properties
         self.failure = None
         self.was_serving_at_crash = False
         free_bytes = self.disk.capacity - self.disk.used
@@ -117,7 +128,7 @@ class BrokerNode:
             return
         if power:
             self.before_power_loss()
-        self.was_serving_at_crash = self.is_serving
+        self.was_serving_at_crash = self.is_serving and self.running_settings.is_broker
         self.machine.crash(power)
         self._mark_down()
         self.after_crash(power)
@@ -125,7 +136,7 @@ class BrokerNode:
     async def _run(self) -> None:
         assert self._stopping is not None, "start() must be called first"
         broker = self.broker = Broker(
-            self._settings,
+            self.running_settings,
             cluster_id=self.cluster_id,
             disk=self.disk.mount(),
             metadata_disk=self.disk.mount(),

@@ -13,6 +13,7 @@ import time
 from pathlib import Path
 
 from simulation import (
+    address_mutants,
     cluster_mutants,
     combined_mutants,
     mutants,
@@ -29,7 +30,7 @@ FAMILIES = {
     "cluster": cluster_mutants.MUTANTS,
     "transactions": transaction_mutants.MUTANTS,
     "queues": queue_mutants.MUTANTS,
-    "combined": combined_mutants.MUTANTS,
+    "combined": combined_mutants.MUTANTS | address_mutants.MUTANTS,
 }
 MUTANTS = {
     f"{family}: {name}": each for family, found in FAMILIES.items() for name, each in found.items()

@@ -147,7 +147,8 @@ class PartitionChecker:
     The callbacks in `on_commit` receive the partition name and the batch when a batch is first
     committed. Those in `on_commit_by_id` can also tell a recreated topic from its predecessor.
     `emptied` has the broker epoch in which a fault removed replicas from a broker. `settings` has
-    the brokers' settings, which apply unless a topic overrides them.
+    the brokers' settings, which apply unless a topic overrides them. `applied_metadata` has each
+    node's own image.
     """
 
     def __init__(
@@ -164,6 +165,7 @@ class PartitionChecker:
         self.on_commit_by_id: list[Callable[[TopicIdPartition, str, Batch], None]] = []
         self.settings: Mapping[str, str] = {}
         self.emptied: dict[int, int] = {}
+        self.applied_metadata: dict[int, MetadataImage] = {}
         # This maps (broker, partition) to the batches that a log had before a fault damaged it.
         self._before_damage: dict[tuple[int, str], set[tuple[int, int, int]]] = {}
         self.ever_compacted: set[UUID] = set()
@@ -328,9 +330,15 @@ class PartitionChecker:
                 f"{'flushed' if durable else 'stored'} the last batch"
             )
             self._findings.violate("every ISR member has all committed records", message)
-        least = min(int(configs.get("min.insync.replicas", "1")), len(image.replicas))
+        # A higher minimum binds the leader only once the leader has learned of it.
+        images = (self._metadata.image, self.applied_metadata.get(node_id, self._metadata.image))
+        least = min(len(image.replicas), *(self.min_isr(each, topic.name) for each in images))
         if 1 < least > len(image.isr) and not self.log(key).was_at_risk:
             self._require_second_copy(name, batch, image)
+
+    def min_isr(self, image: MetadataImage, topic: str) -> int:
+        configs = {**self.settings, **image.cluster_configs, **image.topic_configs(topic)}
+        return int(configs.get("min.insync.replicas", "1"))
 
     def _require_second_copy(self, name: str, batch: Batch, image: PartitionImage) -> None:
         """Require that a batch committed while the ISR is below min.insync.replicas has two copies.

@@ -3,7 +3,7 @@
 Each node gets its settings and a directory that is formatted as by `minikafka storage format`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.runtime.entropy import random_uuid
@@ -85,7 +85,7 @@ def make_nodes(
     random = loop.stream("format")
     cluster_id = uuid_text(random_uuid(random))
     directory_ids = [random_uuid(random) for _ in plans]
-    controllers = [plan for plan in plans if plan.is_controller]
+    hosts = {plan.node_id: plan.machine for plan in plans if plan.is_controller}
     voters = VoterSet(
         [
             Voter(
@@ -98,15 +98,7 @@ def make_nodes(
             if plan.is_controller
         ]
     )
-    quorum = {
-        "controller.quorum.bootstrap.servers": ",".join(
-            f"{plan.machine}:{CONTROLLER_PORT}" for plan in controllers
-        )
-    }
-    if not dynamic_voters:
-        quorum["controller.quorum.voters"] = ",".join(
-            f"{plan.node_id}@{plan.machine}:{CONTROLLER_PORT}" for plan in controllers
-        )
+    quorum = quorum_settings(hosts, CONTROLLER_PORT, is_dynamic=dynamic_voters)
     nodes = []
     for plan, directory_id in zip(plans, directory_ids, strict=True):
         first = None
@@ -133,6 +125,14 @@ def make_nodes(
     return nodes
 
 
+def quorum_settings(hosts: Mapping[int, str], port: int, *, is_dynamic: bool) -> dict[str, str]:
+    """Return the settings with which a node finds the controllers, given their hosts by node id."""
+    servers = ",".join(f"{host}:{port}" for host in hosts.values())
+    voters = ",".join(f"{node_id}@{host}:{port}" for node_id, host in hosts.items())
+    settings = {"controller.quorum.bootstrap.servers": servers}
+    return settings if is_dynamic else settings | {"controller.quorum.voters": voters}
+
+
 def format_data_directory(node: BrokerNode, node_id: int, path: str) -> None:
     """Format a log directory without a metadata log, as an operator does with a new disk."""
     assert node.cluster_id is not None, "the node must belong to a cluster"
@@ -141,10 +141,17 @@ def format_data_directory(node: BrokerNode, node_id: int, path: str) -> None:
     mount.fsync_dir_now("/")
 
 
-def sasl_plain_settings(listener: str, users: Sequence[str]) -> dict[str, str]:
-    """Return the settings that enable SASL/PLAIN on a listener, with user names as passwords."""
+def sasl_plain_settings(
+    listener: str, users: Sequence[str], own_login: tuple[str, str] | None = None
+) -> dict[str, str]:
+    """Return the settings that enable SASL/PLAIN on a listener, with user names as passwords.
+
+    `own_login` is the user name and password with which the nodes authenticate to each other.
+    """
     prefix = f"listener.name.{listener.lower()}"
     passwords = " ".join(f'user_{user}="{user}"' for user in users)
+    if own_login is not None:
+        passwords += 'username="{0}" password="{1}" user_{0}="{1}"'.format(*own_login)
     module = "org.apache.kafka.common.security.plain.PlainLoginModule"
     return {
         f"{prefix}.sasl.enabled.mechanisms": "PLAIN",

@@ -93,6 +93,7 @@ class Watcher:
         quorum = quorum_of(broker)
         if quorum is not None:
             self._inspect_quorum(node_id, observed, quorum)
+            self._partitions.applied_metadata[node_id] = quorum.image
         partitions = partitions_of(broker)
         states = list(map(_partition_state, partitions))
         if states != observed.partition_states:

@@ -6,19 +6,23 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
+from minikafka.sim.cluster.deployment import NODE_USER
 from minikafka.sim.combined import (
     audit,
     damage,
     idle,
     lasting_faults,
+    name_faults,
     operations,
     readers,
+    redeployments,
     storage_faults,
     windows,
     writers,
 )
 from minikafka.sim.combined.lasting_faults import afterwards, on_one_node
 from minikafka.sim.combined.pauses import ShortSlices, SlowMoves
+from minikafka.sim.combined.redeployments import one_at_a_time
 from minikafka.sim.combined.storage_faults import aim, coordinator_write, log_change, shortage
 from minikafka.sim.combined.world import POWER_LOSSES, Action, ClientMain, Clients, Settings, World
 from minikafka.sim.node import LOG_DIR
@@ -68,6 +72,10 @@ class Exclusion(NamedTuple):
 
 def _clients(main: ClientMain, count: int = 1, *, exits: bool = False) -> Callable[[World], Part]:
     return lambda world: Clients(world, main, count, exits=exits)
+
+
+def _redeployment(change: Action, *needs: str, weight: float = 1.0) -> FaultSpec:
+    return FaultSpec(one_at_a_time(change), needs, weight, at_most=2)
 
 
 SETTINGS: Final[Settings] = {
@@ -125,7 +133,11 @@ PARTS: Final = {
     "auditor": PartSpec(0.6, _clients(audit.auditor, exits=True)),
     "slow reader": PartSpec(0.1, _clients(windows.slow_reader, 3, exits=True)),
     "raw transactions": PartSpec(0.05, writers.raw_transactions),
-    "ACLs": PartSpec(0.05, lambda world: rights.Rights(world.cluster), settings=rights.SETTINGS),
+    "ACLs": PartSpec(
+        0.05,
+        lambda world: rights.Rights(world.cluster),
+        settings=rights.SETTINGS | {"super.users": f"User:ANONYMOUS;User:{NODE_USER}"},
+    ),
     "consumer protocol": PartSpec(0.6),
     "short sessions": PartSpec(0.7, lambda _: readers.ShortSessions()),
     "mixed protocols": PartSpec(0.4, needs=("consumer protocol",)),
@@ -182,6 +194,8 @@ PARTS: Final = {
     # Only a session of more than two seconds leaves time for early fencing (ADR 10).
     "long sessions": PartSpec(0.4, settings={"broker.session.timeout.ms": 3_500}, needs=(PEERS,)),
     "dynamic voters": PartSpec(0.6),
+    "two listeners": PartSpec(0.15, redeployments.TwoListeners),
+    "bootstrap names": PartSpec(0.7, prepare=redeployments.name_bootstrap_servers),
     "short slices": PartSpec(0.5, ShortSlices),
     "slow moves": PartSpec(0.5, SlowMoves),
     "windows": PartSpec(
@@ -195,6 +209,7 @@ _DAMAGED_SEGMENTS: Final = ("damage segments", "damage two replicas", "interrupt
 FAULTS: Final = {
     # Operators' actions
     "change policy": FaultSpec(operations.change_policy, weight=2),
+    "change min ISR": FaultSpec(operations.change_min_isr, (PEERS,), weight=2),
     "delete records": FaultSpec(operations.delete_records, weight=2),
     "add partition": FaultSpec(operations.add_partition, at_most=2),
     "recreate topic": FaultSpec(operations.recreate_topic, ("second topic",), weight=3),
@@ -204,6 +219,17 @@ FAULTS: Final = {
     "change voters": FaultSpec(operations.change_voters, (QUORUM, "dynamic voters"), weight=4),
     "rolling restart": FaultSpec(operations.rolling_restart, at_most=1),
     "reserved name": FaultSpec(windows.use_reserved_name, ("windows",), weight=5, at_most=1),
+    # Addresses, listeners and roles
+    "move nodes": _redeployment(redeployments.move_nodes, "bootstrap names", weight=1.5),
+    "swap addresses": _redeployment(
+        redeployments.swap_addresses, PEERS, "bootstrap names", weight=2
+    ),
+    "wrong address": _redeployment(redeployments.wrong_address, weight=1.5),
+    "switch listeners": _redeployment(redeployments.switch_listeners),
+    "drop broker role": _redeployment(redeployments.drop_broker_role),
+    "drop controller role": _redeployment(
+        redeployments.drop_controller_role, QUORUM, "dynamic voters", weight=2
+    ),
     # Processes
     **dict.fromkeys(("kill", "kill at an operation", "clean stop", "pause"), FaultSpec()),
     **dict.fromkeys((*POWER_LOSSES, "wall jump"), FaultSpec(weight=1.5, at_most=2)),
@@ -221,6 +247,9 @@ FAULTS: Final = {
     "idle outage": FaultSpec(
         partial(afterwards, idle.outage_before_idle_period), (PEERS, "short fetch timeout"), 3, 2
     ),
+    "slow names": FaultSpec(name_faults.slow_names, at_most=2),
+    "failing names": FaultSpec(name_faults.failing_names, at_most=2),
+    "stale names": FaultSpec(name_faults.stale_names, (PEERS,), weight=2, at_most=2),
     # Disks
     **dict.fromkeys(("slow disk", "full disk", "failing append"), FaultSpec(at_most=2)),
     **dict.fromkeys(("stalled disk", "refused writes"), FaultSpec(at_most=1)),
@@ -244,6 +273,10 @@ FAULTS: Final = {
     "lasting full disk": FaultSpec(on_one_node(lasting_faults.full), (PEERS,), 2, at_most=1),
     "lasting stall": FaultSpec(on_one_node(lasting_faults.stalled), (PEERS,), 0.5, at_most=1),
     "lasting isolation": FaultSpec(on_one_node(lasting_faults.isolated), (PEERS,), at_most=1),
+    "lasting slow names": FaultSpec(
+        partial(afterwards, name_faults.start_with_slow_names), at_most=1
+    ),
+    "lasting hanging name": FaultSpec(on_one_node(name_faults.unresolvable), (PEERS,), at_most=1),
     "all disks full": FaultSpec(partial(afterwards, lasting_faults.fill_all_nodes), at_most=1),
 }
 

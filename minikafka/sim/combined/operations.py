@@ -11,7 +11,6 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages import alter_replica_log_dirs as log_dirs
 from minikafka.server.metadata.features import TRANSACTION_VERSION
 from minikafka.sim.cluster.parameters import Random, pick
-from minikafka.sim.cluster.topologies import CONTROLLER_PORT
 from minikafka.sim.combined.ledger import MAIN, SECOND
 from minikafka.sim.combined.world import World
 from minikafka.sim.transactions.client import Call, ProtocolClient
@@ -33,6 +32,15 @@ async def change_policy(world: World, random: Random) -> None:
     world.log_event(f"topic {topic} gets the policy {policy}")
     async with world.admin() as admin:
         await admin.alter_configs(ResourceType.TOPIC, topic, {"cleanup.policy": policy})
+
+
+async def change_min_isr(world: World, random: Random) -> None:
+    """Change min.insync.replicas for one topic, or for the whole cluster."""
+    topic, value = pick(random, ("", *world.topics)), pick(random, ("1", "2", "3"))
+    world.log_event(f"{topic or 'the cluster'} gets min.insync.replicas={value}")
+    kind = ResourceType.TOPIC if topic else ResourceType.BROKER
+    async with world.admin() as admin:
+        await admin.alter_configs(kind, topic, {"min.insync.replicas": value})
 
 
 async def delete_records(world: World, random: Random) -> None:
@@ -132,11 +140,13 @@ async def change_voters(world: World, random: Random) -> None:
         voters = (await admin.describe_quorum()).voters
         if len(voters) > 2:
             voter = pick(random, voters)
-            host = world.cluster.nodes[voter.replica_id].machine.name
-            world.log_event(f"{host} is removed from the voters")
+            node = world.cluster.nodes[voter.replica_id]
+            if not (advertised := node.settings.advertised_controller_listeners()):
+                return  # The node runs without the controller role.
+            world.log_event(f"{node.machine.name} is removed from the voters")
             await admin.remove_raft_voter(voter.replica_id, voter.directory_id)
             await asyncio.sleep(0.001 + random())
-            listeners = {"CONTROLLER": (host, CONTROLLER_PORT)}
+            listeners = {each.name: (each.host, each.port) for each in advertised}
             await admin.add_raft_voter(voter.replica_id, voter.directory_id, listeners)
 
 

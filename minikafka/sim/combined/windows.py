@@ -102,7 +102,7 @@ async def slow_reader(world: World, name: str, random: Random) -> None:
 
 
 async def _fetch_slowly(node: BrokerNode, name: str, delay_s: float) -> fetch.FetchResponse:
-    channel, topics = _SlowChannel(address := (node.machine.name, PORT), name), []
+    channel, topics = _SlowChannel(address := (node.machine.address, PORT), name), []
     await connect(lambda: channel, address, _TIMEOUT_S, NODE_SOFTWARE, None)
     for replica in partitions_of(node.broker) if node.broker is not None else ():
         wanted = fetch.FetchPartition(

@@ -14,7 +14,7 @@ from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters, between, pick
 from minikafka.sim.cluster.schedule import TARGETS, Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES
-from minikafka.sim.combined import catalog, damage, windows
+from minikafka.sim.combined import catalog, damage, redeployments, windows
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import EXCLUSIONS, FAULTS, PARTS, PEERS, QUORUM
 from minikafka.sim.combined.world import ENDED_EARLY, World, choose_values
@@ -145,7 +145,7 @@ def _make_parts(names: set[str], cluster: SimCluster) -> list[Part]:
         if fault.action is not None:
             world.add_action(kind, fault.action)
     drawn = [spec.make(world) for spec in specs if spec.make]
-    return [world, *drawn, damage.Repairs(world), Audit(world)]
+    return [world, *drawn, redeployments.ListenerChoice(world), damage.Repairs(world), Audit(world)]
 
 
 def _plan(loop: SimLoop, options: Options) -> Plan:

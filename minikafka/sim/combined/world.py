@@ -11,8 +11,10 @@ from typing import Any, Final
 from minikafka.server.metadata.directory_ids import is_online_directory
 from minikafka.server.metadata.image import MetadataImage, PartitionImage
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
+from minikafka.sim.cluster.deployment import Deployment
 from minikafka.sim.cluster.metadata_checker import TopicIdPartition
 from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.cluster.quorum_health import describe_unhealthy_quorum
 from minikafka.sim.cluster.topologies import TOPOLOGIES, format_data_directory
 from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.combined.ledger import COPIES, MAIN, SECOND, Entry, Ledger, Log
@@ -56,6 +58,7 @@ class World(Part):
         seen: The entries that each group has processed.
         restarts: For each client's machine, a function that kills the client and starts it again.
         final_faults: The faults that run one at a time, after the recovery from all others.
+        redeploying: The lock that the operator holds during a change of `deployment`.
         is_calm: Whether the faults are over.
         is_idle: Whether the writers must wait before they write new records.
         is_damaged: Whether a fault has damaged or deleted a file.
@@ -78,6 +81,8 @@ class World(Part):
         self.preparations: list[Callable[[World], Awaitable[None]]] = []
         self.final_faults: list[Callable[[], Awaitable[None]]] = []
         self.is_calm = self.is_idle = self.is_damaged = False
+        self.deployment = Deployment(cluster.nodes, dynamic_voters="dynamic voters" in parts)
+        self.redeploying = asyncio.Lock()
         self.harmed: set[int] = set()
         self.damaged_checkpoints: defaultdict[int, set[str]] = defaultdict(set)
         self._configs = configs
@@ -100,7 +105,7 @@ class World(Part):
 
     async def finish(self) -> None:
         for fault in self.final_faults:
-            await self.cluster.until(3 * RECOVERY_TIMEOUT_S, self._describe_unrecovered)
+            await self.cluster.until(3 * RECOVERY_TIMEOUT_S, self.describe_unrecovered)
             await fault()
             await self.loop.network.wait_until_resumed()
         self.is_calm = True
@@ -183,12 +188,17 @@ class World(Part):
         """Wait until all nodes serve, all replicas are equal, and no transaction is open."""
         await self.cluster.until(RECOVERY_TIMEOUT_S, self.cluster.describe_down_nodes)
         await self.cluster.recover()
+        await self.cluster.until(RECOVERY_TIMEOUT_S, self.describe_unrecovered)
         await self.cluster.until(RECOVERY_TIMEOUT_S, self._describe_open_transactions)
 
-    def _describe_unrecovered(self) -> str:
+    def describe_unrecovered(self) -> str:
         if any(node.is_stopping for node in self.cluster.nodes.values()):
             return "a node is still shutting down"
-        return self.cluster.describe_down_nodes() or self.cluster.describe_unavailable()
+        return (
+            self.cluster.describe_down_nodes()
+            or self.cluster.describe_unavailable()
+            or describe_unhealthy_quorum(self.cluster)
+        )
 
     def _describe_open_transactions(self) -> str:
         return "; ".join(

@@ -166,7 +166,7 @@ class Tenant(_Client):
 
     async def _channel(self, broker_id: int) -> Channel:
         if broker_id not in self._channels:
-            host = self._cluster.nodes[broker_id].machine.name
+            host = self._cluster.nodes[broker_id].machine.address
             channel = await open_channel(host, SASL_PORT, client_id=self.name, timeout_s=_TIMEOUT_S)
             self._channels[broker_id] = channel
             await log_in(channel, "PLAIN", plain(self.name, self.name), _TIMEOUT_S)

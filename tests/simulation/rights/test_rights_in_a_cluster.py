@@ -44,7 +44,7 @@ async def test_forwarded_request_is_authorized_as_the_client(stage):
 @simulated("1+3", started=False)
 async def test_topic_auto_creation_uses_the_clients_permissions(stage):
     # Now only the controller can deny her request.
-    stage.nodes["b2"]._settings.super_users += ";User:alice"
+    stage.nodes["b2"].settings.super_users += ";User:alice"
     await stage.start()
     await stage.grant(creation := acl("alice", Permission.CREATE_TOPIC, "*"))
     alice = await stage.connect("alice", "b2")
