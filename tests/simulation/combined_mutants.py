@@ -18,11 +18,13 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.log_reader import LogReader
+from minikafka.server.log.recovery import log_loader
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.replication.leader import isr_manager
 from minikafka.server.replication.reading import PartitionReader
+from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka.server.replication.repair.log_checker import LogChecker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
@@ -35,6 +37,7 @@ from minikafka.sim.combined.audit import (
 )
 from minikafka.sim.combined.catalog import PARTS
 from minikafka.sim.combined.idle import WHILE_IDLE
+from minikafka.sim.combined.lasting_faults import WRITABLE
 from minikafka.sim.combined.ledger import NONE_SKIPPED, ONCE, ONLY_COMMITTED
 from minikafka.sim.combined.workload import run_combined
 from minikafka.sim.combined.world import NO_FALSE_ALARM
@@ -219,6 +222,28 @@ def keep_offset_of_late_fetch(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(PartitionReader, "_read_for_replica", read_as_only_session)
 
 
+def step_aside_without_a_remedy(patch: pytest.MonkeyPatch) -> None:
+    """Leave the ISR for any replica that is in it, without asking whether a copy can begin."""
+    patch.setattr(DamagedReplica, "_damage_on", lambda *_: None)
+    patch.setattr(DamagedReplica, "should_step_aside", DamagedReplica.has_better_replica)
+
+
+def keep_lost_start(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(log_loader, "skip_lost_start", lambda *_: iter(()))
+
+
+def keep_stale_segments(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(log_loader, "set_aside_stale_segments", lambda *_: iter(()))
+
+
+def keep_lost_end(patch: pytest.MonkeyPatch) -> None:
+    def expect_everything(disk: Any, directory: str, names: Any, expected: Any) -> Any:
+        yield
+        return expected
+
+    patch.setattr(log_loader, "expect_lost_end", expect_everything)
+
+
 MUTANTS: dict[str, Mutant] = {
     "late fetch never corrected": mutant(
         keep_offset_of_late_fetch, "short fetch timeout, idle outage", WHILE_IDLE, topology="1+3"
@@ -288,5 +313,17 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "follower expires records by its own clock": mutant(
         expire_on_followers, "auditor, retention, follower clock", NOT_DELETED, topology="1+3"
+    ),
+    "replicas step aside without a remedy": mutant(
+        step_aside_without_a_remedy, "delete old segments", WRITABLE, topology="1+3"
+    ),
+    "lost start of an only replica is damage": mutant(
+        keep_lost_start, "delete old segments", NO_FALSE_ALARM
+    ),
+    "stale segments are damage": mutant(
+        keep_stale_segments, "compaction, many keys, backup over backup", NO_FALSE_ALARM
+    ),
+    "lost end of an only replica is damage": mutant(
+        keep_lost_end, "checkpoints, restore all nodes", NO_FALSE_ALARM
     ),
 }

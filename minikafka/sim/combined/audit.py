@@ -122,7 +122,7 @@ class _Replica:
 
     async def check_records(self, client: ProtocolClient) -> None:
         partition, offset, first_dirty = self.partition, 0, self._first_dirty()
-        log = partition.log
+        log, version = partition.log, partition.log.segments.version
         # Short reads depend on more index entries.
         max_bytes = _FEW_BYTES if self._world.is_damaged else _MANY_BYTES
         last: dict[bytes | None, Entry] = {}
@@ -147,6 +147,10 @@ class _Replica:
             if newest.offset < partition.log.log_start_offset:
                 continue  # The replica's own retention has overtaken the audit.
             if newest is not entry and not self._world.ledger.is_deleted(newest):
+                if newest.record.value is None and log.segments.version != version:
+                    # Compaction may have removed the value and its tombstone during the audit.
+                    await self.check_records(client)
+                    return
                 self._world.findings.violate(LAST_VALUE, f"{self.name} has {entry}, not {newest}")
 
 
@@ -175,7 +179,7 @@ async def auditor(world: World, name: str, random: Random) -> None:
 
 
 class Audit(Part):
-    """The last part of every combined run."""
+    """The part that checks the final content of every combined run."""
 
     def __init__(self, world: World) -> None:
         self._world = world

@@ -10,12 +10,14 @@ from minikafka.sim.cluster.deployment import NODE_USER
 from minikafka.sim.combined import (
     audit,
     damage,
+    file_actions,
     idle,
     lasting_faults,
     name_faults,
     operations,
     readers,
     redeployments,
+    restored_cluster,
     storage_faults,
     windows,
     writers,
@@ -269,6 +271,17 @@ FAULTS: Final = {
     "damage two replicas": FaultSpec(damage.damage_two_brokers, (PEERS,), weight=2, at_most=1),
     "interrupted repair": FaultSpec(damage.interrupt_repair, (PEERS,), weight=2, at_most=2),
     "damage checkpoints": FaultSpec(damage.damage_checkpoints, (PEERS,), weight=3),
+    # Operators' actions on files
+    "delete old segments": FaultSpec(
+        partial(afterwards, file_actions.delete_old_segments), weight=1.5, at_most=1
+    ),
+    "backup over backup": FaultSpec(
+        partial(afterwards, file_actions.copy_over_older_backup), at_most=1
+    ),
+    "restore one broker": FaultSpec(
+        partial(afterwards, file_actions.set_one_broker_back), (PEERS,), at_most=1
+    ),
+    restored_cluster.FAULT: FaultSpec(at_most=1),
     # Faults that do not end
     "lasting full disk": FaultSpec(on_one_node(lasting_faults.full), (PEERS,), 2, at_most=1),
     "lasting stall": FaultSpec(on_one_node(lasting_faults.stalled), (PEERS,), 0.5, at_most=1),

@@ -216,7 +216,9 @@ class Repairs(Part):
         ]
 
     async def finish(self) -> None:
-        await self._world.cluster.until(2 * RECOVERY_TIMEOUT_S, self._describe_damage)
+        await self._world.cluster.until(
+            2 * RECOVERY_TIMEOUT_S, lambda: describe_damage(self._world)
+        )
 
     def _note_damage(self, note: Any, directory: LogDirectory, key: Any, segment: Any) -> None:
         world, machine = self._world, self._world.loop.current.machine
@@ -225,17 +227,17 @@ class Repairs(Part):
         world.findings.require(is_harmed, NO_FALSE_ALARM, message)
         note(directory, key, segment)
 
-    def _describe_damage(self) -> str:
-        for node in (self._world.cluster.nodes[each] for each in sorted(self._world.harmed)):
-            if node.broker is None or not node.is_serving:
-                return f"{node.machine.name} is down"
-            for replica in partitions_of(node.broker):
-                log = replica.log
-                if fault := log.damage or find_damage(
-                    node.disk, log.directory, log.log_start_offset
-                ):
-                    return f"{replica.name} on {node.machine.name} is still damaged: {fault}"
-        return ""
+
+def describe_damage(world: World) -> str:
+    """Describe a replica that is still damaged, whether or not its broker knows, or return ""."""
+    for node in (world.cluster.nodes[each] for each in sorted(world.harmed)):
+        if node.broker is None or not node.is_serving:
+            return f"{node.machine.name} is down"
+        for replica in partitions_of(node.broker):
+            log = replica.log
+            if fault := log.damage or find_damage(node.disk, log.directory, log.log_start_offset):
+                return f"{replica.name} on {node.machine.name} is still damaged: {fault}"
+    return ""
 
 
 def find_damage(disk: SimDisk, directory: str, start_offset: int) -> str:

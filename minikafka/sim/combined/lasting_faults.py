@@ -46,7 +46,7 @@ async def _lose_one_node(afflict: Affliction, world: World, random: Random) -> N
     world.log_event(f"{node.machine.name} is {afflict.__name__} from now on")
     async with afflict(world, node, random):
         await asyncio.sleep(1.2)  # A node measures its free space once per second.
-        await _require_writes(world, is_node_lost=True)
+        await require_writes(world, is_node_lost=True)
 
 
 @asynccontextmanager
@@ -126,12 +126,12 @@ async def fill_all_nodes(world: World, random: Random) -> None:
             leave_free(node, WITHIN_RESERVE_BYTES if is_controller else free_bytes)
         await asyncio.sleep(1.2 + random())
         await admin.delete_topic(_BULK)
-    await _require_writes(world, is_node_lost=False)
+    await require_writes(world, is_node_lost=False)
     for node in nodes:
         leave_free(node, PLENTY_BYTES)
 
 
-async def _require_writes(world: World, *, is_node_lost: bool) -> None:
+async def require_writes(world: World, *, is_node_lost: bool) -> None:
     min_isr = partial(world.cluster.partitions.min_isr, world.image)
     waiting = [
         (topic.name, index)

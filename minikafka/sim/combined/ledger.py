@@ -145,6 +145,9 @@ class Ledger:
     def committed(self, record_id: bytes) -> list[Entry]:
         return [each for each in self._by_id.get(record_id, ()) if each.state == "committed"]
 
+    def is_aborted(self, record_id: bytes) -> bool:
+        return {each.state for each in self._by_id.get(record_id, ())} == {"aborted"}
+
     def is_deleted(self, entry: Entry) -> bool:
         """Return whether a leader's log start has passed the entry, or its topic was deleted."""
         deleted_end = self._cluster.partitions.log(entry.log.key).deleted_end

@@ -14,9 +14,10 @@ from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters, between, pick
 from minikafka.sim.cluster.schedule import TARGETS, Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES
-from minikafka.sim.combined import catalog, damage, redeployments, windows
+from minikafka.sim.combined import catalog, damage, file_actions, redeployments, windows
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import EXCLUSIONS, FAULTS, PARTS, PEERS, QUORUM
+from minikafka.sim.combined.restored_cluster import RestoredCluster
 from minikafka.sim.combined.world import ENDED_EARLY, World, choose_values
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.rights import scenario as rights
@@ -26,6 +27,7 @@ from minikafka.sim.transactions import parameters as transactions
 BRANCHES: Final = (
     *windows.BRANCHES,
     *damage.BRANCHES,
+    *file_actions.BRANCHES,
     "fault inside a rare change",
     "follower cut its log",
     "partitions added",
@@ -145,7 +147,8 @@ def _make_parts(names: set[str], cluster: SimCluster) -> list[Part]:
         if fault.action is not None:
             world.add_action(kind, fault.action)
     drawn = [spec.make(world) for spec in specs if spec.make]
-    return [world, *drawn, redeployments.ListenerChoice(world), damage.Repairs(world), Audit(world)]
+    checks = damage.Repairs(world), Audit(world), RestoredCluster(world)
+    return [world, *drawn, redeployments.ListenerChoice(world), *checks]
 
 
 def _plan(loop: SimLoop, options: Options) -> Plan:
