@@ -109,3 +109,20 @@ async def test_damaged_replacement_is_left_to_the_repair_which_keeps_its_intact_
     assert repair(node) == [(0, 5)]
     node.start()
     assert (node.records(), node.log.damage) == ([5, 9, 11, 12, 13, 14, 15], "")
+
+
+async def test_older_backup_over_newer_files_leaves_a_hole_that_is_not_skipped():
+    node = Node()
+    node.replicate(0, 1)
+    await node.stop(clean=True)
+    paths = [f"/d/{RECOVERY_POINTS}", *(f"/d/t-0/{name}" for name in node.names(""))]
+    backup = {path: node.disk.read_bytes(path) for path in paths}
+    node.start()
+    node.replicate(2, 3)
+    node.log.roll(NOW_MS)
+    node.replicate(4)
+    await node.stop(clean=True)
+    for path, data in backup.items():
+        node.disk.replace(path, data)
+    node.start()
+    assert [node.can_read(offset) for offset in range(5)] == [True, True, False, False, True]

@@ -58,7 +58,7 @@ from minikafka.server.log.segments.discovery import (
 )
 from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps, report_loss
 from minikafka.server.log.segments.indexing import load_indexes, load_offset_index
-from minikafka.server.log.segments.inventory import Inventory, find_listed
+from minikafka.server.log.segments.inventory import Inventory, find_listed, has_inventory
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
@@ -91,6 +91,7 @@ def _settle_files(
     disk: Disk, directory: str, names: dict[str, FileStatus], options: LoadOptions
 ) -> Steps[LoadOptions]:
     """Decide which segments the log has, and update `names` and the options accordingly."""
+    records_gaps = has_inventory(names)
     yield from remove_leftovers(disk, directory, names)
     expected, listed = options.expected, find_listed(names)
     are_listed = listed is not None and listed.segment_count >= len(offsets_of(names, LOG_SUFFIX))
@@ -98,7 +99,7 @@ def _settle_files(
         gaps = _gaps(disk, directory, names, options)
         yield from set_aside_stale_segments(disk, directory, names, gaps, options.wall_ms)
     if expected is not None:
-        expected = with_known_damage(names, expected)
+        expected = with_known_damage(names, expected._replace(records_gaps=records_gaps))
         if expected.is_only_copy:
             yield from skip_lost_start(disk, directory, names, expected, options.log_start_offset)
             expected = yield from expect_lost_end(disk, directory, names, expected)
@@ -246,7 +247,9 @@ def _find_end(loaded: LoadedLog, options: LoadOptions) -> Steps[LoadOptions]:
         ):
             active.corrupt(NoBatchError(active.size, f"the log should end at offset {flushed_end}"))
         else:
-            loaded.gaps.is_complete = False  # These files have been put here since the shutdown.
+            # Files have been put here since the shutdown: another broker's log, or an older backup
+            # with its recovery point, which leaves a hole before the newer segments.
+            loaded.gaps.is_complete = expected is not None and expected.records_gaps
             return options
     loaded.continue_at(flushed_end, options.wall_ms)
     return options

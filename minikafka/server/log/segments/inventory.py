@@ -28,6 +28,10 @@ def find_listed(names: Iterable[str]) -> Listed | None:
     return Listed(int(found[0][1]), int(found[0][2])) if len(found) == 1 else None
 
 
+def has_inventory(names: Iterable[str]) -> bool:
+    return bool(_inventories(names))
+
+
 def conflicting_inventories(names: Iterable[str]) -> list[str]:
     """Return the inventories among `names` if there are several, as after copying over a backup."""
     found = _inventories(names)
