@@ -1,6 +1,7 @@
 """A damaged replica that cannot be repaired steps aside only if that helps (ADR 79)."""
 
 import asyncio
+import errno
 
 from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
@@ -10,6 +11,7 @@ from minikafka.server.replication.repair.damaged_replica import (
     RepairState,
 )
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, leave_free
+from minikafka.sim.device import Fault
 from minikafka_client import Admin, TopicPartition
 
 RESERVE_BYTES = 10 << 20
@@ -52,6 +54,18 @@ def test_follower_without_room_is_in_the_isr_only_while_it_is_needed():
         leave_free(world.nodes[second], PLENTY_BYTES)
         await world.start(third)
         await world.assert_all_intact()
+
+    run(scenario, SETTINGS)
+
+
+def test_follower_rejoins_while_its_copies_fail_despite_free_space():
+    async def scenario(world, first, second, third):
+        await delete_oldest_segments(world, second, 1)
+        await world.stop(third)
+        world.nodes[second].disk.faults.append(Fault("mkdir", "/data", errno.EDQUOT, 0, None))
+        leave_free(world.nodes[second], PLENTY_BYTES)
+        await asyncio.sleep(25)
+        await assert_steady(world, [first, second], seconds=5)
 
     run(scenario, SETTINGS)
 

@@ -20,6 +20,7 @@ from minikafka.records.builder import build_batch
 from minikafka.runtime.disk_space import DiskSpace
 from minikafka.server.disk_reserve import DirectorySpace, Reserve, SpaceLevel, Writer
 from minikafka.server.log.directories.space_monitor import SpaceMonitor, WatchedSpace
+from minikafka.server.settings.presets import DEV
 from minikafka.sim.device import Fault
 from minikafka.sim.disk import SimDisk
 
@@ -55,6 +56,12 @@ def leave(disk: SimDisk, space: WatchedSpace, free_mb: float) -> None:
 )
 def test_default_reserve_suits_small_and_large_disks(disk: DiskSpace, level: SpaceLevel) -> None:
     assert Reserve.of(disk, None).level(disk, SpaceLevel.OK) is level
+
+
+def test_local_cluster_works_on_a_large_disk_that_is_nearly_full() -> None:
+    disk = DiskSpace(50 * MB, 1 << 40)
+    reserve = Reserve.of(disk, int(DEV["minikafka.disk.reserve.bytes"]))
+    assert reserve.level(disk, SpaceLevel.OK) is SpaceLevel.OK
 
 
 async def test_writers_stop_in_order_and_resume_with_hysteresis(

@@ -19,6 +19,9 @@ if TYPE_CHECKING:
 NO_OFFSET = -1
 _NO_COPY_MS = 30_000
 """How long a replica waits for another one to get in sync before it reports that there is none."""
+_FIRST_PAUSE_MS = 1_000
+_LONGEST_PAUSE_MS = 3_600_000
+"""The pause after a shortage doubles, because the free space does not show a quota."""
 
 
 class RepairState(Enum):
@@ -48,15 +51,17 @@ class _PeerDamage(NamedTuple):
 class DamagedReplica:
     """A replica whose log is damaged. `state` is None until the first attempt at a repair.
 
-    `needed_bytes` is the space that a copy needs, if it has turned out to be larger than the log.
+    `copied_bytes` is the size that the last failed copy had reached.
     """
 
     def __init__(self, partition: Partition, image: MetadataImage, now_ms: int) -> None:
         self.partition = partition
         self._image = image
         self.state: RepairState | None = None
-        self.needed_bytes = 0
         self.is_copying = False
+        self.copied_bytes = 0
+        self._needed_bytes = self._pause_ms = 0
+        self._paused_until_ms: int | None = None
         self._had_source_ms = now_ms
         self._damaged_peers: dict[int, _PeerDamage] = {}
         self._asked_epochs: dict[int, int] = {}
@@ -178,6 +183,8 @@ class DamagedReplica:
     def next_state(self, now_ms: int) -> RepairState:
         """Return COPYING if a copy should begin now, and otherwise the reason why it cannot."""
         partition, found, sources = self.partition, self._found(), self._sources()
+        if self._paused_until_ms is not None and now_ms >= self._paused_until_ms:
+            self._paused_until_ms = None
         if sources and partition.leader in (*sources, partition.node_id, NO_LEADER):
             self._had_source_ms = now_ms
         if found and partition.leader in sources:
@@ -190,9 +197,17 @@ class DamagedReplica:
         may_come = len(partition.replicas) > 1 and now_ms - self._had_source_ms < _NO_COPY_MS
         return RepairState.WAITING if may_come else RepairState.NO_COPY
 
+    def ran_out_of_room(self, now_ms: int) -> None:
+        """Record that a shortage has ended a copy, which may be larger than the damaged log."""
+        self._needed_bytes = self.copied_bytes * 3 // 2
+        self._pause_ms = min(2 * self._pause_ms or _FIRST_PAUSE_MS, _LONGEST_PAUSE_MS)
+        self._paused_until_ms = now_ms + self._pause_ms
+
     def _has_room(self) -> bool:
-        size = max(self.partition.log.segments.size_bytes, self.needed_bytes)
-        return self.partition.space.admits(size, Writer.BACKGROUND)
+        size = max(self.partition.log.segments.size_bytes, self._needed_bytes)
+        return self._paused_until_ms is None and self.partition.space.admits(
+            size, Writer.BACKGROUND
+        )
 
     def _found(self) -> PartitionImage | None:
         return self._image.partition(self.partition.topic, self.partition.index)

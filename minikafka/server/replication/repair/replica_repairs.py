@@ -14,7 +14,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
-from errno import ENOSPC
 from shlex import quote
 from typing import TYPE_CHECKING, Protocol
 
@@ -201,6 +200,7 @@ class ReplicaRepairs:
             _LOG.info("%s: the copy from broker %d was interrupted", partition.name, source)
         except OSError as error:
             if is_shortage(error):
+                damaged.ran_out_of_room(loop_time_ms())
                 self._enter(damaged, RepairState.NO_SPACE, f" ({error.strerror})")
                 return
             self._replicas.directory_failed(directory, error)
@@ -237,9 +237,8 @@ class ReplicaRepairs:
                     extend_limit()
                 self._replace(partition, directory, future, clock.now_ms())
         except BaseException as error:
-            if isinstance(error, OSError) and error.errno == ENOSPC:
-                damaged.needed_bytes = future.segments.size_bytes * 3 // 2
-            elif _is_corrupt(error):
+            damaged.copied_bytes = future.segments.size_bytes
+            if _is_corrupt(error):
                 damaged.copy_failed(source, future.log_end_offset, loop_time_ms())
             future.close(clean=False)
             if directory in context.log_manager.online_directories:
