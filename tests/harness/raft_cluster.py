@@ -59,7 +59,7 @@ from minikafka.server.raft_core.events import (
     VoterProbed,
 )
 from minikafka.server.raft_core.follower import voter_set_changes
-from minikafka.server.raft_core.leader_and_epoch import error_of
+from minikafka.server.raft_core.leader_and_epoch import add_leader_address, error_of
 from minikafka.server.raft_core.node import RaftNode
 from minikafka.server.raft_core.snapshots import control_batch
 from minikafka.server.raft_core.states import FollowerState
@@ -404,7 +404,7 @@ class RaftCluster:
             return
 
         def answer(response: Message) -> None:
-            target.node.add_leader_address(response, listener)
+            add_leader_address(response, lambda leader: target.node.address_of(leader, listener))
             is_cut = (target.node_id, sender.node_id) in self.cut_links
             if sender.alive and sender.generation == generation and not is_cut:
                 self.at(self.now_ms + self.draw(1, 5), sender, lambda: end(on_response(response)))

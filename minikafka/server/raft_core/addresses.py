@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from minikafka.server.raft_core.voters import VoterSet, address_on
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
 
-    from minikafka.server.raft_core.voters import Address, VoterEndpoint, VoterSetHistory
+    from minikafka.server.raft_core.voters import Address, Voter, VoterEndpoint, VoterSetHistory
 
 
 class QuorumAddresses(NamedTuple):
@@ -102,10 +102,25 @@ class AddressBook:
         failures = self._of(node_id).failures
         return all(each in failures for each in self._candidates(node_id, self.listener_name))
 
-    def unidentified_servers(self, node_ids: Iterable[int]) -> list[int]:
-        """Return the ids of the bootstrap servers that are no working address of these nodes."""
-        taken = {self.find(n, self.listener_name) for n in node_ids if not self.is_missing(n)}
+    def unidentified_servers(self, voter_ids: Sequence[int]) -> list[int]:
+        """Return the ids of the bootstrap servers that are not the working address of a voter."""
+        working = (n for n in voter_ids if not self.is_missing(n))
+        taken = {self.find(node_id, self.listener_name) for node_id in working}
         return [n for n, address in self._bootstrap_servers.items() if address not in taken]
+
+    def contact_ids(self, own_id: int) -> list[int]:
+        """Return the other voters and the bootstrap servers, which a node asks for the leader."""
+        voter_ids = self._history.voters.ids
+        return [n for n in voter_ids if n != own_id] + self.unidentified_servers(voter_ids)
+
+    def needs_probe(self, voter: Voter) -> bool:
+        """Return whether the leader must reach `voter` before it stores that entry.
+
+        The only voter need not reach itself, because no election depends on its address.
+        """
+        voters, name = self._history.voters, self.listener_name
+        stored = address_on(voters.endpoints_of(voter.node_id), name)
+        return len(voters) > 1 and address_on(voter.endpoints, name) != stored
 
     # --- learning
 

@@ -127,7 +127,7 @@ class Follower:
         self._fetching_snapshot = None  # Only the previous leader is known to have that snapshot.
         # Each address gets the same chance, so that a dead node is not waited for twice as often.
         nodes_at: dict[Address | None, list[int]] = {}
-        for node_id in self.contact_ids():
+        for node_id in quorum.addresses.contact_ids(quorum.node_id):
             address = quorum.addresses.find(node_id, quorum.addresses.listener_name)
             nodes_at.setdefault(address, []).append(node_id)
         if not nodes_at:
@@ -135,12 +135,6 @@ class Follower:
         position, fraction = divmod(quorum.random() * len(nodes_at), 1)
         node_ids = list(nodes_at.values())[int(position)]
         return node_ids[int(fraction * len(node_ids))]
-
-    def contact_ids(self) -> list[int]:
-        """Return the other voters, and the bootstrap servers that are not known to be voters."""
-        quorum = self._quorum
-        others = [node_id for node_id, _ in quorum.other_voters()]
-        return [*others, *quorum.addresses.unidentified_servers(quorum.voters.ids)]
 
     def _must_find_next_leader(self) -> bool:
         """Return whether this node is an observer whose leader has refused a connection.

@@ -92,7 +92,7 @@ class Leader:
         )
         records = [leader_change_record(quorum.node_id, quorum.voters.ids, granting_voters)]
         kraft_version, voters = history.kraft_version, quorum.voters_with_own_update()
-        if quorum.needs_probe(quorum.own_voter):
+        if quorum.addresses.needs_probe(quorum.own_voter):
             voters = quorum.voters
         if kraft_version > 0 and history.offset < 0 and start == 0:
             # The voters are only in the snapshot that formatting has written.

@@ -66,12 +66,15 @@ def leader_address_of(response: Message) -> Address | None:
     return next(((e.host, e.port) for e in endpoints if e.node_id == leader_id), None)
 
 
-def set_leader_address(response: Any, address: Address) -> None:
-    """Add the address of the leader that a Raft response names."""
+def add_leader_address(response: Any, address_of: Callable[[int], Address | None]) -> None:
+    """Add the address of the leader that a Raft response names, if `address_of` knows it."""
+    node_id = leader_of(response).leader_id
+    if (address := address_of(node_id)) is None:
+        return
     host, port = address
     if isinstance(response, UpdateRaftVoterResponse):
         assert response.current_leader is not None, "the response must name a leader"
         response.current_leader.host, response.current_leader.port = host, port
     else:
-        node_id, endpoint = leader_of(response).leader_id, _NODE_ENDPOINTS[type(response)]
+        endpoint = _NODE_ENDPOINTS[type(response)]
         response.node_endpoints = [endpoint(node_id=node_id, host=host, port=port)]

@@ -48,7 +48,6 @@ from minikafka.server.raft_core.leader_and_epoch import (
     error_of,
     leader_address_of,
     leader_of,
-    set_leader_address,
 )
 from minikafka.server.raft_core.leader_state import LeaderState
 from minikafka.server.raft_core.own_voter import OwnVoter
@@ -63,7 +62,6 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from uuid import UUID
 
-    from minikafka.protocol.types import Message
     from minikafka.server.raft_core.addresses import QuorumAddresses
     from minikafka.server.raft_core.effects import Effects
     from minikafka.server.raft_core.election_state import ElectionState
@@ -116,6 +114,7 @@ class RaftNode:
             lost_position=lost_position,
             is_controller=is_controller,
         )
+        self.addresses = self._quorum.addresses
         self._leader = Leader(self._quorum)
         self._follower = Follower(self._quorum)
         self._elections = Elections(self._quorum, self._leader.become_leader)
@@ -200,11 +199,6 @@ class RaftNode:
     def can_upgrade_kraft_version(self, level: int) -> bool:
         return self._voter_changes.voters_for_upgrade(level) is not None
 
-    @property
-    def contact_ids(self) -> list[int]:
-        """The voters and bootstrap servers that this node asks for the leader."""
-        return self._follower.contact_ids()
-
     def address_of(self, node_id: int, listener_name: str | None = None) -> Address | None:
         """Return the address of a node's listener, or None if it is unknown.
 
@@ -215,12 +209,6 @@ class RaftNode:
         if node_id == quorum.node_id:
             return address_on(quorum.announced_endpoints, listener_name)
         return quorum.addresses.find(node_id, listener_name)
-
-    def add_leader_address(self, response: Message, listener_name: str | None) -> None:
-        """Complete a response with the leader's address on the listener that got the request."""
-        address = self.address_of(leader_of(response).leader_id, listener_name)
-        if address is not None:
-            set_leader_address(response, address)
 
     # --- steps
 

@@ -234,16 +234,6 @@ class QuorumState:
             return own or stored
         return (*stored, *(each for each in own if address_on(stored, each[0]) is None))
 
-    def needs_probe(self, voter: Voter) -> bool:
-        """Return whether the leader must reach `voter` before it stores that entry.
-
-        The only voter need not reach itself, because no election depends on its address.
-        """
-        name, stored = self.addresses.listener_name, self.voters.endpoints_of(voter.node_id)
-        return len(self.voters) > 1 and address_on(voter.endpoints, name) != address_on(
-            stored, name
-        )
-
     # --- transitions
 
     def transition_to(self, state: EpochState) -> None:

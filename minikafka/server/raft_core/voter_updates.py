@@ -96,7 +96,7 @@ class VoterUpdates:
         earlier = self._updates.pop(voter.node_id, None)
         if earlier is not None:
             self._respond(earlier.token, ErrorCode.REQUEST_TIMED_OUT)
-        if self._is_stored(voter) or not quorum.needs_probe(voter):
+        if self._is_stored(voter) or not quorum.addresses.needs_probe(voter):
             self._store(voter)
             self._respond(token, ErrorCode.NONE)
             return

@@ -24,6 +24,7 @@ from minikafka.server.log.reading.requests import ReadRequest
 from minikafka.server.raft_core.effects import RecordsResponse, SnapshotResponse
 from minikafka.server.raft_core.events import RequestReceived
 from minikafka.server.raft_core.fetch_messages import is_for_metadata
+from minikafka.server.raft_core.leader_and_epoch import add_leader_address
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -68,7 +69,10 @@ class RaftRequestHandler:
         self._is_closed = False
 
     async def handle(self, request: Message, version: int, listener_name: str | None) -> Message:
-        """Process an election, fetch or voter change request, and return the response."""
+        """Process an election, fetch or voter change request, and return the response.
+
+        The response gives the leader's address on `listener_name`, where the request arrived.
+        """
         error = self._error(request)
         if not error:
             await self._prefetch(request)
@@ -85,7 +89,9 @@ class RaftRequestHandler:
         finally:
             del self._waiting[answer]
         if version >= _NODE_ENDPOINTS_SINCE.get(request.api_key, 0):
-            self._node.add_leader_address(response, listener_name)
+            add_leader_address(
+                response, lambda leader: self._node.address_of(leader, listener_name)
+            )
         return response
 
     async def _prefetch(self, request: Message) -> None:

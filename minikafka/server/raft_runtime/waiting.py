@@ -68,7 +68,7 @@ class LeaderWaitLogger:
             "waiting for a leader of the quorum for %.0f s, %s: %s",
             self._loop.time() - self._since_s,
             needed if len(voters) else "using controller.quorum.bootstrap.servers",
-            "; ".join(map(self._describe, node.contact_ids)),
+            "; ".join(map(self._describe, node.addresses.contact_ids(node.node_id))),
         )
         self._was_reported = True
         self._report_in(min(delay_s * _BACKOFF, _MAX_WARNING_INTERVAL_S))
