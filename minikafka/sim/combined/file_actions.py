@@ -31,27 +31,22 @@ Files = dict[str, bytes]
 
 
 async def until_healthy(world: World) -> None:
-    """End the faults that are still armed, and wait for all repairs and moves."""
-
-    def describe_obstacle() -> str:
-        names = (name for node in nodes for each in DATA_DIRS for name in _listing(node, each))
-        is_copying = any(name.endswith("-future") for name in names)
-        return (
-            world.cluster.describe_down_nodes()
-            or world.cluster.describe_unavailable()
-            or describe_damage(world)
-            or ("a log is still being copied" if is_copying else "")
-        )
-
-    nodes = [world.cluster.nodes[each] for each in world.brokers]
+    """End the faults that are still armed, and wait for all repairs."""
     for node in world.cluster.nodes.values():
         node.disk.heal()
         node.disk.cancel_crash()
-    await world.cluster.until(3 * RECOVERY_TIMEOUT_S, describe_obstacle)
+    await world.cluster.until(
+        3 * RECOVERY_TIMEOUT_S, lambda: world.describe_unrecovered() or describe_damage(world)
+    )
 
 
-def _listing(node: BrokerNode, directory: str) -> list[str]:
-    return list(node.disk.names.directory(directory).names)
+def is_moving(world: World) -> bool:
+    """Return whether a log is changing its directory, so that a backup could have it twice."""
+    disks = (world.cluster.nodes[each].disk for each in world.brokers)
+    names = (
+        name for disk in disks for each in DATA_DIRS for name in disk.names.directory(each).names
+    )
+    return any(name.endswith("-future") for name in names)
 
 
 @asynccontextmanager
@@ -235,6 +230,8 @@ async def set_one_broker_back(world: World, random: Random) -> None:
     The other replicas have all records, so none may be lost.
     """
     await until_healthy(world)
+    if is_moving(world):
+        return
     node = world.cluster.nodes[node_id := pick(random, world.brokers)]
     files = copy_directories(node)
     await asyncio.sleep(0.5 + 2 * random())

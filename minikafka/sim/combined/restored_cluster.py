@@ -43,6 +43,8 @@ class RestoredCluster(Part):
 
     async def _copy(self, world: World, random: Random) -> None:
         await file_actions.until_healthy(world)
+        if file_actions.is_moving(world):
+            return
         world.log_event("all nodes are copied")
         self._committed = list(world.ledger.required([MAIN]))
         for node_id, node in world.cluster.nodes.items():
