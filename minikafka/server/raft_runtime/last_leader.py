@@ -42,4 +42,5 @@ def _sender_id(event: Event) -> int | None:
             return request.topics[0].partitions[0].replica_id
         case BeginQuorumEpochRequest() | EndQuorumEpochRequest() as request:
             return request.topics[0].partitions[0].leader_id
-    return None
+        case _:
+            return None
