@@ -127,7 +127,7 @@ async def start_other_cluster():
 
 
 @simulated(3)
-async def test_stale_name_does_not_move_a_client_to_another_cluster(world, ids):
+async def test_stale_name_does_not_move_a_client_to_another_cluster(world, ids, caplog):
     await world.create((1,))
     await start_other_cluster()
     names = Names()
@@ -136,6 +136,7 @@ async def test_stale_name_does_not_move_a_client_to_another_cluster(world, ids):
     async with Producer("b2:9092") as producer, asyncio.timeout(20):
         await producer.send("t", b"one")
     assert await world.stored() == [b"one"]
+    assert "the cluster id changed" not in caplog.text
 
 
 @pytest.mark.parametrize("bootstrap_follows", [True, False])
@@ -222,3 +223,14 @@ async def test_new_voter_learns_the_cluster_id_although_a_name_hangs(world):
         new = settings("b1:1")
         found = await find_cluster_id(new, ChannelBuilder())
         assert found == derived_cluster_id(new.controller_quorum_voters)
+
+
+@simulated(1)
+async def test_client_uses_the_new_address_behind_its_bootstrap_name(world):
+    names = Names()
+    names.targets["app", "entry"] = "b1"
+    async with Admin("entry:9092") as admin:
+        await start_other_cluster()
+        world.nodes[0].crash(power=False)
+        names.targets["app", "entry"] = "other"
+        assert await admin.list_topics() == ["t"]
