@@ -12,9 +12,10 @@ from minikafka.server.api.connection import api_versions
 from minikafka.server.raft_runtime.cluster_id import derived_cluster_id, find_cluster_id
 from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.server.settings.broker import BrokerSettings
-from minikafka.sim.cluster.topologies import NodePlan, make_nodes
+from minikafka.sim.node import BrokerNode
 from minikafka_client import Admin, Consumer, NewTopic, Producer
 
+OTHER_CLUSTER = "another-cluster-00000A"
 SHORT_LAG = {"replica.lag.time.max.ms": "4000"}
 
 
@@ -117,8 +118,14 @@ async def test_second_ip_address_is_used_if_the_first_is_stale(world):
 
 async def start_other_cluster():
     """Start a cluster with the node id 1 on the machine `other`, with its own topic."""
-    plans = (NodePlan(1, "other", True, True),)
-    (node,) = make_nodes(asyncio.get_running_loop(), plans, {}, dynamic_voters=False)
+    settings = {
+        "node.id": "1",
+        "process.roles": "broker,controller",
+        "listeners": "PLAINTEXT://other:9092,CONTROLLER://other:9093",
+        "controller.listener.names": "CONTROLLER",
+        "controller.quorum.voters": "1@other:9093",
+    }
+    node = BrokerNode(asyncio.get_running_loop(), "other", settings, cluster_id=OTHER_CLUSTER)
     node.start()
     await until_serving([node])
     async with Admin("other:9092") as admin:
@@ -136,6 +143,7 @@ async def test_stale_name_does_not_move_a_client_to_another_cluster(world, ids, 
     async with Producer("b2:9092") as producer, asyncio.timeout(20):
         await producer.send("t", b"one")
     assert await world.stored() == [b"one"]
+    assert "expected broker 1 of cluster" in caplog.text
     assert "the cluster id changed" not in caplog.text
 
 
