@@ -65,7 +65,7 @@ class Sender:
         self._flight_bytes = 0
         self._wire: deque[Item] = deque()
         self._stalled_until = 0.0
-        self._paused = self._flush_posted = self._stopped = False
+        self._paused = self._flush_posted = self._stopped = self._discards = False
 
     def write(self, data: Any) -> None:
         """Add `data` to the connection's write buffer, to be sent after the current event loop
@@ -86,6 +86,15 @@ class Sender:
     def send_end(self, *, reset: bool) -> None:
         """Send a FIN, or an RST if `reset` is true, after the data that the kernel has accepted."""
         self._send(_HEADER_BYTES, reset_error() if reset else None)
+
+    def discard_on_close(self) -> None:
+        """Make `abort` drop the data in transit, as `SO_LINGER` with a timeout of 0 does."""
+        self._discards = True
+
+    def abort(self) -> None:
+        """End the connection with a FIN or an RST, either of which a real kernel may send."""
+        self.is_silent = self._discards
+        self.send_end(reset=self._random() < 0.5 or self._discards)
 
     def stop(self) -> None:
         """Stop sending, and drop the data that the kernel has not accepted."""

@@ -39,12 +39,10 @@ class SimTransport(asyncio.Transport):
         self.peer_machine = peer_machine
         self._process = process
         self._loop = process.loop
-        self._random = link.random
         self._sender = Sender(process, number, link, self._flushed)
         self._receiver = Receiver(process, link, self)
         self._protocol: asyncio.BaseProtocol | None = None
         self._closing = self._lost = self._end_wanted = self._end_sent = False
-        self._discards = False
         process.transports[self] = None
 
     def pair(self, peer: "SimTransport") -> None:
@@ -133,19 +131,15 @@ class SimTransport(asyncio.Transport):
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         if name == DISCARD_ON_CLOSE:
-            return self._discard_on_close
+            return self._sender.discard_on_close
         return self.abort if name == DISCONNECT else super().get_extra_info(name, default)
-
-    def _discard_on_close(self) -> None:
-        self._discards = True
 
     def abort(self) -> None:
         """Close the connection immediately. As with real kernels, the peer sees either a reset or a
         normal close.
         """
         if not self._lost:
-            self._sender.is_silent = self._discards
-            self._sender.send_end(reset=self._random() < 0.5 or self._discards)
+            self._sender.abort()
             self.lose(None)
 
     def write(self, data: Any) -> None:
