@@ -24,7 +24,7 @@ AREAS = {
     "replication": """
         */*replica* */*fetch* */*damage* cluster/throttled_move cluster/node_rejoin
         cluster/cluster_kills simulation/lost_* simulation/full_nodes simulation/log_checker
-        simulation/hopeless_repairs
+        simulation/hopeless_repairs simulation/late_requests
     """,
     "quorum": """
         */*raft* */*quorum* */*controller* */*metadata* */*voter* unit/state_machine/*
