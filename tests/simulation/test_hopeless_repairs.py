@@ -70,18 +70,21 @@ def test_follower_rejoins_while_its_copies_fail_despite_free_space():
     run(scenario, SETTINGS)
 
 
-def test_leadership_reaches_the_only_intact_replica_and_the_others_rejoin():
+def test_leadership_stays_with_the_only_intact_replica():
     async def scenario(world, first, second, third):
         for node_id in (first, second):
             await delete_oldest_segments(world, node_id, 1)
-        await assert_steady(world, [first, second, third])
-        async with Admin(world.cluster.bootstrap) as admin:
-            await admin.elect_leaders([TopicPartition("t", 0)])
-        await asyncio.sleep(3)
-        await assert_steady(world, [first, second, third])
+        await assert_steady(world, [second, third])
         assert (world.partition.leader, await world.read()) == (third, VALUES)
+        await world.stop(third)
+        await world.until(lambda: world.partition.leader == first)
+        await assert_steady(world, [first, second])
+        await world.start(third)
+        await world.until(lambda: world.partition.leader == third)
+        await asyncio.sleep(3)
+        await assert_steady(world, [second, third])
 
-    run(scenario, SETTINGS)
+    run(scenario, SETTINGS | {"leader.imbalance.check.interval.seconds": "2"})
 
 
 def test_replicas_that_all_lack_their_start_accept_writes_and_name_the_cure(caplog):

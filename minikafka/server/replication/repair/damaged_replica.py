@@ -175,7 +175,10 @@ class DamagedReplica:
         if len(intact) >= partition.effective_min_isr:
             return True
         if found.leader in intact:
-            return self._has_room()
+            # Each preferred election would make the first replica lead and hand over again.
+            is_preferred = found.replicas[0] == partition.node_id
+            is_spare = found.can_spare(partition.node_id, partition.effective_min_isr)
+            return self._has_room() or (is_preferred and is_spare)
         # A leader that knows of its damage is about to hand over, but not to this replica.
         damage = self._damage_on(found.leader)
         return bool(intact) and damage is not None and damage.failed_offset is None
