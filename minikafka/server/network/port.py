@@ -189,7 +189,7 @@ async def _available_addresses(new_protocol: NewProtocol, host: str) -> list[str
     found = await loop.getaddrinfo(host, 0, type=socket.SOCK_STREAM)
     for address in dict.fromkeys(str(each[4][0]) for each in found):
         try:
-            (await loop.create_server(new_protocol, address, 0, start_serving=False)).close()
+            (await _bind_one_number(new_protocol, address, 0)).close()
         except OSError as error:
             if error.errno not in _NO_SUCH_ADDRESS:
                 raise
@@ -222,6 +222,8 @@ async def _bind_one_number(
         if len(set(numbers)) == 1:
             return bound
         bound.close()
+        if not numbers:  # The event loop skips each address whose family the kernel lacks.
+            raise OSError(errno.EAFNOSUPPORT, f"this machine cannot bind on any address of {host}")
         wanted = numbers[attempt % len(numbers)]
     raise OSError(errno.EADDRINUSE, f"no port is free on all addresses of {host!r}")
 

@@ -13,11 +13,13 @@ from minikafka.server.network.port import bind
 FOREIGN = ["2001:db8::1", "192.0.2.1"]
 
 
-def bound_hosts(addresses, port=0):
+def bound_hosts(addresses, port=0, *, has_ipv6=True):
     class Loop(asyncio.SelectorEventLoop):
         async def getaddrinfo(self, host, port, **_):
             found = (socket.getaddrinfo(each, port, type=socket.SOCK_STREAM) for each in addresses)
-            return [entries[0] for entries in found]
+            # No socket has the family AF_UNSPEC, as none has AF_INET6 in a kernel without IPv6.
+            missing = {} if has_ipv6 else {socket.AF_INET6: socket.AF_UNSPEC}
+            return [(missing.get(family, family), *rest) for (family, *rest), *_ in found]
 
     async def hosts():
         with closing(await bind(asyncio.Protocol, "name", port)) as server:
@@ -34,6 +36,11 @@ def test_name_is_bound_on_the_addresses_that_the_machine_has():
 def test_name_without_an_address_of_the_machine_fails():
     with pytest.raises(OSError, match="bind on"):
         bound_hosts(FOREIGN)
+
+
+def test_name_fails_if_the_kernel_lacks_the_family_of_its_address():
+    with pytest.raises(OSError, match="bind on"):
+        bound_hosts(FOREIGN[:1], has_ipv6=False)
 
 
 def test_port_that_is_in_use_on_the_remaining_address_fails():
