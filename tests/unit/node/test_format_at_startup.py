@@ -62,7 +62,10 @@ def test_joining_node_without_a_cluster_id_is_formatted_later(tmp_path):
     [
         (ALONE, "--standalone --other=secret", "the option --other is not supported$"),
         (ALONE, "--stand", "the option --stand is not supported"),
-        (ALONE, "--add-scram SCRAM-SHA-256=[name=a,password=my secret]", "belongs to no option$"),
+        (ALONE, "--standalone secret", "belongs to no option$"),
+        (ALONE, "--add-scram SCRAM-SHA-256=[name=a,password=my secret]", "contains a space$"),
+        (ALONE, "--add-scram SCRAM-SHA-256=[name=a,password=my --secret]", "contains a space$"),
+        (ALONE, "--add-scram SCRAM-SHA-256:a:secret", "needs the form"),
         (ALONE, "--add-scram 'secret", "a quotation mark is not closed$"),
         (ALONE, "--feature", "--feature: expected one argument"),
         (ALONE, "--feature nothing=1", "Unsupported feature: nothing"),
@@ -72,8 +75,9 @@ def test_joining_node_without_a_cluster_id_is_formatted_later(tmp_path):
     ],
 )
 def test_invalid_options_change_nothing(tmp_path, values, arguments, message):
-    with pytest.raises(StorageError, match=f"^STORAGE_FORMAT_ARGS: .*{message}"):
+    with pytest.raises(StorageError, match=f"^STORAGE_FORMAT_ARGS: .*{message}") as raised:
         formatted(tmp_path, values, arguments)
+    assert "secret" not in str(raised.value)
     assert not any(tmp_path.iterdir())
 
 

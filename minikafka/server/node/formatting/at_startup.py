@@ -73,6 +73,12 @@ def _parse(arguments: str) -> Namespace:
         words = list(lexer)
     except ValueError:
         raise OptionError("a quotation mark is not closed") from None
+    # A space splits an unquoted password, and the parser's errors would quote the second part.
+    if any("SCRAM-SHA-" in word and not re.search(r"(?s)=\[.*]\s*$", word) for word in words):
+        raise OptionError(
+            "--add-scram needs the form MECHANISM=[name=…,password=…], within quotation marks if "
+            "it contains a space"
+        )
     parser = _Parser(add_help=False, allow_abbrev=False)
     add_format_options(parser)
     options, unknown = parser.parse_known_args(words)
