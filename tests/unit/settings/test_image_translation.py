@@ -11,6 +11,7 @@ from minikafka.server.settings.environment import has_variables
 from minikafka.server.settings.environment.mounts import MOUNT_TABLE
 from minikafka.server.settings.environment.translation import Sources, translate
 from minikafka.server.settings.jaas import read_entry
+from minikafka.server.settings.keys.sasl import system_properties
 from minikafka.server.settings.properties import parse_properties
 
 IMAGE = {"MINIKAFKA_IMAGE": "1"}
@@ -428,6 +429,11 @@ def test_written_properties_are_read_back_unchanged():
 def test_value_continues_after_a_backslash_at_the_end_of_a_line(text, expected):
     found = translated({"KAFKA_SSL_KEY_PASSWORD": text})
     assert (found.values["ssl.key.password"], found.ignored) == (expected, [])
+
+
+def test_java_option_continues_after_a_backslash_too():
+    options = {"KAFKA_OPTS": "-Da=/etc/\\\n  jaas.conf \\\n  -Db=c"}
+    assert system_properties(options) == {"a": "/etc/jaas.conf", "b": "c"}
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from minikafka.properties import join_continued_lines
 from minikafka.server.settings.declare import Declared, SettingError, optional, setting
 from minikafka.server.settings.kinds import BOOLEAN, INT, LIST, LONG, PASSWORD, PLUGIN, STRING
 
@@ -80,7 +81,7 @@ def system_properties(environ: Mapping[str, str]) -> dict[str, str]:
     """Extract the `-Dname=value` options from `KAFKA_OPTS` and the other variables with JVM
     options, splitting at spaces as Kafka's scripts do.
     """
-    text = " ".join(environ.get(variable, "") for variable in _JVM_VARIABLES)
+    text = " ".join(join_continued_lines(environ.get(name, "")) for name in _JVM_VARIABLES)
     words = (word.strip("\"'") for word in text.split())
     pairs = (word[2:].partition("=") for word in words if word.startswith("-D"))
     return {name: value.strip("\"'") for name, _, value in pairs}
