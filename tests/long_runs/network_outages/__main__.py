@@ -28,7 +28,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6))
     parser.add_argument("--faults", type=int, default=25, help="the number of faults to inject")
     parser.add_argument("--failover", action="store_true", help="measure with default timeouts")
-    parser.add_argument("--software", type=Software, default=Software.MINIKAFKA)
+    parser.add_argument("--software", type=Software, default="minikafka", help="or kafka")
     parser.add_argument("--keep", type=Path, help="keep the nodes' data and logs in this directory")
     options = parser.parse_args()
 
