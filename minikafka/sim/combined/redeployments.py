@@ -22,6 +22,8 @@ from minikafka.sim.runner import Part, Patches
 
 OWN_LISTENERS: Final = "a node connects only to the listeners that its settings name"
 _START_TIMEOUT_S: Final = 1.5
+_WITHOUT_A_VOTER: Final = ("change voters", "drop controller role", "wrong address")
+"""The faults that can leave the quorum without one of its voters until the operator acts."""
 
 
 async def name_bootstrap_servers(world: World) -> None:
@@ -142,9 +144,8 @@ async def _give_hosts(world: World, random: Random, hosts: dict[int, str]) -> No
     # A dynamic quorum that keeps its majority tells the other nodes where a controller has gone.
     can_tell = (
         world.cluster.parameters.dynamic_voters
-        and "change voters" not in world.parts
+        and all(each not in world.parts for each in _WITHOUT_A_VOTER)
         and all(node.host == node.machine.name for node in nodes.values())
-        and "wrong address" not in world.parts
         and 2 * sum(nodes[each].settings.is_controller for each in hosts)
         < sum(node.settings.is_controller for node in nodes.values())
     )
