@@ -5,7 +5,7 @@ cluster must then accept writes and commits, and serve what was committed when t
 """
 
 import asyncio
-from typing import Final
+from typing import Any, Final
 
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
@@ -86,7 +86,7 @@ class RestoredCluster(Part):
         """Write a record to each partition, read up to it with read_committed, and commit."""
         world = self._world
         bootstrap, got = world.cluster.bootstrap, set()
-        options = TIMEOUTS | {"start": "earliest", "on_out_of_range": "earliest"}
+        options: dict[str, Any] = TIMEOUTS | {"start": "earliest", "on_out_of_range": "earliest"}
         options |= {"isolation_level": "read_committed", "api_timeout_ms": API_TIMEOUT_MS}
         async with (
             asyncio.timeout(RECOVERY_TIMEOUT_S / 2),
