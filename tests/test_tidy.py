@@ -219,6 +219,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("*/coordinators/transaction_service.py", rules.imports, "coordinator_shard", _NOT_AT_START),
     ("*/replication/follower/fetcher_manager.py", rules.imports, "ReplicaFetcher", _NOT_AT_START),
     ("*/replication/repair/replica_repairs.py", rules.imports, "LeaderCopy", _NOT_AT_START),
+    ("*/replication/repair/replica_repairs.py", rules.imports, "PeerReports", _NOT_AT_START),
     ("*/replication/storage/log_cleaner.py", rules.imports, "compaction", _NOT_AT_START),
 )
 
