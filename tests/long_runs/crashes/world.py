@@ -215,7 +215,10 @@ class World:
         self.promised = 0
         self.start = min(self.start, offset)
         self.deleted = min(self.deleted, offset)
-        await self.directory.truncate_log_fully("t", 0, offset)
+        if second % 2 and offset < self.log.segments.base_offsets[0]:
+            await self.directory.truncate_log("t", 0, offset)  # This also discards the log.
+        else:
+            await self.directory.truncate_log_fully("t", 0, offset)
         await self._lead(0, 0)
         self.start = offset
         await self._flush(0, 0)

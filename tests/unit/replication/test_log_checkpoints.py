@@ -168,6 +168,17 @@ async def test_records_after_a_truncation_are_not_flushed_committed_or_compacted
     assert node.saved() == ([0, 3, 3, 0] if is_empty else [flushed, 3, 20, 20])
 
 
+@pytest.mark.parametrize("method", ["truncate_log", "truncate_log_fully"])
+async def test_nothing_counts_as_flushed_once_all_segments_are_discarded(method):
+    node = await Node().fill()
+    node.log.advance_log_start(40)
+    node.log.delete_old_segments(NOW_MS, 50)
+    await getattr(node.directory, method)(*KEY, 10)
+    assert (node.log.log_end_offset, node.saved()[0]) == (10, 0)
+    await node.checkpoint()
+    assert node.saved()[0] == 0
+
+
 async def test_periodic_checkpoints_do_not_starve_or_undo_a_truncation():
     node = await Node().fill()
     truncation = asyncio.ensure_future(node.directory.truncate_log(*KEY, 20))

@@ -350,6 +350,9 @@ class LogDirectory:
         the log has been appended to or closed.
         """
         log = self.logs[topic, partition]
+        if offset < log.segments.base_offsets[0]:
+            await self.truncate_log_fully(topic, partition, offset, is_wanted)
+            return
         preparing = log.reader.consistently(lambda: log.producers_after_truncation(offset))
         producers = await in_slices(while_valid(preparing, is_wanted))
         if not is_wanted():
