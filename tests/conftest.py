@@ -3,6 +3,7 @@
 import gc
 import os
 import sys
+import time
 from itertools import chain, zip_longest
 
 import pytest
@@ -23,6 +24,9 @@ def pytest_configure(config):
     for name in os.environ.keys() - environment.keys():
         del os.environ[name]
     os.environ.update(environment)
+    if sys.platform != "win32":
+        time.tzset()
+    os.umask(0o022)  # Some tests ask what another user may do with their files.
     # The tests run brokers in this process, so it raises the limit as a broker process does. With
     # macOS's default of 256, a broker would not use sendfile.
     raise_descriptor_limit()
