@@ -57,9 +57,11 @@ class Voter:
         self.kraft_versions = kraft_versions
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Voter) and all(
-            getattr(self, name) == getattr(other, name) for name in self.__slots__
-        )
+        return isinstance(other, Voter) and self._details() == other._details()
+
+    def _details(self) -> tuple[object, ...]:
+        # Apache Kafka does not keep the order of the endpoints when it stores them.
+        return self.node_id, self.directory_id, set(self.endpoints), self.kraft_versions
 
     def __hash__(self) -> int:
         return hash((self.node_id, self.directory_id))

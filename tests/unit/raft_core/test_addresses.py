@@ -234,3 +234,16 @@ def test_name_for_several_nodes_does_not_replace_a_working_address() -> None:
     book.failed(1, shared)
     book.failed(1, own)
     assert book.find(1, "SECURE") == own
+
+
+def test_order_of_stored_endpoints_needs_no_update(cluster: RaftCluster) -> None:
+    """Apache Kafka's leader stores them in any order, and appends a record for every request."""
+    for member in cluster.members[:3]:
+        member.ports["SECURE"] = member.port + 100
+    restart(cluster, cluster.members[:3], 5000)
+    before = cluster.committed_end
+    for member in cluster.members[:3]:
+        endpoints = member.node.voters.endpoints_of(member.node_id)
+        member.node.set_own_endpoints(endpoints[::-1])
+    cluster.run(cluster.now_ms + 5000)
+    assert cluster.committed_end == before
