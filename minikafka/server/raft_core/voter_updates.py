@@ -101,11 +101,12 @@ class VoterUpdates:
             self._respond(token, ErrorCode.NONE)
             return
         # The voter's next fetch waits behind this request, so the response cannot wait for long.
-        # It does not wait at all for an address that has already been slow or wrong.
+        # It does not wait at all for an address that has already been slow or wrong, nor with
+        # static voters, whose requests would delay the first commit after every election.
         probe, respond_by_ms = None, quorum.now_ms
         if earlier is not None and earlier.voter == voter:
             probe = earlier.probe
-        else:
+        elif quorum.voter_set_history.kraft_version > 0:
             respond_by_ms += quorum.timeouts.max_fetch_wait_ms
         probe = probe or self._changes.probe(voter)
         self._updates[voter.node_id] = _Update(voter, probe, token, respond_by_ms)

@@ -247,3 +247,17 @@ def test_order_of_stored_endpoints_needs_no_update(cluster: RaftCluster) -> None
         member.node.set_own_endpoints(endpoints[::-1])
     cluster.run(cluster.now_ms + 5000)
     assert cluster.committed_end == before
+
+
+def test_probes_do_not_delay_the_first_commits_of_a_static_quorums_leader() -> None:
+    """Each voter reports its address to each leader, and its next fetch waits behind that."""
+    cluster = RaftCluster(1, 3)
+    cluster.is_refusing = False
+    restart(cluster, cluster.members)
+    leader, voter = leader_of(cluster), followers_of(cluster)[0]
+    endpoints = [("CONTROLLER", "h", WRONG_PORT)]
+    entry = Voter(voter.node_id, voter.directory_id, endpoints, KRAFT_VERSIONS)
+    responses: list[Any] = []
+    update = update_raft_voter_request("cluster", leader.node.epoch, entry)
+    leader.step(RequestReceived(responses.append, update))
+    assert [each.error_code for each in responses] == [ErrorCode.REQUEST_TIMED_OUT]
