@@ -189,11 +189,12 @@ class Follower:
                 self._retry_later()
             return data.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER and not names_leader
         request_epoch = request.topics[0].partitions[0].current_leader_epoch
-        is_from_leader = isinstance(state, FollowerState) and state.leader_id == node_id
-        if is_from_leader and request_epoch == quorum.epoch:
-            assert isinstance(state, FollowerState)
+        if not isinstance(state, FollowerState) or request_epoch != quorum.epoch:
+            return False
+        # Only the leader serves fetches, so it is running even if it was asked under another id.
+        state.leader_refused_connection = False
+        if state.leader_id == node_id:
             self._leader_responded(state)
-            state.leader_refused_connection = False
             state.is_caught_up = quorum.can_write and self._apply_fetched(data)
             if not quorum.can_write:
                 quorum.learn_leaders_high_watermark(data.high_watermark)

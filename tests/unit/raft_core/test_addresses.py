@@ -261,3 +261,14 @@ def test_probes_do_not_delay_the_first_commits_of_a_static_quorums_leader() -> N
     update = update_raft_voter_request("cluster", leader.node.epoch, entry)
     leader.step(RequestReceived(responses.append, update))
     assert [each.error_code for each in responses] == [ErrorCode.REQUEST_TIMED_OUT]
+
+
+def test_new_observer_uses_a_bootstrap_server_as_soon_as_it_proves_to_be_the_leader() -> None:
+    cluster = RaftCluster(1, 2, voters=1)
+    leader, observer = cluster.members
+    leader.advertised_ports = {"CONTROLLER": WRONG_PORT}
+    restart(cluster, cluster.members)
+    cluster.voters = VoterSet(())
+    cluster.wipe(observer.node_id)
+    cluster.run(cluster.now_ms + 500)
+    assert observer.high_watermark == cluster.committed_end
