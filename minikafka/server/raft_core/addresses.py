@@ -97,6 +97,12 @@ class AddressBook:
             self._learned[node_id] = _Learned()
         return self._learned[node_id]
 
+    def is_configured(self, address: Address | None) -> bool:
+        """Return whether the settings name `address`, or name no controller at all."""
+        static = (address_on(voter.endpoints, self.listener_name) for voter in self._static_voters)
+        configured = {*static, *self._bootstrap_servers.values()} - {None}
+        return address in configured or not configured
+
     def is_missing(self, node_id: int) -> bool:
         """Return whether every known address of the node has failed."""
         failures = self._of(node_id).failures

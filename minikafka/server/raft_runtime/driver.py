@@ -254,7 +254,11 @@ class RaftDriver:
             return self._history.receive(event)
 
     def _require_same_cluster(self, event: ResponseReceived) -> None:
-        """Stop this node if too few voters share its cluster id to form a majority."""
+        """Stop this node if too few voters share its cluster id to form a majority.
+
+        Another cluster may have taken over the voters' former addresses. The node therefore stops
+        only if its settings lead to that cluster too.
+        """
         foreign_nodes, voters = self._foreign_nodes, self._node.voters
         if getattr(event.response, "error_code", 0) != ErrorCode.INCONSISTENT_CLUSTER_ID:
             foreign_nodes.pop(event.node_id, None)
@@ -267,6 +271,8 @@ class RaftDriver:
             _LOG.error("%s", evidence)
         committed = foreign_nodes[event.node_id] = self._history.committed.end_offset
         if sum(foreign_nodes.get(voter) != committed for voter in voters.ids) >= voters.majority:
+            return
+        if not self._node.addresses.is_configured(event.address):
             return
         if committed:
             raise HistoryConflictError(
