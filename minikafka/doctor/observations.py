@@ -173,7 +173,7 @@ class Directory(NamedTuple):
     the paths in or above the directory that the node's user cannot access, each with its owner.
     `strays` lists the name and size of each partition directory that the broker has renamed with
     the suffix `-stray`. `damage_files` lists the `.damaged` files of its segments.
-    `lost_offsets` maps the paths of logs to the offsets that they have lost as the only replica.
+    `lost_offsets` maps the names of logs to the offsets that they have lost as the only replica.
     """
 
     path: str

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from pathlib import PurePath
 from shlex import quote
 from typing import TYPE_CHECKING, Final
 
@@ -64,7 +63,7 @@ def judge_damage(state: ClusterState) -> Iterator[Finding]:
         yield from _segments_lost(
             f"Broker {broker_id}",
             {
-                f"{directory.path}/{partition_name(each)}": replica.lost_offsets
+                (directory.path, partition_name(each)): replica.lost_offsets
                 for directory in directories
                 for each, replica in sorted(directory.replicas.items())
                 if replica.lost_offsets
@@ -120,14 +119,12 @@ def _no_intact_copy(state: ClusterState, broker: int, partitions: list[TopicPart
     )
 
 
-def _segments_lost(node: str, lost_offsets: Mapping[str, str]) -> Iterator[Finding]:
-    """Yield a finding for `lost_offsets`, which maps the paths of logs to what they have lost."""
+def _segments_lost(node: str, lost_offsets: Mapping[tuple[str, str], str]) -> Iterator[Finding]:
+    """Yield a finding for `lost_offsets`, whose keys are (log directory, partition name)."""
     if not lost_offsets:
         return
-    names = tuple(PurePath(path).name for path in lost_offsets)
-    notes = dict.fromkeys(
-        f"{quote(str(PurePath(path).parent))}/*/{LOSS_NOTE_PREFIX}*" for path in lost_offsets
-    )
+    names = tuple(name for _, name in lost_offsets)
+    notes = dict.fromkeys(f"{quote(path)}/*/{LOSS_NOTE_PREFIX}*" for path, _ in lost_offsets)
     yield Finding(
         "segments-lost",
         f"{node} has lost records of {named('partition', names)}, because segment files were "
@@ -142,7 +139,11 @@ def _segments_lost(node: str, lost_offsets: Mapping[str, str]) -> Iterator[Findi
 
 def judge_known_damage(host: Host) -> Iterator[Finding]:
     """Yield findings for the damage and the losses that a stopped node has recorded."""
-    lost = {path: text for each in host.directories for path, text in each.lost_offsets.items()}
+    lost = {
+        (each.path, name): text
+        for each in host.directories
+        for name, text in each.lost_offsets.items()
+    }
     yield from _segments_lost("The node", lost)
     if paths := tuple(path for each in host.directories for path in each.damage_files):
         yield Finding(

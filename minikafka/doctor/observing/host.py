@@ -202,7 +202,7 @@ def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Pat
                 if entry.name.rpartition("-")[2].isdigit():  # The log is not deleted or a copy.
                     marks += [entry / name for name in names if name.endswith(DAMAGE_SUFFIX)]
                     if losses := noted_losses(names):
-                        lost_offsets[str(entry)] = describe_losses(losses)
+                        lost_offsets[entry.name] = describe_losses(losses)
     return found._replace(
         partition_count=partition_count,
         segment_count=segment_count,
