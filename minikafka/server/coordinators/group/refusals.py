@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
 from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
-from minikafka.server.coordinators.group.kinds import MODERN_GROUP_RECORDS
+from minikafka.server.coordinators.group.kinds import MODERN_GROUP_RECORDS, group_type
 from minikafka.server.coordinators.group.state import JOIN, SYNC
 
 if TYPE_CHECKING:
@@ -34,6 +34,7 @@ def roll_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
     for record in decision.records:
         key: Any = record.key
         if key.api_key in MODERN_GROUP_RECORDS:
+            _forget_refused_member(state, key)
             if key.group_id not in state.modern_groups:
                 state.forget_modern_group(key.group_id)
             elif key.group_id in state.groups:
@@ -45,6 +46,14 @@ def roll_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
                 _restore_classic_group(state, group, now)
             elif _is_first(record.value):
                 _forget(state, group, decision)
+
+
+def _forget_refused_member(state: GroupsState, key: Any) -> None:
+    """Forget the connection of a member whose record was rejected, unless it had joined before."""
+    if type(key) is group_type(key.api_key).kind.records.member_key:
+        group = state.modern_groups.get(key.group_id)
+        if group is None or key.member_id not in group.members:
+            state.connections.forget(key.group_id, key.member_id)
 
 
 def _is_first(value: object) -> bool:

@@ -58,6 +58,8 @@ def _replay_modern_group(state: GroupsState, record: CoordinatorRecord) -> None:
         state.groups.pop(key.group_id, None)
         group = state.modern_groups[key.group_id] = wanted(key.group_id)
     group.replay(record)
+    if record.value is None and type(key) is group.kind.records.member_key:
+        state.connections.forget(key.group_id, key.member_id)
     if record.value is None and type(key) is group.kind.records.epoch_key:
         state.forget_modern_group(key.group_id)
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
-    from minikafka.server.coordinators.group.classic.member import Client, Member
+    from minikafka.server.coordinators.group.classic.member import Member
     from minikafka.server.coordinators.group.consumer.pattern_search import PatternSearch
     from minikafka.server.coordinators.group.modern.group import ModernGroup
     from minikafka.server.coordinators.group.modern.member import ModernMember
@@ -85,8 +85,8 @@ class GroupsState:
         """
         self.task_offsets: dict[str, TaskOffsets] = {}
         """The task offsets that the members of each streams group have reported, by group id."""
-        self.connections: dict[str, MemberConnections] = {}
-        """The connections of the members of each consumer, share and streams group."""
+        self.connections = MemberConnections()
+        """The connections of the members of consumer, share and streams groups."""
         self.searches: dict[str, PatternSearch] = {}
         """Each consumer group's latest search for topics that match its patterns. The search may
         still be running.
@@ -143,17 +143,6 @@ class GroupsState:
         """Remove a consumer, share or streams group and its in-memory state."""
         for by_group in (self.modern_groups, self.searches, self.announcements, self.task_offsets):
             by_group.pop(group_id, None)
-        self.connections.pop(group_id, None)
-
-    def may_have_missed_response(
-        self, group: ModernGroup[Any], member_id: str, client: Client
-    ) -> bool:
-        """Record the connection of a member's heartbeat, and return whether the response must
-        repeat the assignment because a late heartbeat may have received it instead.
-        """
-        if group.group_id not in self.connections:
-            self.connections[group.group_id] = MemberConnections()
-        return self.connections[group.group_id].note(member_id, client, group.members)
 
     def new_member_id(self, prefix: str) -> str:
         """Generate a member id that starts with `prefix`, which is a client id or instance id.

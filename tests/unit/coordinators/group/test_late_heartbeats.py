@@ -60,8 +60,17 @@ def test_new_connection_alone_does_not_repeat_the_assignment(bench: Bench) -> No
 
 
 def test_connections_of_former_members_are_forgotten(bench: Bench) -> None:
-    for number in range(50):
-        member = ConsumerMember(bench, f"m{number}")
+    members = [ConsumerMember(bench, f"m{number}") for number in range(5)]
+    for member in members:
         member.beat()
+    assert len(bench.shard.state.connections) == 5
+    for member in members:
         member.beat(member_epoch=-1)
-    assert len(bench.shard.state.connections["g"]._recent) <= 3
+    assert not bench.shard.state.connections
+
+
+def test_connection_is_forgotten_if_the_join_cannot_be_written(bench: Bench) -> None:
+    ConsumerMember(bench, "a").beat()
+    bench.refuses = True
+    ConsumerMember(bench, "b").beat()
+    assert len(bench.shard.state.connections) == 1

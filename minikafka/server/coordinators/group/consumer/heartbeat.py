@@ -83,7 +83,7 @@ def heartbeat(
         ),
     )
     if (
-        state.may_have_missed_response(draft.group, member.member_id, client)
+        state.connections.note_heartbeat(request.group_id, member.member_id, client)
         or before is None
         or is_behind
         or _is_full_request(request)

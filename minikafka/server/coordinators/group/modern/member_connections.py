@@ -10,35 +10,38 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from minikafka.server.coordinators.group.classic.member import Client
 
 _REMEMBERED_COUNT: Final = 8
 
 
 class MemberConnections:
-    """The connections on which the members of one group have sent their latest heartbeats."""
+    """The connections on which the members of groups have sent their latest heartbeats."""
 
     __slots__ = ("_recent",)
 
     def __init__(self) -> None:
-        self._recent: dict[str, list[tuple[str, int]]] = {}  # The latest connection comes last.
+        # Each key is a group id and a member id. The latest connection comes last.
+        self._recent: dict[tuple[str, str], list[tuple[str, int]]] = {}
 
-    def note(self, member_id: str, client: Client, member_ids: Collection[str]) -> bool:
-        """Record a heartbeat, and return whether it continues a connection after the member was
-        answered on another one. `member_ids` are the group's current members.
+    def __len__(self) -> int:
+        return len(self._recent)
+
+    def note_heartbeat(self, group_id: str, member_id: str, client: Client) -> bool:
+        """Record a heartbeat, and return whether its response must repeat the assignment.
+
+        That is the case if the member returns to a connection after it was answered on another one.
         """
-        connection, recent = (client.host, client.port), self._recent.get(member_id)
-        if recent is None:
-            if len(self._recent) > 2 * len(member_ids):
-                self._recent = {
-                    key: each for key, each in self._recent.items() if key in member_ids
-                }
-            self._recent[member_id] = [connection]
-            return False
+        connection = client.host, client.port
+        recent = self._recent.setdefault((group_id, member_id), [connection])
         if recent[-1] == connection:
             return False
-        others = [each for each in recent if each != connection]
-        self._recent[member_id] = [*others, connection][-_REMEMBERED_COUNT:]
-        return len(others) < len(recent)
+        has_returned = connection in recent
+        if has_returned:
+            recent.remove(connection)
+        recent.append(connection)
+        del recent[:-_REMEMBERED_COUNT]
+        return has_returned
+
+    def forget(self, group_id: str, member_id: str) -> None:
+        self._recent.pop((group_id, member_id), None)

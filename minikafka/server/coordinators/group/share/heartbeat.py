@@ -86,7 +86,7 @@ def heartbeat(
         group_id, group.kind.heartbeat_interval_key
     )
     if (
-        state.may_have_missed_response(draft.group, member_id, client)
+        state.connections.note_heartbeat(group_id, member_id, client)
         or request.subscribed_topic_names is not None
         or before is None
         or not assignment.has_same_partitions(before.assignment)

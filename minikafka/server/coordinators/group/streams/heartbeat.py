@@ -115,7 +115,7 @@ def heartbeat(
         membership.set_assignment(state, draft, member, reached, now)
     state.extend_modern_session(draft.group, member, now.monotonic_ms)
     response = _response(state, draft.group, request, before, delayed_by, owned)
-    if state.may_have_missed_response(draft.group, member_id, client):
+    if state.connections.note_heartbeat(request.group_id, member_id, client):
         _add_tasks(response, draft.group.members[member_id].assignment.partitions)
     if client.version >= _MISSING_TAGS_SINCE:
         response.status = [*(response.status or ()), *_missing_tags(draft.group, member)]
