@@ -52,7 +52,7 @@ class Sender:
         self.protocol: asyncio.BaseProtocol | None = None
         self.buffered_bytes = 0
         self.high_water, self.low_water = HIGH_WATER, HIGH_WATER // 4
-        self.is_silent = False
+        self.is_silent = self.discards_on_close = False
         self._process = process
         self._loop = process.loop
         self._number = number
@@ -65,7 +65,7 @@ class Sender:
         self._flight_bytes = 0
         self._wire: deque[Item] = deque()
         self._stalled_until = 0.0
-        self._paused = self._flush_posted = self._stopped = self._discards = False
+        self._paused = self._flush_posted = self._stopped = False
 
     def write(self, data: Any) -> None:
         """Add `data` to the connection's write buffer, to be sent after the current event loop
@@ -88,13 +88,13 @@ class Sender:
         self._send(_HEADER_BYTES, reset_error() if reset else None)
 
     def discard_on_close(self) -> None:
-        """Make `abort` drop the data in transit, as `SO_LINGER` with a timeout of 0 does."""
-        self._discards = True
+        """Drop the data in transit at an abort or a crash, as a `SO_LINGER` time of 0 does."""
+        self.discards_on_close = True
 
     def abort(self) -> None:
         """End the connection with a FIN or an RST, either of which a real kernel may send."""
-        self.is_silent = self._discards
-        self.send_end(reset=self._random() < 0.5 or self._discards)
+        self.is_silent = self.discards_on_close
+        self.send_end(reset=self._random() < 0.5 or self.discards_on_close)
 
     def stop(self) -> None:
         """Stop sending, and drop the data that the kernel has not accepted."""

@@ -84,11 +84,12 @@ class SimTransport(asyncio.Transport):
     def die(self, *, reset: bool) -> None:
         """Close the connection because its process has died.
 
-        With `reset`, the peer receives the data that the kernel had accepted, followed by a reset.
-        After a power loss, the peer receives nothing until the machine has rebooted.
+        With `reset`, the peer receives the data that the kernel had accepted, unless the socket
+        discards it, and then a reset. After a power loss, the peer receives nothing until the
+        machine has rebooted.
         """
         self._disconnect()
-        self._sender.is_silent = not reset
+        self._sender.is_silent = not reset or self._sender.discards_on_close
         if reset:
             self._sender.send_end(reset=True)
         else:

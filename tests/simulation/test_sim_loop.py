@@ -9,6 +9,7 @@ from functools import partial
 import pytest
 from harness.waiting import eventually
 
+from minikafka.runtime.disconnecting import discard_on_close
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.errors import Deadlock, SimulationError, VirtualTimeout
 from minikafka.sim.loop import SimLoop, simulation
@@ -287,6 +288,25 @@ def test_connections_resume_at_their_own_times_after_a_cut(backs_off: bool) -> N
 
         loop.run_until_complete(loop.machine("server").start(listen))
         loop.run_until_complete(loop.machine("client").start(run))
+
+
+@pytest.mark.parametrize("discards", [False, True])
+def test_killed_process_still_delivers_unless_its_socket_discards(discards: bool) -> None:
+    with simulation() as loop:
+
+        async def run() -> bytes:
+            client, server = await connect(loop, loop.machine("client"), loop.machine("server"))
+            if discards:
+                discard_on_close(client.transport)
+            loop.network.cut("client", "server")
+            client.transport.write(b"late")
+            await asyncio.sleep(1)
+            loop.machine("client").crash(power=False)
+            loop.network.heal("client", "server")
+            await eventually(lambda: server.lost_at_s)
+            return server.data
+
+        assert loop.run_until_complete(run()) == (b"" if discards else b"late")
 
 
 def test_cut_can_reset_connections() -> None:
