@@ -17,9 +17,10 @@ from minikafka.server.metadata.directory_ids import UNASSIGNED
 from minikafka.server.metadata.features import SUPPORTED
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT
+from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.transactions.client import ProtocolClient
 from minikafka.sim.transactions.producer import TransactionalProducer
-from minikafka_client import Admin, Consumer, NewTopic
+from minikafka_client import Admin, Consumer, NewTopic, Producer
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -139,3 +140,39 @@ def test_abandoned_marker_does_not_end_the_next_v1_transaction() -> None:
         assert [record.value for record in records] == [b"committed", b"committed too"]
 
     run("1+3", {"request.timeout.ms": "500", "transaction.state.log.min.isr": "1"}, scenario)
+
+
+def test_abandoned_isr_expansion_does_not_take_effect_after_its_retry_was_refused() -> None:
+    async def scenario(cluster: SimCluster) -> None:
+        network, controller = cluster.loop.network, cluster.nodes[CONTROLLER].machine.name
+        (leader,) = partitions_of(cluster.nodes[1].broker)
+        follower = cluster.nodes[2].broker._server
+        async with Producer(cluster.bootstrap) as producer:
+            network.cut("b2", "b1")
+            await producer.send("t", b"removes the follower from the ISR")
+            await cluster.until(5, lambda: "" if leader.isr == {1} else "the ISR is full")
+
+            network.cut("b1", controller, both=False)
+            network.heal("b2", "b1")
+            await cluster.until(5, lambda: "" if leader.pending_isr else "nothing is proposed")
+            for flow in network.link("b1", controller).flows:
+                flow.resumes_at = cluster.loop.now + 15
+            network.cut("b2", "b1")
+            follower.request_fencing(True)
+            await asyncio.sleep(1)
+            network.heal("b1", controller, both=False)
+            await cluster.until(5, lambda: "no refusal" if leader.pending_isr else "")
+            await producer.send("t", b"is committed without the follower")
+            await producer.flush()
+        assert leader.high_watermark == 2
+        partition_epoch = leader.partition_epoch
+        follower.request_fencing(False)
+        await asyncio.sleep(20)
+        assert cluster.metadata.image.partition("t", 0).partition_epoch == partition_epoch
+
+    settings = {
+        "broker.session.timeout.ms": "60000",
+        "controller.socket.timeout.ms": "500",
+        "replica.lag.time.max.ms": "1000",
+    }
+    run("1+3", settings, scenario)

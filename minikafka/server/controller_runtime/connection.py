@@ -84,6 +84,9 @@ class ControllerConnection:
                 timeout_s=self._timeout_s,
                 expected=leader,
             )
+            # An AlterPartition that arrived after its retry was refused could still succeed, and
+            # add a follower to the ISR that the high watermark no longer waits for.
+            self._channel.discard_on_close()
             return self._channel
 
     def close(self) -> None:
