@@ -71,14 +71,16 @@ def _start(loop: asyncio.AbstractEventLoop, host: str) -> _Lookup:
     "".encode("idna")
 
     def work() -> None:
+        # If a patched resolver raises another error, the callers must not wait forever.
+        answer: list[Any] | OSError | ValueError = OSError("the resolver failed")
         try:
             answer = getaddrinfo(host, None, type=socket.SOCK_STREAM)
         except (OSError, ValueError) as error:
             answer = error
         finally:
             del _RUNNING[lookup]
-        with suppress(RuntimeError):  # The loop has been closed.
-            loop.call_soon_threadsafe(lookup.set_result, answer)
+            with suppress(RuntimeError):  # The loop has been closed.
+                loop.call_soon_threadsafe(lookup.set_result, answer)
 
     _RUNNING[lookup] = host, loop.time()
     try:

@@ -66,6 +66,16 @@ async def test_no_answer_is_cached(names):
     assert raised.value.errno == socket.EAI_NONAME
 
 
+async def test_unexpected_error_of_the_resolver_fails_the_lookup(names, monkeypatch):
+    def forbidden(*_, **__):
+        raise RuntimeError("a test plugin forbids lookups")
+
+    monkeypatch.setattr(socket, "getaddrinfo", forbidden)
+    monkeypatch.setattr(threading, "excepthook", lambda _: None)
+    with pytest.raises(OSError, match="the resolver failed"):
+        await asyncio.wait_for(look_up("broker"), 30)
+
+
 async def test_hanging_lookup_is_repeated_in_a_few_threads(names, monkeypatch):
     monkeypatch.setattr(name_lookups, "_REPEAT_AFTER_S", 0.001)
     names.hanging_count = 1
