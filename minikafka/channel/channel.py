@@ -212,10 +212,10 @@ class Channel(FrameReceiver):
     def check_identity(self, response: Message) -> bool:
         """Close the connection if a response shows the wrong node. Callers of `submit` call this.
 
-        Return whether the response may be used, which is true unless it describes another cluster.
+        Return whether the response may be used, which is true unless it is from another cluster.
         """
         identity = self.identity
-        if identity is None or identity.is_confirmed:
+        if identity is None:
             return True
         other_cluster = identity.other_cluster(response)
         evidence = other_cluster or identity.other_node(response, self._loop.time())

@@ -6,12 +6,16 @@ it must end. A node that implements KIP-1242 refuses it in the handshake. With a
 responses are the only evidence. This module does no I/O.
 """
 
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Sequence
+from functools import cache
 from typing import Any, Final, NamedTuple
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.types import Message, Struct
+from minikafka.protocol.types import FRESH, Message, Struct
+
+RAFT_CLIENT: Final = "raft-client-"
+"""The start of the client id with which a node sends Raft requests, as in Kafka."""
 
 _DENIED_FOR_S: Final = 3.0
 _DENIALS: Final = 3
@@ -25,13 +29,22 @@ _LEADER_ERRORS: Final = _ROLE_ERRORS | {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode.UNKNOWN_TOPIC_ID,
 }
-_TO_LEADERS: Final = frozenset(
-    {ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.LIST_OFFSETS, ApiKey.SHARE_FETCH}
-)
+_DENIALS_BY_API: Final[dict[int, frozenset[ErrorCode]]] = {
+    ApiKey.PRODUCE: _LEADER_ERRORS,
+    ApiKey.FETCH: _LEADER_ERRORS,
+    ApiKey.LIST_OFFSETS: _LEADER_ERRORS,
+    ApiKey.SHARE_FETCH: _LEADER_ERRORS,
+    # The active controller of another cluster does not know the broker.
+    ApiKey.BROKER_HEARTBEAT: _ROLE_ERRORS
+    | {ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED},
+}
 _TO_VOTERS: Final = frozenset(
     {ApiKey.VOTE, ApiKey.BEGIN_QUORUM_EPOCH, ApiKey.END_QUORUM_EPOCH, ApiKey.FETCH}
 )
-_DESCRIPTIONS: Final = frozenset({ApiKey.METADATA, ApiKey.DESCRIBE_CLUSTER})
+_SHOW_THE_CLUSTER: Final = frozenset(
+    {ApiKey.METADATA, ApiKey.DESCRIBE_CLUSTER, ApiKey.BROKER_REGISTRATION}
+)
+_OTHER_CLUSTER: Final = "a node of another cluster answered"
 _KEY_FIELDS: Final = ("name", "topic_id", "group_id", "index", "partition", "partition_index")
 
 
@@ -69,35 +82,44 @@ class IdentityCheck:
     def __init__(self, expected: ExpectedNode, *, is_confirmed: bool) -> None:
         self.expected = expected
         self.is_confirmed = is_confirmed
-        """Whether the node has compared the ids, so that its responses need no check."""
+        """Whether the node has compared the ids, so that its errors are no evidence."""
         self._denied: set[tuple[Any, ...]] = set()
         self._count = 0
         self._first_at = self._last_at = 0.0
 
-    def other_cluster(self, response: Message) -> str | None:
-        """Return the evidence if a response describes another cluster, and must not be used."""
-        if response.api_key not in _DESCRIPTIONS:
+    def other_cluster(self, response: Any) -> str | None:
+        """Return the evidence if a response comes from another cluster, and must not be used."""
+        if response.api_key not in _SHOW_THE_CLUSTER:
             return None
-        found = getattr(response, "cluster_id", None)
+        if response.api_key == ApiKey.BROKER_REGISTRATION:
+            is_other = response.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
+            return _OTHER_CLUSTER if is_other else None
+        found = response.cluster_id
         is_other = found and found != self.expected.cluster_id
         return f"a node of cluster {found} answered" if is_other else None
 
     def other_node(self, response: Message, now: float) -> str | None:
         """Return the evidence if a response, with those before it, shows the wrong node."""
-        if response.api_key in _DESCRIPTIONS:
+        if self.is_confirmed or response.api_key in (ApiKey.METADATA, ApiKey.DESCRIBE_CLUSTER):
             return None
         if self.expected.is_controller and response.api_key in _TO_VOTERS:
             return self._judge_voter(response, now)
-        errors = _LEADER_ERRORS if response.api_key in _TO_LEADERS else _ROLE_ERRORS
-        return self._note_denials(set(_find_errors(response, errors, ())), now)
+        denied = set(_find_errors([response], _DENIALS_BY_API.get(response.api_key, _ROLE_ERRORS)))
+        if not (denied or self._denied):
+            return None
+        # Only a leader accepts records. Closing its connection could duplicate those in flight.
+        if response.api_key == ApiKey.PRODUCE and any(_find_errors([response], (ErrorCode.NONE,))):
+            self._denied = set()
+            return None
+        return self._note_denials(denied, now)
 
     def _judge_voter(self, response: Any, now: float) -> str | None:
         node_id = self.expected.node_id
         if response.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID:
-            return "a node of another cluster answered"
+            return _OTHER_CLUSTER
         if response.api_key != ApiKey.FETCH:
             # A bootstrap server is asked for each missing voter, and rejects all but its own key.
-            if node_id >= 0 and any(_find_errors(response, (ErrorCode.INVALID_VOTER_KEY,), ())):
+            if node_id >= 0 and any(_find_errors([response], (ErrorCode.INVALID_VOTER_KEY,))):
                 return "a node with another node id or directory id answered (INVALID_VOTER_KEY)"
             return None
         for topic in response.responses if node_id >= 0 else ():
@@ -130,15 +152,26 @@ class IdentityCheck:
         return f"the node keeps answering {error}, so it may be another node"
 
 
-def _find_errors(
-    struct: Struct, errors: Container[int], path: tuple[Any, ...]
-) -> Iterator[tuple[Any, ...]]:
+def _find_errors(structs: Sequence[Struct], errors: Container[int]) -> Iterator[tuple[Any, ...]]:
     """Yield the topic, partition or group of each of the `errors` in a response, and its code."""
-    path += tuple(getattr(struct, name) for name in _KEY_FIELDS if name in struct._defaults)
-    for name in struct._defaults:
-        value = getattr(struct, name)
-        if type(value) is list:
-            for each in value if value and isinstance(value[0], Struct) else ():
-                yield from _find_errors(each, errors, path)
-        elif name.endswith("error_code") and value in errors:
-            yield *path, value
+    keys, codes, nested = _layout(type(structs[0]))
+    for struct in structs:
+        for name in codes:
+            if (code := getattr(struct, name)) in errors:
+                yield *(getattr(struct, key) for key in keys), code
+        for name in nested:
+            value = getattr(struct, name)
+            if type(value) is list and value and isinstance(value[0], Struct):
+                for found in _find_errors(value, errors):
+                    yield *(getattr(struct, key) for key in keys), *found
+
+
+@cache
+def _layout(kind: type[Struct]) -> tuple[list[str], list[str], list[str]]:
+    """Return the fields that identify a struct, hold its error codes, and may hold more structs."""
+    fields = kind._defaults
+    return (
+        [name for name in fields if name in _KEY_FIELDS],
+        [name for name in fields if name.endswith("error_code")],
+        [name for name, default in fields.items() if default is FRESH],
+    )

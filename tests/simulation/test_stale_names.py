@@ -7,7 +7,9 @@ import pytest
 from simulation.sdk_world import simulated
 
 from minikafka.channel import connector
-from minikafka.channel.identity import IdentityCheck
+from minikafka.channel.errors import ConnectionLost
+from minikafka.channel.identity import ExpectedNode, IdentityCheck
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka.server.api.connection import api_versions
 from minikafka.server.raft_runtime.cluster_id import derived_cluster_id, find_cluster_id
 from minikafka.server.security.channel_builder import ChannelBuilder
@@ -242,3 +244,28 @@ async def test_client_uses_the_new_address_behind_its_bootstrap_name(world):
         world.nodes[0].crash(power=False)
         names.targets["app", "entry"] = "other"
         assert await admin.list_topics() == ["t"]
+
+
+@simulated("1+3")
+async def test_request_is_not_forwarded_to_the_controller_of_another_cluster(world, caplog):
+    await start_other_cluster()
+    names = Names()
+    machines = [node.machine.name for node in world.nodes]
+    names.targets = {(own, one): "other" for own in machines for one in machines}
+    asyncio.get_running_loop().call_later(5, names.targets.clear)
+    async with Admin(world.bootstrap) as admin, Admin("other:9092") as other:
+        await admin.create_topic(NewTopic("ours", 1, 1))
+        assert await other.list_topics() == ["t"]
+    assert "expected controller" in caplog.text
+
+
+@simulated(1)
+async def test_other_cluster_id_ends_a_connection_although_its_ids_were_accepted(
+    world, monkeypatch
+):
+    monkeypatch.setattr(api_versions, "_is_misrouted", lambda *_: False)  # As a proxy may do.
+    channel = await connector.open_channel(
+        "b1", 9092, client_id=None, timeout_s=1, expected=ExpectedNode(OTHER_CLUSTER, 1)
+    )
+    with pytest.raises(ConnectionLost, match="expected broker 1 of cluster another"):
+        await channel.call(MetadataRequest(), MetadataResponse, 1)

@@ -74,6 +74,8 @@ class NodeServices:
         self.random = random
         self.scope = scope
         self.loop = loop
+        self.log_misrouted_at = loop.time()
+        """The earliest time at which to log the next connection that expected another node."""
         self.authorizer: StandardAuthorizer | None = None
         if settings.authorizer_class_name:
             from minikafka.server.security.authorizer import standard_authorizer

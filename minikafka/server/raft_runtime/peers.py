@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError, ConnectFailed, UnsupportedApi
-from minikafka.channel.identity import ExpectedNode
+from minikafka.channel.identity import RAFT_CLIENT, ExpectedNode
 from minikafka.protocol.apis import response_class
 from minikafka.protocol.codec import decoder, encode_parts
 from minikafka.protocol.errors import KafkaError, UnsupportedVersion, error_code
@@ -68,7 +68,7 @@ class QuorumPeers:
         traffic: QuorumTraffic,
     ) -> None:
         self._cluster_id = cluster_id
-        self._client_id = f"raft-client-{node_id}"
+        self._client_id = f"{RAFT_CLIENT}{node_id}"
         self._channel_builder = channel_builder
         self._timeout_s = timeout_s
         self._scope = scope

@@ -85,12 +85,26 @@ async def test_version_5_checks_the_expected_cluster_and_node(cluster: Any) -> N
 
 
 async def test_controller_listener_refuses_only_our_own_misrouted_nodes(cluster: Any) -> None:
-    async def code(software: str, cluster_id: str) -> int:
+    async def code(software: str, cluster_id: str, client_id: str = "1") -> int:
         request = named()
         request.client_software_name = software
         request.cluster_id, request.node_id = cluster_id, cluster.services.settings.node_id + 1
-        return int((await cluster.ask(request, 5, listener="CONTROLLER")).error_code)
+        answer = await cluster.ask(request, 5, listener="CONTROLLER", client_id=client_id)
+        return int(answer.error_code)
 
-    own = cluster.services.cluster_id
-    assert await code("minikafka", own) == ErrorCode.REBOOTSTRAP_REQUIRED
-    assert await code("apache-kafka-java", own) == await code("minikafka", "other") == 0
+    own, refused = cluster.services.cluster_id, ErrorCode.REBOOTSTRAP_REQUIRED
+    assert await code("minikafka", own) == await code("minikafka", "other") == refused
+    assert await code("minikafka", own, "raft-client-1") == refused
+    assert await code("minikafka", "other", "raft-client-1") == ErrorCode.NONE
+    assert await code("apache-kafka-java", own) == ErrorCode.NONE
+
+
+async def test_repeated_misrouted_connections_log_one_short_line(cluster: Any, caplog: Any) -> None:
+    caplog.set_level("INFO", "minikafka.connections")
+    request = named()
+    request.cluster_id, request.node_id = "other\n" * 100, 7
+    for _ in range(3):
+        await cluster.ask(request, 5)
+    (line,) = [each for each in caplog.messages if "expected node 7" in each]
+    assert "\n" not in line
+    assert len(line) < 200

@@ -2,11 +2,18 @@
 
 from minikafka.channel.identity import ExpectedNode, IdentityCheck
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.broker_heartbeat import BrokerHeartbeatResponse
+from minikafka.protocol.messages.broker_registration import BrokerRegistrationResponse
 from minikafka.protocol.messages.fetch import (
     FetchableTopicResponse,
     FetchResponse,
     LeaderIdAndEpoch,
     PartitionData,
+)
+from minikafka.protocol.messages.produce import (
+    PartitionProduceResponse,
+    ProduceResponse,
+    TopicProduceResponse,
 )
 
 NOT_LEADER = ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -36,6 +43,27 @@ def test_partitions_that_move_one_after_another_show_nothing():
 def test_partition_that_moves_now_and_then_shows_nothing():
     check = check_of()
     assert not any(check.other_node(fetched(NOT_LEADER), 30 * now) for now in range(60))
+
+
+def test_broker_that_accepts_records_is_kept_although_it_denies_another_partition():
+    def produced(error, partition):
+        data = PartitionProduceResponse(index=partition, error_code=error)
+        return ProduceResponse(responses=[TopicProduceResponse(partition_responses=[data])])
+
+    check, denied = check_of(), produced(NOT_LEADER, 1)
+    for now in range(20):
+        assert check.other_node(denied, now) is None
+        assert check.other_node(produced(ErrorCode.NONE, 0), now) is None
+    assert any(check.other_node(denied, now) for now in range(20, 24))
+
+
+def test_controller_of_another_cluster_is_recognized_by_a_brokers_requests():
+    check = check_of(is_controller=True)
+    unknown = BrokerHeartbeatResponse(error_code=ErrorCode.STALE_BROKER_EPOCH)
+    assert [bool(check.other_node(unknown, now)) for now in (50, 52, 54)] == [False, False, True]
+    foreign = BrokerRegistrationResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID)
+    assert check.other_cluster(foreign) == "a node of another cluster answered"
+    assert check.other_cluster(BrokerRegistrationResponse()) is None
 
 
 def test_leader_that_answers_at_another_voters_address_is_named():

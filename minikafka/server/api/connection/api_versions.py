@@ -12,6 +12,7 @@ import logging
 import re
 from typing import TYPE_CHECKING
 
+from minikafka.channel.identity import RAFT_CLIENT
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.api_versions import (
@@ -36,6 +37,7 @@ _SOFTWARE_WORD = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 _VERSION_OF_SOFTWARE_NAMES = 3
 _VERSION_OF_LEVEL_ZERO = 4
 _ANY_NODE = -1
+_LOG_INTERVAL_S = 10.0
 
 
 def refuse_api_versions(
@@ -72,13 +74,7 @@ def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersio
     if (request.cluster_id is None) != (request.node_id == _ANY_NODE):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     if request.cluster_id is not None and _is_misrouted(context, request, on_controller):
-        logger.info(
-            "a client expected node %d of cluster %s, but reached node %d of cluster %s",
-            request.node_id,
-            request.cluster_id,
-            services.settings.node_id,
-            services.cluster_id,
-        )
+        _log_misrouted(context, request)
         raise KafkaError(ErrorCode.REBOOTSTRAP_REQUIRED)
     served = served_apis(controller=on_controller)
     return ApiVersionsResponse(
@@ -90,13 +86,27 @@ def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersio
 
 
 def _is_misrouted(context: NodeContext, request: ApiVersionsRequest, on_controller: bool) -> bool:
-    is_own_cluster = request.cluster_id == context.services.cluster_id
-    is_own_id = request.node_id == context.services.settings.node_id
-    if not on_controller:
-        return not (is_own_cluster and is_own_id)
     # Kafka's controller listener accepts any ids, so only minikafka's own connections are refused.
-    # A node of another cluster is let in, because INCONSISTENT_CLUSTER_ID tells it more.
-    return request.client_software_name in _OWN_SOFTWARE and is_own_cluster and not is_own_id
+    if on_controller and request.client_software_name not in _OWN_SOFTWARE:
+        return False
+    if request.cluster_id == context.services.cluster_id:
+        return request.node_id != context.services.settings.node_id
+    # Each Raft request names its cluster, and INCONSISTENT_CLUSTER_ID tells the sender more.
+    return not (on_controller and (context.client_id or "").startswith(RAFT_CLIENT))
+
+
+def _log_misrouted(context: NodeContext, request: ApiVersionsRequest) -> None:
+    """Log a refusal unless one was just logged, because a node retries many times a second."""
+    services = context.services
+    if (now := services.loop.time()) >= services.log_misrouted_at:
+        services.log_misrouted_at = now + _LOG_INTERVAL_S
+        logger.info(
+            "a client expected node %d of cluster %.40r, but reached node %d of cluster %r",
+            request.node_id,
+            request.cluster_id,
+            services.settings.node_id,
+            services.cluster_id,
+        )
 
 
 def _entry(key: int, lowest: int, highest: int) -> ApiVersion:
