@@ -52,7 +52,10 @@ async def connect_tcp(
     refusal only if every address has refused.
     """
     loop = asyncio.get_running_loop()
-    ips = await resolve(host, port)
+    try:
+        ips = await resolve(host, port)
+    except UnicodeError as error:
+        raise socket.gaierror(socket.EAI_NONAME, f"the host name is invalid: {error}") from error
     errors = []
     try:
         async with asyncio.timeout(timeout_s):

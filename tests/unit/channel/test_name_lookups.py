@@ -8,6 +8,7 @@ import threading
 
 import pytest
 
+from minikafka.channel.tcp import connect_tcp
 from minikafka.runtime import name_lookups
 from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.name_lookups import look_up
@@ -74,6 +75,11 @@ async def test_unexpected_error_of_the_resolver_fails_the_lookup(names, monkeypa
     monkeypatch.setattr(threading, "excepthook", lambda _: None)
     with pytest.raises(OSError, match="the resolver failed"):
         await asyncio.wait_for(look_up("broker"), 30)
+
+
+async def test_connection_to_an_invalid_name_fails_like_any_other():
+    with pytest.raises(OSError, match="the host name is invalid"):
+        await connect_tcp(asyncio.Protocol, "empty..label", 9092)
 
 
 async def test_hanging_lookup_is_repeated_in_a_few_threads(names, monkeypatch):
