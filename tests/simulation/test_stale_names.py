@@ -9,6 +9,9 @@ from simulation.sdk_world import simulated
 from minikafka.channel import connector
 from minikafka.channel.errors import ConnectionLost
 from minikafka.channel.identity import ExpectedNode, IdentityCheck
+from minikafka.doctor.observations import Address
+from minikafka.doctor.observing.controllers import observe_controller_addresses
+from minikafka.doctor.observing.probes import as_client
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka.server.api.connection import api_versions
 from minikafka.server.raft_runtime.cluster_id import derived_cluster_id, find_cluster_id
@@ -16,6 +19,7 @@ from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.sim.node import BrokerNode
 from minikafka_client import Admin, Consumer, NewTopic, Producer
+from minikafka_client.config import ClientConfig
 
 OTHER_CLUSTER = "another-cluster-00000A"
 SHORT_LAG = {"replica.lag.time.max.ms": "4000"}
@@ -269,3 +273,11 @@ async def test_other_cluster_id_ends_a_connection_although_its_ids_were_accepted
     )
     with pytest.raises(ConnectionLost, match="expected broker 1 of cluster another"):
         await channel.call(MetadataRequest(), MetadataResponse, 1)
+
+
+@simulated(1)
+async def test_doctor_does_not_wait_for_a_hanging_controller_name(world):
+    Names().delays_s["gone"] = inf
+    as_user = as_client(ClientConfig.of("b1:9092", {}).security, 1)
+    async with asyncio.timeout(5):
+        assert await observe_controller_addresses([Address("gone", 9093)], as_user) == []

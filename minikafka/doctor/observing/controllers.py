@@ -95,8 +95,12 @@ async def _describe_quorum(
     request = DescribeQuorumRequest(topics=[topic])
     for address in entries:
         # Other checks report a node that does not answer.
-        with suppress(ChannelError, ClientError), closing(await connector.open(address)) as channel:
-            answer = await channel.call(request, DescribeQuorumResponse, connector.timeout_s)
+        with suppress(ChannelError, ClientError, TimeoutError):
+            # A connector's own timeouts, for connecting and authenticating, exclude the lookup.
+            async with asyncio.timeout(3 * connector.timeout_s):
+                channel = await connector.open(address)
+            with closing(channel):
+                answer = await channel.call(request, DescribeQuorumResponse, connector.timeout_s)
             if any(not data.error_code for each in answer.topics for data in each.partitions):
                 return answer
     return None
