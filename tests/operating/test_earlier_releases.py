@@ -45,7 +45,9 @@ def test_directory_of_an_earlier_release_opens(release: str, tmp_path: Path) -> 
         assert len(read(broker.bootstrap, "orders")) == 2 * len(records)
 
 
-@pytest.mark.parametrize(("release", "level"), [("cba1dfb", 30), ("d23e514", 33), ("5cb98d4d", 33)])
+@pytest.mark.parametrize(
+    ("release", "level"), [("cba1dfb", 30), ("d23e514", 33), ("5cb98d4d", 33), ("2569cba1", 33)]
+)
 async def test_rolling_upgrade_under_load_loses_nothing(
     release: str, level: int, tmp_path: Path
 ) -> None:
