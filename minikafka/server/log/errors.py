@@ -23,6 +23,10 @@ class CorruptLogError(KafkaError):
         self.reason = reason
 
 
+class DamagedSegmentError(CorruptLogError):
+    """The corruption is in a segment that is marked as damaged (ADR 79)."""
+
+
 class LogDirectoryError(Exception):
     """A log directory cannot be used.
 

@@ -113,13 +113,29 @@ async def test_corrupt_log_is_reported_once_and_other_logs_are_compacted(
     path.write_bytes(data)
     for _ in range(3):
         await cleaning.wake()
-    damage, line = [found for found in caplog.records if found.levelno == logging.ERROR]
+    (damage,) = [found for found in caplog.records if found.levelno == logging.ERROR]
     assert damage.getMessage() == damaged.damage
-    assert line.getMessage().startswith(
-        "damaged-0: compaction failed and is disabled for this log until a restart: "
-    )
     assert texts(sound) == ["1 key=1"]
     assert path.read_bytes() == data
+
+
+async def test_compaction_resumes_when_the_damaged_segment_is_deleted(cleaning: Cleaning) -> None:
+    log = cleaning.compacted("t")
+    path = Path(log.directory) / "00000000000000000000.log"
+    data = bytearray(path.read_bytes())
+    data[70] ^= 1
+    path.write_bytes(data)
+    for value in "12":
+        put(log, ("other", value))
+    partition = cleaning.broker.replicas.partition("t", 0)
+    partition.advance_high_watermark()
+    await cleaning.wake()
+    assert log.damage
+    partition.delete_records(2)
+    await cleaning.wake()  # The damaged segment is still there, below the log start offset.
+    assert log.delete_old_segments(cleaning.broker.wall_clock.now_ms(), partition.high_watermark)
+    await cleaning.wake()
+    assert texts(log) == ["3 other=2"]
 
 
 async def test_log_without_space_for_its_pass_does_not_block_the_others(simulated, sim_disk):

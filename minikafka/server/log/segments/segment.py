@@ -16,7 +16,7 @@ from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
 from minikafka.runtime.disk import DataFile, Disk
 from minikafka.runtime.jobs import Job
 from minikafka.runtime.slices import Steps
-from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
+from minikafka.server.log.errors import CorruptLogError, DamagedSegmentError, tolerating_shortage
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.formats.indexes import TimeEntry
@@ -221,7 +221,7 @@ class Segment:
             _LOG.error("%s: %s%s", path, self.damage, hint)
             if self.on_damage is not None:
                 self.on_damage(self)
-        return CorruptLogError(path, fault.position, fault.reason)
+        return DamagedSegmentError(path, fault.position, fault.reason)
 
     @contextmanager
     def unreported(self) -> Iterator[None]:

@@ -5,7 +5,8 @@ compacts them one at a time (see `minikafka.server.log.compaction`). It shares t
 requests and runs for a fraction of a millisecond at a time (see `cleaner_pace` and ADR 22).
 
 If a log cannot be compacted, the cleaner logs the reason and skips that log until the next restart.
-After an I/O error, it skips the log only for `log.cleaner.backoff.ms`.
+After an I/O error, it skips the log only for `log.cleaner.backoff.ms`, and a damaged log only until
+a repair, a restore or a deletion has removed the damage.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from minikafka.server.log.compaction.dirty_range import (
     load_timestamps,
 )
 from minikafka.server.log.directories.directory import LogDirectory
-from minikafka.server.log.errors import CorruptLogError, LogChangedError
+from minikafka.server.log.errors import CorruptLogError, DamagedSegmentError, LogChangedError
 from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segments.indexing import load_indexes
@@ -82,8 +83,8 @@ class LogCleaner:
         self._scope = scope
         self._task: asyncio.Task[None] | None = None
         self._backoff: AgeTimer | None = None
-        # This maps each log that had an I/O error to the time of its next attempt. Here and in
-        # `replicas.uncleanable`, a log is forgotten when it is closed or its policy changes.
+        # This maps each log with an I/O error or damage to the time of its next attempt. Here and
+        # in `replicas.uncleanable`, a log is forgotten when it is closed or its policy changes.
         self._retry_ms: dict[PartitionLog, float] = {}
 
     def reconfigure(self, settings: BrokerSettings) -> None:
@@ -226,10 +227,15 @@ class LogCleaner:
     def _failed(self, log: PartitionLog, directory: LogDirectory, error: Exception) -> None:
         """Report why a log was not compacted, and decide when to try it again."""
         name = f"{log.topic}-{log.partition}"
+        retry_ms = self._age_clock.now_ms() + self.settings.log_cleaner_backoff_ms
         if isinstance(error, LogChangedError):
             logger.info("%s: compaction stopped because %s", name, error)
+        elif isinstance(error, DamagedSegmentError):
+            # `log.damage` omits a segment below the log start offset, which awaits its deletion.
+            self._retry_ms[log] = retry_ms
+            logger.info("%s: compaction waits until this damage is gone: %s", name, error)
         elif isinstance(error, OSError):
-            self._retry_ms[log] = self._age_clock.now_ms() + self.settings.log_cleaner_backoff_ms
+            self._retry_ms[log] = retry_ms
             if directory.holds(log):
                 self._replicas.directory_failed(directory, error)
         else:
