@@ -157,6 +157,13 @@ def test_refusals_end_the_wait_for_an_unclean_election(awaiting: Any) -> None:
     assert election_ms(awaiting) == 2_500
 
 
+def test_refusals_also_end_the_wait_of_the_next_controller(awaiting: Any) -> None:
+    awaiting.now_ms = 4_000
+    awaiting.activate()
+    awaiting.take(awaiting.controller.fence_dead_broker(1, awaiting.image.brokers[1].epoch))
+    assert election_ms(awaiting) == 4_000
+
+
 def test_next_controller_holds_the_unclean_election_after_a_full_session(awaiting: Any) -> None:
     awaiting.now_ms = 4_000
     awaiting.activate()

@@ -165,8 +165,9 @@ class BrokerSessions:
         immediately. Do nothing if the session has a different broker epoch.
         """
         session = self._sessions.get(broker_id)
-        if session is not None and session.broker_epoch == broker_epoch:
-            del self._sessions[broker_id]
+        # A broker that the former controller has fenced early is awaited without a session.
+        if session is None or session.broker_epoch == broker_epoch:
+            self._sessions.pop(broker_id, None)
             self._shorten_wait(broker_id)
 
     def expired(self, brokers: Iterable[BrokerImage], now_ms: int) -> BrokerImage | None:
