@@ -157,6 +157,8 @@ cluster-kills: $(VENV)/.test  ## kill, pause and disconnect three nodes under lo
 
 network-outages: $(VENV)/.test  ## inject 100 network outages and kills on real TCP, in four clusters at once; needs root
 	seq 4 | PYTHONPATH=tests xargs -P 4 -I{} $(BIN)/python -m long_runs.network_outages --faults 25 $(if $(SEED),--seed $(SEED){})
+	PYTHONPATH=tests $(BIN)/python -m long_runs.network_outages --failover --faults 6 --seed 0
+	PYTHONPATH=tests $(BIN)/python -m long_runs.network_outages --failover --faults 6 --seed 0 --software kafka
 
 exactly-once: foreign  ## run transactional services and a queue while nodes are killed; ten minutes
 	$(LONG_PYTEST) -s -m kills tests/interop $(PYTEST_ARGS)
