@@ -64,15 +64,20 @@ class Coordinator:
 
         After a connection failure or a timeout, the next request looks up the coordinator again.
         """
-        node = COORDINATOR - await self.node_id(deadline)
+        node_id = await self.node_id(deadline)
+
+        async def has_moved() -> bool:
+            return await self._find(deadline) != node_id
+
         try:
             return await self._cluster.ask(
-                node,
+                COORDINATOR - node_id,
                 request,
                 response,
                 deadline,
                 at_most=at_most,
                 response_timeout_s=response_timeout_s,
+                has_moved=has_moved,
             )
         except (NotConnected, Timeout):
             self._node = None

@@ -138,6 +138,14 @@ async def ask_leaders(
         by_leader.setdefault(leader, {}).setdefault(topic, []).append(wanted)
 
     async def ask(leader: int, topics: Mapping[str, list[ListOffsetsPartition]]) -> None:
+        async def has_moved() -> bool:
+            await cluster.refresh(topics, cluster.remaining(deadline), create=False)
+            return any(
+                cluster.leader(topic, each.partition_index) != leader
+                for topic, partitions in topics.items()
+                for each in partitions
+            )
+
         try:
             answer = await cluster.ask(
                 _idle_connection(cluster, leader),
@@ -145,6 +153,7 @@ async def ask_leaders(
                 ListOffsetsResponse,
                 deadline,
                 at_most=_AT_MOST,
+                has_moved=has_moved,
             )
         except ClientError as error:
             failures.append(error)

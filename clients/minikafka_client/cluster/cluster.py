@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
 
@@ -39,6 +40,8 @@ T = TypeVar("T")
 
 _STARTUP_HANDSHAKES: Final = 8
 """The round trips of starting a client take at most as long as opening this many connections."""
+_RECHECK_BROKER_S: Final = 0.25
+"""How often a request that waits for a connection checks whether it needs another broker."""
 
 
 class Cluster:
@@ -128,6 +131,7 @@ class Cluster:
         *,
         at_most: int | None = None,
         response_timeout_s: float | None = None,
+        has_moved: Callable[[], Awaitable[bool]] | None = None,
     ) -> R:
         """Send one request to broker `node_id`, or to any broker if None, and return the response.
 
@@ -135,13 +139,16 @@ class Cluster:
         `response_timeout_s`, which defaults to the request timeout. If `response_timeout_s` is
         given, a response that is still arriving may take until after `deadline`.
 
+        While a connection is slow to open, `has_moved` is called repeatedly to find out whether
+        another broker has taken over as the leader or coordinator that the request needs.
+
         Raises:
-            NotConnected: The connection failed.
+            NotConnected: The connection failed, or `has_moved` returned true.
             Timeout: No response arrived in time.
             BrokerError: The broker is too old for the request (`UNSUPPORTED_VERSION`).
             ConfigError: A value in the request cannot be encoded.
         """
-        channel = await self.channel(node_id, self.remaining(deadline))
+        channel = await self._channel_unless_moved(node_id, deadline, has_moved)
         # The check itself sends Metadata requests, which must not keep an idle client busy.
         if response.api_key != ApiKey.METADATA and not self.config.to_controllers:
             self.note_activity()
@@ -187,6 +194,37 @@ class Cluster:
                 return await self._connections.channel(node_id)
         except TimeoutError:
             raise Timeout(self.explain("timed out while connecting to a broker")) from None
+
+    async def _channel_unless_moved(
+        self, node_id: int | None, deadline: float, has_moved: Callable[[], Awaitable[bool]] | None
+    ) -> ClientChannel:
+        """Wait for a connection like `channel`, but only while the broker is still the right one.
+
+        The address of a killed container does not answer, and other brokers take over long before
+        the attempt times out.
+        """
+        timeout_s = self.remaining(deadline)
+        if has_moved is None or node_id is None or self.connected(node_id) or len(self.nodes) < 2:
+            return await self.channel(node_id, timeout_s)
+
+        async def watch() -> None:
+            while True:
+                await asyncio.sleep(_RECHECK_BROKER_S)
+                with suppress(ClientError):
+                    if await has_moved():
+                        limit.reschedule(self._loop.time())
+                        return
+
+        try:
+            async with asyncio.timeout(None) as limit:
+                watcher = self._lifetime.spawn(watch(), "look for another broker")
+                try:
+                    return await self.channel(node_id, timeout_s)
+                finally:
+                    watcher.cancel()
+        except TimeoutError:
+            text = "another broker has taken over from one that does not answer"
+            raise NotConnected(self.explain(text)) from None
 
     # --- deadlines and retries
 
