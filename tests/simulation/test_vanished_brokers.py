@@ -8,10 +8,11 @@ from simulation.stopped_cluster import until
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.loop import simulation
+from minikafka.sim.name_service import LookupFault
 from minikafka.sim.node import PORT
-from minikafka_client import Admin, Consumer, NewTopic, Producer
+from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 
-SETTINGS = {"transaction.state.log.num.partitions": "1"}
+SETTINGS = {"transaction.state.log.num.partitions": "1", "offsets.topic.num.partitions": "1"}
 EARLY = pytest.approx(2.3, abs=0.35)
 AFTER_THE_SESSION = pytest.approx(8, abs=1.1)
 AFTER_AN_ELECTION_AND_A_SESSION = pytest.approx(12, abs=3)
@@ -35,6 +36,9 @@ class Scene:
     def ignore_new_connections(self, node):
         """Close the connections to a broker's listener, and let new ones hang."""
         node.machine.vanish()
+        self.close_connections(node)
+
+    def close_connections(self, node):
         for transport in list(node.machine.process.transports):
             if transport.get_extra_info("sockname") == (node.machine.name, PORT):
                 transport.abort()
@@ -105,6 +109,18 @@ def test_unreachable_broker_stays_unfenced_while_its_heartbeats_arrive():
         return await scene.fenced_after_s(scene.broker_id)
 
     assert run("3", scenario) == AFTER_THE_SESSION
+
+
+@pytest.mark.parametrize("lookup_s", [0, 30], ids=["fails", "hangs"])
+def test_broker_whose_name_does_not_resolve_stays_unfenced_while_its_heartbeats_arrive(lookup_s):
+    async def scenario(scene):
+        fault = LookupFault([scene.broker.host], delay_s=lookup_s, fails=True)
+        with scene.loop.name_service.suffering(fault):
+            scene.close_connections(scene.broker)
+            assert await scene.fenced_after_s(scene.broker_id, limit_s=10) is None
+            assert scene.broker_id in scene.controller.broker._controller_server.liveness.absences
+
+    run("1+3", scenario)
 
 
 def test_new_controller_gives_other_brokers_a_whole_session():
@@ -181,6 +197,34 @@ def test_sdk_finds_the_new_leader_while_it_still_connects_to_the_old_one():
             scene.kill_with_address(scene.broker)
             killed_s = scene.loop.now
             await write_and_read()
+            return scene.loop.now - killed_s
+
+    assert run("3", scenario) < 4
+
+
+@pytest.mark.parametrize("topic", ["__transaction_state", "__consumer_offsets", "orders"])
+def test_sdk_stops_waiting_for_a_vanished_coordinator_or_leader(topic):
+    async def scenario(scene):
+        bootstrap = scene.cluster.bootstrap
+        async with Admin(bootstrap) as admin, Producer(bootstrap, transactional_id="w") as producer:
+            await admin.create_topic(NewTopic("orders", 1, 3))
+            partition = TopicPartition("orders", 0)
+
+            async def write():
+                async with producer.transaction():
+                    await producer.send("orders", b"value")
+
+            call = {
+                "__transaction_state": write,
+                "__consumer_offsets": lambda: admin.alter_group_offsets("g", {partition: 0}),
+                "orders": lambda: admin.list_offsets({partition: -1}),
+            }[topic]
+            await call()
+            await asyncio.sleep(2)
+            leader = scene.cluster.metadata.image.topics[topic].partitions[0].leader
+            scene.kill_with_address(scene.cluster.nodes[leader])
+            killed_s = scene.loop.now
+            await call()
             return scene.loop.now - killed_s
 
     assert run("3", scenario) < 4

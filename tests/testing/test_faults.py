@@ -9,7 +9,7 @@ from harness.waiting import wait_until
 from testing.foreign_clients import PATIENCE_S, next_message
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.testing import connect
+from minikafka.testing import Cluster, connect
 from minikafka_client import Producer
 
 
@@ -90,6 +90,20 @@ def test_a_cut_between_nodes_stops_replication_but_not_clients(three, clients):
         careful.post("t")
         assert careful.is_stuck()
     assert isinstance(careful.outcome(), int)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("how", "options"), [("cut", {}), ("slow", {"latency": 60}), ("pause", {})]
+)
+def test_silent_broker_keeps_its_whole_session(launcher, how, options):
+    """These faults close no connection, so the controller fences nobody early (ADR 10)."""
+    with Cluster(3, config={"minikafka.log.level": "INFO"}, launcher=launcher) as cluster:
+        node = max({1, 2, 3} - {cluster.controller()})
+        with getattr(cluster.faults, how)(node, **options):
+            # The controller logs another cause if it fences the broker early.
+            cause = f"the session of broker {node} timed out"
+            wait_until(lambda: any(cause in text for text in texts(cluster, "log")), what=cause)
 
 
 @pytest.mark.parametrize(
