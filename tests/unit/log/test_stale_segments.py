@@ -11,13 +11,13 @@ from minikafka.server.log.formats.placeholders import placeholder
 from minikafka.server.log.repair import LogRepair
 
 
-async def four_segments():
+async def four_segments(make_batch=lambda offset: batch(timestamp=NOW_MS + offset)):
     node = Node()
     await node.checkpoint()
     for offset in range(16):
         if not offset % 4:
             node.log.roll(NOW_MS)
-        append(node.log, batch(timestamp=NOW_MS + offset))
+        append(node.log, make_batch(offset))
     await node.stop(clean=True)
     return node
 
@@ -88,6 +88,21 @@ async def test_one_wrong_offset_makes_no_segment_stale(wrong_offset):
     assert (node.log.segments.base_offsets, node.can_read(3)) == ([0, 4, 8, 12], False)
     await node.stop(clean=True)
     assert repair(node) == [(3, 4)]
+
+
+@pytest.mark.parametrize("make_batch", [lambda at: batch(), lambda at: batch(producer=(1, 0, at))])
+async def test_one_wrong_offset_among_equal_records_makes_no_segment_stale(make_batch):
+    node = await four_segments(make_batch)
+    node.rewrite(segment(0), lambda data: data[: 3 * SIZE + 7] + b"\7" + data[3 * SIZE + 8 :])
+    assert repair(node) == [(3, 4)]
+
+
+async def test_segment_that_an_uncompacted_one_only_overlaps_is_not_stale():
+    node = await four_segments()  # The first file comes from a replica that rolled later.
+    node.rewrite(segment(0), lambda data: data + node.disk.read_bytes(segment(4))[: 2 * SIZE])
+    repair(node)
+    node.start()
+    assert (node.records(), node.log.damage) == (list(range(16)), "")
 
 
 async def test_wrong_offset_inside_a_gap_from_kafka_makes_no_segment_stale():

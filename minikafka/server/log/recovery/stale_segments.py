@@ -7,7 +7,7 @@ batch is wrong, which the CRC does not show. So that one offset alone never make
 
 import logging
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import NamedTuple
 
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
@@ -40,12 +40,15 @@ class Replacement(NamedTuple):
 
 class _Ending(NamedTuple):
     """The last valid batch of a segment. The segment reaches `certain_end` even if that batch's
-    base offset is wrong.
+    base offset is wrong. `is_repeated` is true if the batch before it has the same contents.
+    `record_count` is that of the whole segment.
     """
 
     last: WholeBatch | None
     certain_end: int
     is_intact: bool
+    is_repeated: bool
+    record_count: int
 
 
 def find_replacements(
@@ -67,13 +70,14 @@ def find_replacements(
     return found
 
 
-def set_aside(replacement: Replacement, cut_files: CutFiles) -> list[str]:
+def set_aside(replacement: Replacement, cut_files: CutFiles) -> Steps[list[str]]:
     """Rename the stale segments to `.cut` files, and return their paths. This needs no space."""
     paths = []
     for segment in replacement.stale:
         # An index without its `.log` file would show a loss.
         segment.files.remove(tuple(kind for kind in KINDS if kind != LOG_SUFFIX))
         paths.append(cut_files.keep_file(segment.files.path(LOG_SUFFIX), segment.base_offset))
+        yield
     cut_files.flush()
     return paths
 
@@ -85,7 +89,7 @@ def set_aside_stale_segments(
     replacements = yield from find_replacements(disk, directory, names, gaps)
     intact = [each for each in replacements if each.is_intact]
     for replacement in intact:
-        paths = set_aside(replacement, CutFiles(disk, directory, wall_ms))
+        paths = yield from set_aside(replacement, CutFiles(disk, directory, wall_ms))
         _LOG.warning(
             "%s: compaction has merged later segments into this one, but they still existed, as "
             "after copying a backup over an older one; they are kept in %s",
@@ -118,44 +122,55 @@ def _may_reach_past(segment: Segment, offset: int) -> Steps[bool]:
 def _examine(
     segment: Segment, later: Sequence[Segment], gaps: Gaps, has_surplus: bool
 ) -> Steps[Replacement | None]:
-    last, certain_end, is_intact = yield from _read_ending(segment)
-    if last is None:
+    ending = yield from _read_ending(segment)
+    if ending.last is None:
         return None
-    end = last.header.next_offset
+    end, certain_end = ending.last.header.next_offset, ending.certain_end
     stale = [each for each in later if each.base_offset < end]
     if stale and stale[-1].base_offset >= certain_end:
         is_at_boundary = any(each.base_offset == end for each in later)
-        if not (is_at_boundary and (yield from _confirms(stale[-1], segment, last, has_surplus))):
+        if not (is_at_boundary and (yield from _confirms(stale[-1], segment, ending, has_surplus))):
             stale = [each for each in stale if each.base_offset < certain_end]
     if not stale:
         return None
     rest = later[len(stale) :]  # Compaction never replaces the active segment.
     is_complete = bool(rest) and not gaps.is_loss(end, rest[0].base_offset)
-    return Replacement(segment, stale, is_intact and is_complete and end <= rest[0].base_offset)
+    if not is_complete and ending.record_count == end - segment.base_offset:
+        # Nothing was compacted, so the segments only overlap. The later one may fill the hole.
+        with closing(stale[-1]) as overlapped:
+            if (yield from _may_reach_past(overlapped, end)):
+                stale.pop()
+    is_intact = ending.is_intact and is_complete and end <= rest[0].base_offset
+    return Replacement(segment, stale, is_intact) if stale else None
 
 
 def _read_ending(segment: Segment) -> Steps[_Ending]:
     last, certain_end, is_intact = None, segment.base_offset, True
+    is_repeated, record_count = False, 0
     read, end = segment.open_file().pread, segment.base_offset
     for part in scan_with_pauses(read, 0, segment.size, segment.base_offset):
         if isinstance(part, WholeBatch):
             header = part.header
             is_intact &= header.base_offset >= end
             certain_end = min(end, header.base_offset) + header.last_offset_delta + 1
+            is_repeated = last is not None and last.header.crc == header.crc
+            record_count += header.record_count
             last, end = part, header.next_offset
         elif isinstance(part, Damage):
             is_intact = False
         yield
-    return _Ending(last, certain_end, is_intact)
+    return _Ending(last, certain_end, is_intact, is_repeated, record_count)
 
 
-def _confirms(stale: Segment, segment: Segment, last: WholeBatch, has_surplus: bool) -> Steps[bool]:
-    """Return whether the `last` batch of `segment` belongs at the end of the segment `stale`.
+def _confirms(stale: Segment, segment: Segment, ending: _Ending, has_surplus: bool) -> Steps[bool]:
+    """Return whether the last batch of `segment` belongs at the end of the segment `stale`.
 
     It does if `stale` has the batch from which it was compacted, or was copied before that was
     written. Kafka's compaction also leaves segments that end early, and an emptied batch resembles
     any other, so these cases need the timestamps or the inventory's surplus as well.
     """
+    last = ending.last
+    assert last is not None
     try:
         original = (yield from _read_ending(stale)).last
         if original is None:
@@ -164,11 +179,18 @@ def _confirms(stale: Segment, segment: Segment, last: WholeBatch, has_surplus: b
             return has_surplus or original.header.max_timestamp < last.header.max_timestamp
         if not last.header.record_count:
             return has_surplus and original.header.base_offset == last.header.base_offset
+        # A producer can send equal records many times, and their equality then proves nothing.
+        if ending.is_repeated or _sender(original) != _sender(last):
+            return False
         with suppress(CorruptRecordError, MissingExtraError):
             return _records(segment, last) <= _records(stale, original)
         return False
     finally:
         stale.close()
+
+
+def _sender(batch: WholeBatch) -> tuple[int, int]:
+    return batch.header.producer_id, batch.header.base_sequence
 
 
 def _records(segment: Segment, batch: WholeBatch) -> set[tuple[object, ...]]:
