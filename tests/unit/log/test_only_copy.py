@@ -7,6 +7,7 @@ import pytest
 from unit.log.making import NOW_MS, append, batch, marker, settings
 from unit.log.stored_node import SIZE, Node, segment
 
+from minikafka.server.log.formats.loss_notes import describe_losses
 from minikafka.sim.device import Fault
 
 END = 12
@@ -58,6 +59,7 @@ LOSSES = {
     "newest segment": (remove(8), range(8, END), COMMITTED[:6]),
     "newest log files": (remove_logs(4, 8), range(4, END), COMMITTED[:4]),
     "emptied newest segment": (shorten(8, 0), range(8, END), COMMITTED[:6]),
+    "end inside a segment's first batch": (shorten(8, 70), range(8, END), COMMITTED[:6]),
     "end after a batch": (shorten(8, SIZE), range(9, END), COMMITTED[:6]),
     "end inside a marker": (shorten(8, SIZE + 70), range(9, END), COMMITTED[:6]),
     "end inside the last batch": (shorten(8, -1), range(11, END), COMMITTED[:-1]),
@@ -115,12 +117,16 @@ async def test_lost_start_needs_no_space(kind):
     assert (node.log.log_start_offset, node.records()) == (4, remaining)
 
 
-async def test_lost_end_is_filled_when_a_full_disk_has_space_again():
-    lose, lost, remaining = LOSSES["end inside a marker"]
+@pytest.mark.parametrize(
+    ("kind", "operation"),
+    [("end inside a marker", "append"), ("end inside a segment's first batch", "create")],
+)
+async def test_lost_end_is_filled_when_a_full_disk_has_space_again(kind, operation):
+    lose, lost, remaining = LOSSES[kind]
     for successes in count():
         node = await stopped_node()
         lose(node)
-        node.device.fail("append", error=ENOSPC, after=successes, times=None)
+        node.device.fail(operation, error=ENOSPC, after=successes, times=None)
         try:
             node.start(is_only_copy=True)
             break
@@ -129,6 +135,14 @@ async def test_lost_end_is_filled_when_a_full_disk_has_space_again():
         node.log = node.directory.open_log("t", 0, **node.options, is_only_copy=True)
         assert_healed(node, lost, remaining)
     assert successes
+
+
+async def test_offsets_are_kept_if_the_hidden_files_are_gone_too():
+    node = await stopped_node()
+    remove(0, 4, 8)(node)
+    node.disk.unlink("/d/t-0/.segments-0-3")
+    node.start(is_only_copy=True)
+    assert_healed(node, range(END), [])
 
 
 async def test_more_open_transactions_than_lost_offsets_are_all_aborted(caplog):
@@ -142,6 +156,11 @@ async def test_more_open_transactions_than_lost_offsets_are_all_aborted(caplog):
     node.start(is_only_copy=True)
     assert (node.log.last_stable_offset(6), node.log.log_end_offset, node.records()) == (6, 6, [])
     assert caplog.text.count("aborting the transaction") == 3
+
+
+def test_description_of_many_losses_is_short():
+    assert describe_losses([range(4), range(8, 12)]) == "0 to 3, 8 to 11"
+    assert describe_losses(range(at, at + 1) for at in count()).endswith(", 9 to 9 and more")
 
 
 async def test_follower_copies_the_filled_end():

@@ -7,9 +7,11 @@ The file is empty, and stays in the partition's directory until the operator del
 
 import re
 from collections.abc import Iterable
+from itertools import islice
 
 LOSS_NOTE_PREFIX = "lost-offsets-"
 _NAME = re.compile(LOSS_NOTE_PREFIX + r"(\d+)-(\d+)", re.ASCII)
+_DESCRIBED_MAX = 10
 
 
 def loss_note_name(offsets: range) -> str:
@@ -17,7 +19,9 @@ def loss_note_name(offsets: range) -> str:
 
 
 def describe_losses(losses: Iterable[range]) -> str:
-    return ", ".join(f"{each.start} to {each.stop - 1}" for each in losses)
+    """List the first losses. Notes can accumulate, and a string in a response has a size limit."""
+    texts = [f"{each.start} to {each.stop - 1}" for each in islice(losses, _DESCRIBED_MAX + 1)]
+    return ", ".join(texts[:_DESCRIBED_MAX]) + (" and more" if texts[_DESCRIBED_MAX:] else "")
 
 
 def noted_losses(names: Iterable[str]) -> list[range]:

@@ -41,7 +41,7 @@ def skip_lost_start(
 
     Version 0.5.0 has recreated such segments as empty files, so that damage is healed too.
     """
-    sizes = _segment_sizes(names, expected)
+    sizes = _segment_sizes(names, expected) or {start: 0}  # Even the inventory may be gone.
     gaps, lost = offsets_of(names, GAP_SUFFIX), range(0)
     for base, end in pairwise([*sizes, max([expected.flushed_end, *sizes])]):
         if end <= start:
@@ -114,7 +114,11 @@ def fill_lost_end(
     if rest := range(start + len(batches), min(flushed_end, start + MAX_RELATIVE_OFFSET)):
         batches.append(placeholder(rest, epoch))
     # The next recovery starts in the new segment, and relies on everything before it.
-    disk.sync_paths_now([*loaded.written_paths, loaded.segments[-1].files.path(LOG_SUFFIX)])
+    last = loaded.segments[-1]
+    disk.sync_paths_now([*loaded.written_paths, last.files.path(LOG_SUFFIX)])
+    if last.base_offset == start:
+        # With this file, a start that skips recovery would trust the empty transaction index.
+        last.files.remove((INDEX_SUFFIX,))
     disk.replace_atomically_now(f"{directory}/{start:020d}{LOG_SUFFIX}", b"".join(batches))
 
 
