@@ -225,6 +225,13 @@ class ReplicaManager:
         for name, topic in delta.deleted_topics.items():
             for index in topic.partitions:
                 self._delete_replica(name, topic.topic_id, index)
+        # Configs come first, because a leader commits records as soon as it applies a smaller ISR.
+        # With an outdated min.insync.replicas, an eligible leader replica could lack those records.
+        if self._configs.publish(delta):
+            for replica in self._by_name.values():
+                settings = self._configs.of(replica.topic)
+                if settings is not replica.log.settings:
+                    replica.configure(settings)
         for name, index in sorted(delta.changed_partitions):
             found = image.topics.get(name)
             partition = None if found is None else found.partitions.get(index)
@@ -235,11 +242,6 @@ class ReplicaManager:
             else:
                 self._delete_replica(name, found.topic_id, index)
         self._deleted.run()
-        if self._configs.publish(delta):
-            for replica in self._by_name.values():
-                settings = self._configs.of(replica.topic)
-                if settings is not replica.log.settings:
-                    replica.configure(settings)
         self.isr_manager.publish(delta)
         self.fetcher_manager.publish(delta)
         self.alter_log_dirs.publish(delta)

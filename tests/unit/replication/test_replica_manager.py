@@ -11,6 +11,7 @@ from unit.log.making import batch
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
+from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.records.batch import read_header
 from minikafka.runtime.clock import WallClock
@@ -59,6 +60,23 @@ async def test_missing_replica_error_depends_on_the_reason(broker: Any) -> None:
     assert broker.replicas.find("", topic_id, 1) is None
     assert broker.replicas.find("orders", uuid.UUID(int=9), 0) is None
     assert code_of(broker, "elsewhere") == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+@pytest.mark.parametrize(("before", "after", "high_watermark"), [("1", "2", 0), ("2", "1", 1)])
+async def test_isr_change_is_judged_by_the_min_isr_that_arrives_with_it(
+    broker: Any, before: str, after: str, high_watermark: int
+) -> None:
+    topic_id = broker.create("orders", replicas=(1, 2))
+    broker.configure("orders", "min.insync.replicas", before)
+    partition = broker.replicas.partition("orders", 0)
+    append(partition)
+    broker.commit(
+        ConfigRecord(
+            resource_type=2, resource_name="orders", name="min.insync.replicas", value=after
+        ),
+        PartitionChangeRecord(partition_id=0, topic_id=topic_id, isr=[1]),
+    )
+    assert partition.high_watermark == high_watermark
 
 
 async def test_creating_many_replicas_does_not_block_the_event_loop(broker: Any) -> None:
