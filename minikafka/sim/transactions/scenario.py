@@ -8,12 +8,14 @@ delayed until a moment when a transaction's outcome is decided but its markers a
 import asyncio
 from contextlib import suppress
 from functools import partial
+from pathlib import PurePosixPath
 from typing import Any, Final
 
 from minikafka.protocol.coordinator_records import GROUP as GROUP_RECORDS
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.server.coordinators.transaction import initialization
 from minikafka.server.coordinators.transaction.transaction import Transaction
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.log_files import Batch
@@ -68,7 +70,9 @@ class Transactions(Part):
         self.machines = [f"p{slot}" for slot in range(len(workload.versions))]
 
     def patches(self) -> Patches:
-        """Start new transactional ids at a high epoch, because no run could exhaust 32,767."""
+        """Start new transactional ids at a high epoch, because no run could exhaust 32,767, and
+        report the producer snapshots that replicas load to the checker.
+        """
         epoch = self._service.workload.first_epoch
 
         def aged(original: Any, state: Any, name: str, known: Transaction, request: Any) -> Any:
@@ -76,7 +80,17 @@ class Transactions(Part):
                 return known._replace(producer_epoch=epoch)
             return original(state, name, known, request)
 
-        return [wrap(initialization, "_next_epoch", aged)]
+        return [
+            wrap(initialization, "_next_epoch", aged),
+            wrap(ProducerSnapshots, "restore", self._restore),
+        ]
+
+    def _restore(self, restore: Any, snapshots: Any, states: Any, *args: Any, **named: Any) -> Any:
+        offset = yield from restore(snapshots, states, *args, **named)
+        if offset is not None:
+            partition = PurePosixPath(snapshots.path(offset)).parent.name
+            self.transactions.snapshot_loaded(partition, offset, states.transactions.open)
+        return offset
 
     async def set_up(self) -> None:
         await self._cluster.until(RECOVERY_TIMEOUT_S, self._cluster.describe_down_nodes)

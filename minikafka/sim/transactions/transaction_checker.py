@@ -6,7 +6,7 @@ partition.
 """
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -60,9 +60,10 @@ class Transaction:
 
 @dataclass
 class _Write:
-    """A transactional record in a log. `is_committed` is None until its marker is written."""
+    """A transactional record in a log. `is_committed` is None until readers may know it."""
 
     value: str
+    producer_id: int
     leader_epoch: int
     is_committed: bool | None = None
 
@@ -84,6 +85,9 @@ class TransactionChecker:
         # This maps each transactional id to its last state record and the epoch of the coordinator
         # that wrote the record.
         self._states: dict[str, tuple[TransactionLogValue, int]] = {}
+        # For each partition, these are the offsets of the producer snapshots that replicas have
+        # loaded, each with the first offsets of its open transactions by producer id.
+        self._snapshots: dict[str, list[tuple[int, dict[int, int]]]] = defaultdict(list)
 
     # -- client events ----------------------------------------------------------------------------
 
@@ -138,7 +142,10 @@ class TransactionChecker:
         log, response = self._logs[partition], fetched.response
         for at in range(offset, max(fetched.next_offset, response.last_stable_offset)):
             write = log.get(at)
-            if write is not None and write.is_committed is None:
+            if write is None or write.is_committed is not None:
+                continue
+            write.is_committed = self._early_outcome(partition, at, write)
+            if write.is_committed is None:
                 self._findings.violate(
                     ISOLATED,
                     f"{partition}@{at} is in an open transaction but below the last stable offset",
@@ -154,6 +161,30 @@ class TransactionChecker:
             self._findings.reach("reader skipped aborted records")
         if response.last_stable_offset < response.high_watermark:
             self._findings.reach("reader held back by an open transaction")
+
+    def _early_outcome(self, partition: str, offset: int, write: _Write) -> bool | None:
+        """Return the outcome that readers may see before the write's marker is replicated, if any.
+
+        As in Kafka, a producer snapshot has no completed transactions, so a replica that loads one
+        does not wait for the markers below it. That is safe only if the coordinator has committed
+        its decision, because it then repeats a marker that is lost.
+        """
+        has_ended_in_snapshot = any(
+            offset < first_offsets.get(write.producer_id, end)
+            for end, first_offsets in self._snapshots[partition]
+        )
+        if not has_ended_in_snapshot:
+            return None
+        state, _ = self._states[self._writers[write.value].transactional_id]
+        return _PREPARED.get(state.transaction_status)
+
+    def snapshot_loaded(self, partition: str, offset: int, ongoing: Mapping[int, int]) -> None:
+        """Record that a replica has loaded the producer snapshot at `offset`.
+
+        `ongoing` maps the first offset of each open transaction to its producer id.
+        """
+        first_offsets = {producer_id: first for first, producer_id in ongoing.items()}
+        self._snapshots[partition].append((offset, first_offsets))
 
     # -- committed batches ------------------------------------------------------------------------
 
@@ -174,12 +205,15 @@ class TransactionChecker:
             else:
                 values = values_of(batch)
             for offset, value in enumerate(values, header.base_offset):
-                write = self._logs[partition][offset] = _Write(value, header.partition_leader_epoch)
+                write = _Write(value, header.producer_id, header.partition_leader_epoch)
+                self._logs[partition][offset] = write
                 self._open[partition, header.producer_id].append(write)
 
     def _marker_written(self, partition: str, batch: Batch) -> None:
         is_commit = is_commit_marker(batch)
         for write in self._open.pop((partition, batch.header.producer_id), ()):
+            message = f"the marker of {write.value} in {partition} contradicts an earlier fetch"
+            self._findings.require(write.is_committed in (None, is_commit), ISOLATED, message)
             write.is_committed = is_commit
             if write.leader_epoch != batch.header.partition_leader_epoch:
                 self._findings.reach("leader changed in an open transaction")
