@@ -151,7 +151,7 @@ def sasl_plain_settings(
     prefix = f"listener.name.{listener.lower()}"
     passwords = " ".join(f'user_{user}="{user}"' for user in users)
     if own_login is not None:
-        passwords += 'username="{0}" password="{1}" user_{0}="{1}"'.format(*own_login)
+        passwords += ' username="{0}" password="{1}" user_{0}="{1}"'.format(*own_login)
     module = "org.apache.kafka.common.security.plain.PlainLoginModule"
     return {
         f"{prefix}.sasl.enabled.mechanisms": "PLAIN",
