@@ -6,6 +6,7 @@ import pytest
 from unit.log.making import NOW_MS, append, batch
 from unit.log.stored_node import SIZE, Node, segment
 
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS
 from minikafka.server.log.formats.placeholders import placeholder
 from minikafka.server.log.repair import LogRepair
@@ -59,6 +60,21 @@ async def test_stale_segments_are_set_aside(kept, stale_count, is_repaired):
     assert [node.disk.read_bytes(f"/d/t-0/{name}") for name in node.names(".cut")] == stale
 
 
+@pytest.mark.parametrize("is_repaired", [False, True])
+@pytest.mark.parametrize("kept", [[1, 9], [1, 5, 10], [8]])
+async def test_replacement_from_kafka_may_end_before_the_next_segment(kept, is_repaired):
+    node = await restored_backup(kept)
+    for name in node.names(".segments-"):
+        node.disk.unlink(f"/d/t-0/{name}")
+    node.disk.replace(f"/d/{RECOVERY_POINTS}", b"0\n1\nt 0 16\n")
+    if is_repaired:
+        node.directory = LogDirectory.open(node.disk, "/d", node_id=1)
+        assert not repair(node)
+        await node.stop(clean=False)
+    node.start()
+    assert (node.records(), node.log.damage) == ([*kept, 12, 13, 14, 15], "")
+
+
 async def test_replacement_may_consist_of_one_empty_batch():
     node = await restored_backup([])
     node.disk.replace(segment(0), placeholder(range(11, 12), node.log.leader_epochs.latest))
@@ -78,7 +94,7 @@ async def test_two_crashes_during_the_start_do_not_change_the_result(power):
             break
 
 
-@pytest.mark.parametrize("wrong_offset", [4, 7, 11, 15, 2**40])
+@pytest.mark.parametrize("wrong_offset", [4, 6, 7, 11, 15, 2**40])
 async def test_one_wrong_offset_makes_no_segment_stale(wrong_offset):
     node = await four_segments()
     offset = wrong_offset.to_bytes(8, "big")

@@ -128,8 +128,12 @@ def _examine(
     end, certain_end = ending.last.header.next_offset, ending.certain_end
     stale = [each for each in later if each.base_offset < end]
     if stale and stale[-1].base_offset >= certain_end:
-        is_at_boundary = any(each.base_offset == end for each in later)
-        if not (is_at_boundary and (yield from _confirms(stale[-1], segment, ending, has_surplus))):
+        if any(each.base_offset == end for each in later):
+            is_confirmed = yield from _confirms(stale[-1], segment, ending, has_surplus)
+        else:  # Kafka's compaction drops the batches at the end of a segment too.
+            is_sealed = stale[-1] is not later[-1]
+            is_confirmed = is_sealed and (yield from _has_original(stale[-1], segment, ending))
+        if not is_confirmed:
             stale = [each for each in stale if each.base_offset < certain_end]
     if not stale:
         return None
@@ -179,14 +183,25 @@ def _confirms(stale: Segment, segment: Segment, ending: _Ending, has_surplus: bo
             return has_surplus or original.header.max_timestamp < last.header.max_timestamp
         if not last.header.record_count:
             return has_surplus and original.header.base_offset == last.header.base_offset
-        # A producer can send equal records many times, and their equality then proves nothing.
-        if ending.is_repeated or _sender(original) != _sender(last):
-            return False
-        with suppress(CorruptRecordError, MissingExtraError):
-            return _records(segment, last) <= _records(stale, original)
-        return False
+        return (yield from _has_original(stale, segment, ending))
     finally:
         stale.close()
+
+
+def _has_original(stale: Segment, segment: Segment, ending: _Ending) -> Steps[bool]:
+    """Return whether `stale` has the records of the last batch of `segment` at the same offsets."""
+    last = ending.last
+    assert last is not None
+    # A producer can send equal records many times, and their equality then proves nothing.
+    if ending.is_repeated or not last.header.record_count:
+        return False
+    with closing(stale), suppress(CorruptRecordError, MissingExtraError):
+        for part in scan_with_pauses(stale.open_file().pread, 0, stale.size, stale.base_offset):
+            if isinstance(part, WholeBatch) and part.header.last_offset == last.header.last_offset:
+                is_same_sender = _sender(part) == _sender(last)
+                return is_same_sender and _records(segment, last) <= _records(stale, part)
+            yield
+    return False
 
 
 def _sender(batch: WholeBatch) -> tuple[int, int]:
