@@ -107,6 +107,18 @@ async def test_two_crashes_during_the_start_do_not_change_the_result(kind, power
             break
 
 
+@pytest.mark.parametrize(("clean", "has_starts"), [(True, True), (False, True), (True, False)])
+async def test_exact_start_offset_shows_a_loss_without_the_inventory(clean, has_starts):
+    node = await stopped_node(clean=clean)
+    node.remove_segment(0)
+    node.disk.unlink("/d/t-0/.segments-0-3")
+    if not has_starts:
+        node.disk.unlink("/d/log-start-offset-checkpoint")
+    node.start(is_only_copy=True)
+    assert (node.log.log_start_offset, node.records()) == (4, COMMITTED[4:])
+    assert node.names("lost") == (["lost-offsets-0-3"] if clean and has_starts else [])
+
+
 @pytest.mark.parametrize("kind", ["oldest segments", "oldest log files"])
 async def test_lost_start_needs_no_space(kind):
     node, (lose, _, remaining) = await stopped_node(), LOSSES[kind]

@@ -92,7 +92,8 @@ class DirectoryCheckpoints:
         """Return what a log that is about to be opened must contain, or None if that is unknown."""
         if not self.is_trusted(key):
             return None
-        return Expectations(self.offsets_of(key).recovery_point, is_only_copy)
+        flushed_end = self.offsets_of(key).recovery_point
+        return Expectations(flushed_end, is_only_copy, has_verified_start=not self.has_lost_starts)
 
     @property
     def high_watermarks(self) -> Mapping[TopicPartition, int]:

@@ -101,7 +101,8 @@ def _settle_files(
     if expected is not None:
         expected = with_known_damage(names, expected._replace(records_gaps=records_gaps))
         if expected.is_only_copy:
-            yield from skip_lost_start(disk, directory, names, expected, options.log_start_offset)
+            start, clean = options.log_start_offset, options.clean
+            yield from skip_lost_start(disk, directory, names, expected, start, clean=clean)
             expected = yield from expect_lost_end(disk, directory, names, expected)
         restore_missing_segments(disk, directory, names, expected, options.wall_ms)
         options = options._replace(expected=expected, recovery_point=expected.flushed_end)

@@ -27,13 +27,15 @@ class Expectations(NamedTuple):
     All records below `flushed_end` were flushed. `is_only_copy` is true if the partition has no
     other replica. If `may_end_early` is true, recovery treats a last file that ends early like a
     torn tail, and `only_copy` then restores the offsets. `records_gaps` is true if the log has an
-    inventory, because a broker that writes one also records its gaps.
+    inventory, because a broker that writes one also records its gaps. `has_verified_start` is true
+    if the checksum of the start offsets is correct too.
     """
 
     flushed_end: int
     is_only_copy: bool = False
     may_end_early: bool = False
     records_gaps: bool = False
+    has_verified_start: bool = False
 
 
 def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> list[str]:
