@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from uuid import UUID
 
 import pytest
 from unit.controller_core.test_periodic_tasks import SESSION_MS, allow_unclean, create, set_isr
@@ -168,6 +169,20 @@ def test_next_controller_holds_the_unclean_election_after_a_full_session(awaitin
     awaiting.now_ms = 4_000
     awaiting.activate()
     awaiting.heartbeat(2, want_fence=True)
+    assert election_ms(awaiting) == 4_000 + SESSION_MS
+
+
+def test_next_controller_also_waits_if_the_other_replica_returns_later(awaiting: Any) -> None:
+    awaiting.heartbeat(2, want_fence=True)
+    awaiting.now_ms = 4_000
+    awaiting.activate()
+    assert election_ms(awaiting) == 4_000 + SESSION_MS
+
+
+def test_broker_that_returns_with_a_failed_directory_is_awaited_further(awaiting: Any) -> None:
+    awaiting.image.brokers[1].log_dirs.append(failed := UUID(int=77 << 80))
+    awaiting.now_ms = 4_000
+    assert awaiting.heartbeat(1, offline_log_dirs=[failed]).is_fenced
     assert election_ms(awaiting) == 4_000 + SESSION_MS
 
 

@@ -221,7 +221,11 @@ def broker_heartbeat(
     decision = _next_state(state, broker, request)
     sessions = state.sessions
     sessions.touch(broker.broker_id, broker.epoch, context.now_ms, request.current_metadata_offset)
-    if decision.response.should_shut_down:
+    response = decision.response
+    # A returning broker that reports a failed directory is unfenced only by its next heartbeat.
+    if request.want_fence or not (response.is_fenced and response.is_caught_up):
+        sessions.shorten_wait(broker.broker_id)
+    if response.should_shut_down:
         sessions.end(broker.broker_id, broker.epoch)
     elif request.want_shut_down:
         sessions.set_shutdown_offset(broker.broker_id, state.image.offset + len(decision.records))

@@ -106,7 +106,7 @@ class BrokerSessions:
     def touch(
         self, broker_id: int, broker_epoch: int, now_ms: int, metadata_offset: int = -1
     ) -> None:
-        """Renew a broker's session after a heartbeat.
+        """Renew a broker's session after a heartbeat, and with it any wait for that broker.
 
         `metadata_offset` is the last metadata offset that the broker has applied.
         """
@@ -115,7 +115,8 @@ class BrokerSessions:
             session = self._sessions[broker_id] = _Session(broker_epoch, now_ms)
         session.renew(now_ms, self._timeout_ms)
         session.metadata_offset = max(session.metadata_offset, metadata_offset)
-        self._shorten_wait(broker_id)
+        if broker_id in self.awaited:
+            self.awaited[broker_id] = now_ms + self._timeout_ms
 
     def set_shutdown_offset(self, broker_id: int, offset: int) -> None:
         """Remember the metadata log offset at which the leaderships of a broker in controlled
@@ -168,7 +169,7 @@ class BrokerSessions:
         # A broker that the former controller has fenced early is awaited without a session.
         if session is None or session.broker_epoch == broker_epoch:
             self._sessions.pop(broker_id, None)
-            self._shorten_wait(broker_id)
+            self.shorten_wait(broker_id)
 
     def expired(self, brokers: Iterable[BrokerImage], now_ms: int) -> BrokerImage | None:
         """Return the first unfenced broker whose session has expired, or None."""
@@ -219,7 +220,7 @@ class BrokerSessions:
             del self.awaited[broker_id]
         return bool(ended)
 
-    def _shorten_wait(self, broker_id: int) -> None:
+    def shorten_wait(self, broker_id: int) -> None:
         """Let the next periodic check end the wait for a broker that has returned or is dead."""
         if broker_id in self.awaited:
             self.awaited[broker_id] = 0

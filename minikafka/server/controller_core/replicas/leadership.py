@@ -69,12 +69,13 @@ def leader_elections(
 
 
 def awaited_brokers(state: ControllerState) -> Iterator[int]:
-    """Yield the brokers for which the former controller has postponed an unclean election.
+    """Yield the brokers for which the former controller may have postponed an unclean election.
 
-    The metadata does not name them, but it shows partitions that could have had such an election.
+    The metadata does not say why a broker was fenced. A late election only prolongs an outage,
+    whereas an early one loses records, so this includes brokers whose sessions had expired.
     """
     for _, _, partition, rules in _affected_partitions(state, lambda p: p.leader == NO_LEADER):
-        if rules.unclean and any(may_lead(state, partition, r) for r in partition.replicas):
+        if rules.unclean:
             yield from (*partition.isr, *partition.elr)
 
 
