@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from minikafka.protocol.types import Buffer, Message
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.raft_core.node import RaftNode
+    from minikafka.server.raft_core.voters import Address
     from minikafka.server.raft_runtime.log import RaftLog
 
 
@@ -85,7 +86,8 @@ class HistoryCheck:
         # A leader is identified by its node id and its epoch.
         self._fetching_from: tuple[int, int] | None = None
         self._checked_leader: tuple[int, int] | None = None
-        self._leaders_of_past_epochs: dict[int, tuple[int, int]] = {}
+        # This maps a node id to the leader that was named, and to the address that answered.
+        self._leaders_of_past_epochs: dict[int, tuple[tuple[int, int], Address | None]] = {}
 
     @property
     def committed(self) -> LogPosition:
@@ -157,7 +159,7 @@ class HistoryCheck:
         if not response.error_code and response.responses:
             data = response.responses[0].partitions[0]
             if data.error_code:
-                self._check_epoch(node_id, data, fetch.committed)
+                self._check_epoch(outcome, data, fetch.committed)
             elif fetch.compared is None:
                 self._check_position(node_id, data, fetch)
             elif isinstance(result := self._compare(node_id, response, fetch), _Fetch):
@@ -167,20 +169,24 @@ class HistoryCheck:
                 response = result
         return ResponseReceived(node_id, fetch.request, response, outcome.address)
 
-    def _check_epoch(self, node_id: int, data: PartitionData, committed: LogPosition) -> None:
+    def _check_epoch(
+        self, outcome: ResponseReceived, data: PartitionData, committed: LogPosition
+    ) -> None:
         """Raise `HistoryConflictError` if a majority of the voters follows a leader whose epoch is
         older than that of this node's last committed record.
 
         A majority has reached the epoch of each committed record, and epochs never decrease. A
-        single node, however, may simply be behind.
+        single node, however, may simply be behind, and a stale address of another voter may lead
+        to it too.
         """
         leader, past = data.current_leader, self._leaders_of_past_epochs
         if leader is None or leader.leader_id < 0 or leader.leader_epoch >= committed.epoch:
-            past.pop(node_id, None)
+            past.pop(outcome.node_id, None)
             return
-        named = past[node_id] = leader.leader_id, leader.leader_epoch
-        voters = self._node.voters
-        if sum(past.get(voter) == named for voter in voters.ids) >= voters.majority:
+        named, voters = (leader.leader_id, leader.leader_epoch), self._node.voters
+        past[outcome.node_id] = named, outcome.address
+        answers = {past[voter] for voter in voters.ids if voter in past}
+        if sum(each == named for each, _ in answers) >= voters.majority:
             raise HistoryConflictError(
                 f"a majority follows node {leader.leader_id} in epoch {leader.leader_epoch}, "
                 f"although records of epoch {committed.epoch} are committed"

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 from harness.controller_node import node_settings
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.protocol.records.metadata.no_op_record import NoOpRecord
 from minikafka.records.builder import build_batch
@@ -45,9 +46,9 @@ class Follower:
         self.sent = []
         self.check = HistoryCheck(self.node, self.log, lambda _, request: self.sent.append(request))
 
-    def append(self, count, *, committed):
+    def append(self, count, *, committed, epoch=1):
         for offset in range(count):
-            self.log.write(ReplicatedBatches(batch(OURS, offset), offset, 1, 1))
+            self.log.write(ReplicatedBatches(batch(OURS, offset, epoch), offset, 1, epoch))
         self.node.high_watermark = committed
 
     async def start_at_snapshot(self, end_offset):
@@ -143,3 +144,18 @@ def test_leader_without_the_last_uncommitted_batch_must_truncate_it(follower):
     assert follower.respond(batch(FOREIGN, 4, epoch=0)) is None
     with pytest.raises(HistoryConflictError, match="ends this node's log"):
         follower.respond(batch(FOREIGN, 5))
+
+
+async def test_outdated_node_counts_once_if_it_has_the_address_of_two_voters(follower):
+    def name_a_past_leader(node_id, host):
+        follower.fetch()
+        response = fetch_response(LeaderAndEpoch(LEADER, 1))
+        response.responses[0].partitions[0].error_code = ErrorCode.UNKNOWN_LEADER_EPOCH
+        follower.check.receive(ResponseReceived(node_id, follower.sent[-1], response, (host, 9093)))
+
+    follower.node.voters = SimpleNamespace(ids=[1, 2, 3], majority=2)
+    follower.append(3, committed=3, epoch=2)
+    name_a_past_leader(2, "two")
+    name_a_past_leader(3, "two")
+    with pytest.raises(HistoryConflictError, match="a majority follows"):
+        name_a_past_leader(3, "three")
