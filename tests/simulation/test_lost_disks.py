@@ -105,7 +105,19 @@ def test_voter_from_another_cluster_does_not_stop_other_nodes(is_standalone: boo
 
 
 @pytest.mark.usefixtures("quiet")
-def test_other_cluster_at_a_stored_address_stops_a_node_only_if_its_settings_lead_there() -> None:
+@pytest.mark.parametrize(
+    ("settings", "failure"),
+    [
+        ({}, "of its quorum does not"),
+        (
+            {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+            "denied access",
+        ),
+    ],
+)
+def test_other_cluster_at_a_stored_address_stops_a_node_only_if_its_settings_lead_there(
+    settings: dict[str, str], failure: str
+) -> None:
     async def scenario() -> None:
         home = f"{controller.host}:9093"
         controller.configure({"advertised.listeners": "CONTROLLER://other:9093"})
@@ -124,16 +136,16 @@ def test_other_cluster_at_a_stored_address_stops_a_node_only_if_its_settings_lea
             node.crash(power=False)
         controller.replace_files(other.copy_files())
         controller.cluster_id = other.cluster_id
-        controller.configure({"controller.quorum.voters": f"11@{home}"})
+        controller.configure({"controller.quorum.voters": f"11@{home}", **settings})
         for node in (controller, broker):
             node.start()
         await asyncio.sleep(3)
-        assert "of its quorum does not" in str(broker.failure)
+        assert failure in str(broker.failure)
 
     with simulation("other cluster") as loop:
         controller, broker = make_nodes(loop, TOPOLOGIES["1+3"][:2], {}, dynamic_voters=True)
         plan = TOPOLOGIES["1+3"][0]._replace(machine="other")
-        (other,) = make_nodes(loop, (plan,), {}, dynamic_voters=False)
+        (other,) = make_nodes(loop, (plan,), settings, dynamic_voters=False)
         other.replace_files({})
         other.cluster_id = "A" * 21 + "g"
         loop.run_until_complete(scenario())

@@ -71,6 +71,11 @@ if TYPE_CHECKING:
     from minikafka.server.raft_core.timeouts import Random
     from minikafka.server.raft_core.voters import Address, VoterEndpoint, VoterSet, VoterSetHistory
 
+_MAY_BE_ANOTHER_NODE = (
+    ErrorCode.INVALID_VOTER_KEY,
+    ErrorCode.INCONSISTENT_CLUSTER_ID,
+    ErrorCode.CLUSTER_AUTHORIZATION_FAILED,  # Another cluster checks this before the cluster id.
+)
 _NOT_THE_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_LEADER_EPOCH)
 
 
@@ -374,7 +379,7 @@ def _learn_addresses(quorum: QuorumState, event: ResponseReceived) -> None:
     if event.address is None:
         return
     is_fetch = isinstance(request, FetchRequest)
-    if error in (ErrorCode.INVALID_VOTER_KEY, ErrorCode.INCONSISTENT_CLUSTER_ID):
+    if error in _MAY_BE_ANOTHER_NODE:
         addresses.failed(event.node_id, event.address)
     elif not error and isinstance(request, (VoteRequest, BeginQuorumEpochRequest)):
         addresses.reached(request.voter_id, event.address)

@@ -284,8 +284,8 @@ class RaftDriver:
     def _require_cluster_action(self, event: ResponseReceived) -> None:
         """Check whether a Raft response reports that this node lacks the CLUSTER_ACTION permission.
 
-        During startup, that is fatal and raises `CLUSTER_AUTHORIZATION_FAILED`. A running node logs
-        the error and keeps retrying.
+        During startup, that is fatal and raises `CLUSTER_AUTHORIZATION_FAILED` if the response came
+        from an address in the settings. Otherwise the node logs the error and keeps retrying.
         """
         code = getattr(event.response, "error_code", 0)
         if code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
@@ -295,7 +295,8 @@ class RaftDriver:
             "a controller denied access to this node: its principal on the controller listener "
             "must be in super.users or have the CLUSTER_ACTION permission"
         )
-        if self._node.initial_high_watermark < 0:
+        is_starting = self._node.initial_high_watermark < 0
+        if is_starting and self._node.addresses.is_configured(event.address):
             raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, reason)
         if event.node_id not in self._refused_by:
             self._refused_by.add(event.node_id)
