@@ -5,6 +5,7 @@ import errno
 
 from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
+from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.repair.damaged_replica import (
     DamagedReplica,
     PeerReport,
@@ -70,6 +71,19 @@ def test_follower_rejoins_while_its_copies_fail_despite_free_space():
     run(scenario, SETTINGS)
 
 
+def test_copy_that_ran_out_of_room_is_tried_again_once_the_leaders_log_fits():
+    async def scenario(world, first, second, third):
+        await delete_oldest_segments(world, second, 1)
+        (replica,) = damaged(world, second)
+        # A copy has failed while the log was much larger than it is now.
+        replica.copied_bytes = RESERVE_BYTES
+        replica.ran_out_of_room(loop_time_ms())
+        leave_free(world.nodes[second], 2 * RESERVE_BYTES)
+        await world.until(lambda: not damaged(world, second))
+
+    run(scenario, SETTINGS)
+
+
 def test_leadership_stays_with_the_only_intact_replica():
     async def scenario(world, first, second, third):
         for node_id in (first, second):
@@ -83,6 +97,7 @@ def test_leadership_stays_with_the_only_intact_replica():
         await world.until(lambda: world.partition.leader == third)
         await asyncio.sleep(3)
         await assert_steady(world, [second, third])
+        assert await world.read() == VALUES
 
     run(scenario, SETTINGS | {"leader.imbalance.check.interval.seconds": "2"})
 

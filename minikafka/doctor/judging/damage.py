@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from minikafka_client import TopicPartition
 
 _REMEDIES: Final = {
-    "no_space": "Free as much space on that broker's disk as the replica has, above the reserve. "
-    "The broker then copies the partition again.",
+    "no_space": "Free as much space on that broker's disk as the leader's replica has, above the "
+    "reserve. The broker then copies the partition again.",
     "": "The broker copies the partition again as soon as an intact replica leads it, so start any "
     "broker that is down. If the damaged replica remains the leader, restart its broker. Check the "
     "disk with `dmesg`, because it may be failing. If every replica is damaged, see 'Repairing a "

@@ -38,6 +38,7 @@ class PeerReport(NamedTuple):
 
     is_damaged: bool
     first_remaining_offset: int = NO_OFFSET
+    size_bytes: int = 0
 
 
 class _PeerDamage(NamedTuple):
@@ -65,6 +66,7 @@ class DamagedReplica:
         self._had_source_ms = now_ms
         self._damaged_peers: dict[int, _PeerDamage] = {}
         self._asked_epochs: dict[int, int] = {}
+        self._peer_bytes: dict[int, int] = {}
 
     @property
     def state_name(self) -> str:
@@ -99,12 +101,15 @@ class DamagedReplica:
     def peer_reported(self, broker_id: int, broker_epoch: int, report: PeerReport | None) -> None:
         """Record another broker's report. `report` is None if the broker has given none."""
         self._asked_epochs[broker_id] = broker_epoch
+        if report is None:
+            return
+        self._peer_bytes[broker_id] = report.size_bytes
         known = self._damaged_peers.get(broker_id)
-        if report and report.is_damaged:
+        if report.is_damaged:
             self._damaged_peers[broker_id] = _PeerDamage(
                 broker_epoch, report.first_remaining_offset
             )
-        elif report and known and known.failed_offset is None:  # Kafka never reports damage.
+        elif known and known.failed_offset is None:  # Kafka never reports damage.
             del self._damaged_peers[broker_id]
 
     def metadata_changed(self) -> None:
@@ -207,10 +212,11 @@ class DamagedReplica:
         self._paused_until_ms = now_ms + self._pause_ms
 
     def _has_room(self) -> bool:
-        size = max(self.partition.log.segments.size_bytes, self._needed_bytes)
-        return self._paused_until_ms is None and self.partition.space.admits(
-            size, Writer.BACKGROUND
-        )
+        partition = self.partition
+        size = max(partition.log.segments.size_bytes, self._needed_bytes)
+        # A copy is never larger than the leader's log, which retention and compaction shrink.
+        size = min(size, self._peer_bytes.get(partition.leader, size))
+        return self._paused_until_ms is None and partition.space.admits(size, Writer.BACKGROUND)
 
     def _found(self) -> PartitionImage | None:
         return self._image.partition(self.partition.topic, self.partition.index)

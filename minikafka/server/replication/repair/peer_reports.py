@@ -104,7 +104,7 @@ async def _ask(
         return {}
     return {
         (topic.name, each.partition_index): PeerReport(
-            bool(each.repair_state), each.first_remaining_offset
+            bool(each.repair_state), each.first_remaining_offset, each.partition_size
         )
         for directory in response.results
         for topic in directory.topics
