@@ -11,6 +11,7 @@ from minikafka.server.replication.repair.damaged_replica import (
     PeerReport,
     RepairState,
 )
+from minikafka.server.replication.repair.peer_reports import pause_after_report_s
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, leave_free
 from minikafka.sim.device import Fault
 from minikafka_client import Admin, TopicPartition
@@ -137,3 +138,7 @@ def test_leader_that_reports_no_damage_is_tried_again_once_the_records_are_delet
         assert replica.should_step_aside()
 
     run(scenario, SETTINGS)
+
+
+def test_broker_with_many_damaged_replicas_asks_less_often():
+    assert [pause_after_report_s(count) for count in (1, 200, 10_000)] == [0.2, 1, 5]

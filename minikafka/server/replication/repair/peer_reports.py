@@ -32,6 +32,15 @@ _LOG = logging.getLogger("minikafka.replicas")
 _TIMEOUT_S = 3.0
 _MIN_INTERVAL_S = 0.2
 _MAX_INTERVAL_S = 5.0
+_PAUSE_PER_REPLICA_S = 0.005
+
+
+def pause_after_report_s(replica_count: int) -> float:
+    """Return the shortest pause between two requests about `replica_count` replicas.
+
+    Even an idle cluster changes its metadata twice per second, so the pause must limit the cost.
+    """
+    return min(max(replica_count * _PAUSE_PER_REPLICA_S, _MIN_INTERVAL_S), _MAX_INTERVAL_S)
 
 
 class PeerReports:
@@ -76,7 +85,7 @@ class PeerReports:
                     key = each.partition.topic, each.partition.index
                     each.peer_reported(peer, epoch, reports.get(key))
                 self._on_report(shared)
-                await asyncio.sleep(_MIN_INTERVAL_S)
+                await asyncio.sleep(pause_after_report_s(len(shared)))
                 with suppress(TimeoutError):
                     async with asyncio.timeout(_MAX_INTERVAL_S):
                         await is_due.wait()
