@@ -130,9 +130,8 @@ def _known_voters(path: Path) -> frozenset[int]:
 # --- directories
 
 
-def _space(path: Path) -> DiskSpace:
-    """Return the free space, but believe that no inode is free only if a trial confirms it."""
-    space = disk_space(str(path))
+def confirmed_space(space: DiskSpace, path: Path) -> DiskSpace:
+    """Return `space`, without its inodes if it reports none free but `path` takes a new file."""
     if space.total_inodes and not space.free_inodes:
         with suppress(OSError), tempfile.TemporaryFile(dir=path):
             return space._replace(total_inodes=0)
@@ -144,7 +143,7 @@ def _directory(path: Path, user: User) -> Directory:
     found = Directory(
         str(path),
         is_read_only=is_mounted_read_only(str(there)),
-        space=_space(there),
+        space=confirmed_space(disk_space(str(there)), there),
     )
     if link := next(filter(_is_dangling_link, (path, *path.parents)), None):
         return found._replace(damage=f"{link} is a link to {link.readlink()}, which does not exist")

@@ -13,7 +13,8 @@ from harness.broker import RunningBroker, free_port, new_id
 from harness.examinations import codes, examine_at_home, found, until_found
 from harness.small_disk import small_disk
 
-from minikafka.doctor.observing.host import User
+from minikafka.doctor.observing.host import User, confirmed_space
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka_client import Admin, NewTopic
 
 pytestmark = pytest.mark.own_broker
@@ -88,6 +89,21 @@ async def test_full_disk_and_read_only_disk_are_reported(tmp_path: Path) -> None
         assert codes(await examine_at_home(node)) == ["disk-full"]
         subprocess.run(["mount", "-o", "remount,ro", node.log_dir], check=True)  # noqa: ASYNC221 -- it is quick
         assert codes(await examine_at_home(node))[0] == "read-only"
+
+
+def test_lack_of_inodes_is_ignored_if_a_trial_write_succeeds(tmp_path: Path) -> None:
+    no_inodes = DiskSpace(1 << 30, 1 << 30, 0, 500)
+    assert confirmed_space(no_inodes, tmp_path).total_inodes == 0
+    assert list(tmp_path.iterdir()) == []
+
+
+async def test_real_lack_of_inodes_is_reported(tmp_path: Path) -> None:
+    node = RunningBroker(tmp_path)
+    with small_disk(node.log_dir, 64 << 20):
+        subprocess.run(["mount", "-o", "remount,nr_inodes=8", node.log_dir], check=True)  # noqa: ASYNC221 -- it is quick
+        for number in range(os.statvfs(node.log_dir).f_favail):
+            (node.log_dir / f"filler-{number}").touch()
+        assert "0 of its 8 inodes" in found(await examine_at_home(node), "disk-full").problem
 
 
 async def test_stray_partition_directory_is_reported(node: RunningBroker, tmp_path: Path) -> None:
