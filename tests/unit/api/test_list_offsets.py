@@ -1,5 +1,6 @@
 """Tests of ListOffsets with ordinary and special timestamps in every version."""
 
+import shutil
 from typing import Any
 
 import pytest
@@ -208,7 +209,7 @@ async def test_lookups_respect_the_log_start_offset(filled: Any) -> None:
 async def test_read_error_becomes_a_storage_error(filled: Any) -> None:
     partition = filled.replicas.partition("a", 0)
     partition.log.close(clean=False)
-    (filled.replicas.directory / "a-0" / "00000000000000000000.log").unlink()
+    shutil.rmtree(filled.replicas.directory / "a-0")  # A single missing file is only damage.
     assert await answers(filled, list_request((0, 1010))) == [
         (ErrorCode.KAFKA_STORAGE_ERROR, -1, -1, -1)
     ]
