@@ -21,6 +21,7 @@ from minikafka.server.log.compaction.cleaned_transactions import CleanedTransact
 from minikafka.server.log.compaction.compaction_pass import Compaction
 from minikafka.server.log.compaction.offset_map import OffsetMap
 from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.recovery import log_loader
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 
@@ -173,6 +174,8 @@ def swap_suffix_is_skipped(patch: Patch) -> None:
         return segment
 
     patch.setattr(LogSegments, "replace", direct)
+    # The start would set the old segments aside, as in a restored backup, but Kafka would not.
+    patch.setattr(log_loader, "set_aside_stale_segments", lambda *_: iter(()))
 
 
 MUTANTS: tuple[Callable[[Patch], None], ...] = (

@@ -229,7 +229,7 @@ def step_aside_without_a_remedy(patch: pytest.MonkeyPatch) -> None:
 
 
 def keep_lost_start(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(log_loader, "skip_lost_start", lambda *_: iter(()))
+    patch.setattr(log_loader, "skip_lost_start", lambda *_, **__: iter(()))
 
 
 def keep_stale_segments(patch: pytest.MonkeyPatch) -> None:
