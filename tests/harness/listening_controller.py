@@ -37,6 +37,9 @@ class KnownLeader:
     def leader_endpoint(self) -> tuple[str, int] | None:
         return self.endpoint
 
+    def address_failed(self, node_id: int, address: tuple[str, int]) -> None:
+        """Keep the endpoint, because this stand-in knows no other."""
+
     def learn(self, leader_id: int, port: int) -> None:
         self.leader_id, self.leader_epoch = leader_id, self.leader_epoch + 1
         self.endpoint = ("127.0.0.1", port)

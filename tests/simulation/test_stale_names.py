@@ -84,6 +84,24 @@ async def test_voters_with_each_others_addresses_elect_a_leader_later(world, ids
     assert "connection to b2:9093: expected controller 2 of cluster" in caplog.text
 
 
+@pytest.mark.parametrize("refuses", [False, True], ids=["another node", "no listener"])
+@simulated("3+3")
+async def test_brokers_abandon_a_name_that_no_longer_leads_to_the_controller(world, refuses):
+    """The connections that were opened under that name stay open, so no Raft request fails."""
+    async with Admin(world.bootstrap) as admin:
+        leader = f"c{(await admin.describe_quorum()).leader_id - 10}"
+    names, brokers = Names(), world.nodes[3:]
+    others = [(b.machine.name, name) for b in brokers for name in {"c1", "c2", "c3"} - {leader}]
+    names.targets = dict.fromkeys(others, leader) | {(own, leader): own for own, _ in others}
+    for broker in brokers:
+        broker.crash(power=False)
+        broker.start()
+    await until_serving(brokers)
+    names.targets = dict.fromkeys(others, "b1") if refuses else {}
+    async with Admin(world.bootstrap) as admin, asyncio.timeout(5):
+        await admin.create_topic(NewTopic("new", 1, 1))
+
+
 @pytest.mark.parametrize("replicas", [(1, 2), (1, 2, 3)], ids=["no replica", "a follower"])
 @simulated(3, SHORT_LAG)
 async def test_follower_at_the_wrong_broker_returns_to_the_isr(world, ids, caplog, replicas):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ConnectFailed
@@ -46,7 +46,7 @@ class ControllerConnection:
         self._timeout_s = timeout_s
         self._connecting = asyncio.Lock()
         self._channel: Channel | None = None
-        self._connector = Connector(quorum.channel_builder.open)
+        self._connector = Connector(self._open)
         self._is_closed = False
         self._close_on = close_on
         self._epoch = -1
@@ -88,6 +88,14 @@ class ControllerConnection:
             # add a follower to the ISR that the high watermark no longer waits for.
             self._channel.discard_on_close()
             return self._channel
+
+    async def _open(self, host: str, port: int, expected: ExpectedNode, **options: Any) -> Channel:
+        """Open a connection, and report a failure to the quorum unless the attempt is cancelled."""
+        try:
+            return await self._quorum.channel_builder.open(host, port, expected=expected, **options)
+        except ConnectFailed:
+            self._quorum.address_failed(expected.node_id, (host, port))
+            raise
 
     def close(self) -> None:
         """Close the connection to the active controller, and fail all pending and future

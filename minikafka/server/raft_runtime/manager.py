@@ -176,6 +176,14 @@ class RaftManager:
         """Return the (host, port) of the active controller, or None if it is unknown."""
         return None if self.leader_id < 0 else self._node.address_of(self.leader_id)
 
+    def address_failed(self, node_id: int, address: tuple[str, int]) -> None:
+        """Let a controller's other addresses take their turn after a connection attempt failed.
+
+        The Raft requests may never notice that a host name has changed its meaning, because their
+        connection stays open.
+        """
+        self._node.addresses.failed(node_id, address)
+
     @property
     def log_end_offset(self) -> int:
         return self._log.log_end_offset
