@@ -373,10 +373,9 @@ class PartitionChecker:
         """
         if self._unclean_shutdowns.has_died(member):
             return
-        safe_end, end = (
-            self.log(key).safe_end,
-            log_end(*self._files(member, name)),
-        )
+        log, files = self.log(key), self._files(member, name)
+        # A log that restarts at the leader's start offset has no segment while its disk is full.
+        safe_end, end = log.safe_end, log_end(*files) if segments(*files) else log.deleted_end
         message = (
             f"broker {member} joined the ISR of {name} with log end offset {end}, but records up "
             f"to offset {safe_end} are committed"
