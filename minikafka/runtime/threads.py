@@ -11,8 +11,9 @@ import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
+from functools import wraps
 from math import inf
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from minikafka.runtime.pypy import IS_PYPY
 from minikafka.runtime.unpatched import monotonic_s, without_gevent
@@ -25,6 +26,7 @@ else:
     from _queue import SimpleQueue as SimpleQueue
 
 T = TypeVar("T")
+MethodT = TypeVar("MethodT", bound=Callable[..., Any])
 
 _INTERRUPT_CHECK_S: Final = 0.1
 """Ctrl-C does not end a wait on Windows, or if the signal was delivered to another thread."""
@@ -93,18 +95,43 @@ class _FutureLock(real_lock):  # type: ignore[misc]
         """Do nothing, because a `ThreadFuture` wakes its readers through callbacks."""
 
 
+def _unlocking(method: MethodT) -> MethodT:
+    """Make a method of `Future` release the future's lock if Ctrl-C leaves it locked.
+
+    Since Python 3.14, a signal can arrive after `with` has acquired a lock but before its block.
+    """
+
+    @wraps(method)
+    def call(future: Any, *args: Any, **kwargs: Any) -> Any:
+        try:
+            return method(future, *args, **kwargs)
+        except BaseException:
+            if future._condition._is_owned():
+                future._condition.release()
+            raise
+
+    return cast(MethodT, call)
+
+
 class ThreadFuture(Future[T]):
     """A future whose waits can be interrupted by Ctrl-C, and let other greenlets run."""
+
+    add_done_callback = _unlocking(Future.add_done_callback)
+    cancel = _unlocking(Future.cancel)
+    cancelled = _unlocking(Future.cancelled)
+    done = _unlocking(Future.done)
 
     def __init__(self, new_waiter: Callable[[], Waiter] = Waiter) -> None:
         super().__init__()
         self._condition = _FutureLock()
         self._new_waiter = new_waiter
 
+    @_unlocking
     def result(self, timeout: float | None = None) -> T:
         _wait(self, self._new_waiter, timeout)
         return super().result()
 
+    @_unlocking
     def exception(self, timeout: float | None = None) -> BaseException | None:
         _wait(self, self._new_waiter, timeout)
         return super().exception()

@@ -1,7 +1,10 @@
 """`ThreadFuture` replaces a private attribute of `Future`, so this runs on several Pythons."""
 
 import asyncio
+import sys
 from concurrent.futures import CancelledError, as_completed, wait
+from contextlib import suppress
+from itertools import count
 
 import pytest
 
@@ -23,3 +26,22 @@ async def test_thread_future_works_with_the_standard_library():
         cancelled.result()
     assert set(as_completed([good, bad])) == {good, bad}
     assert list(map(type, await wrapped)) == [int, ZeroDivisionError, asyncio.CancelledError]
+
+
+@pytest.mark.parametrize("method", ["done", "cancel", "cancelled", "result", "exception"])
+def test_an_interrupt_after_any_call_leaves_the_future_unlocked(method):
+    def interrupt(frame, event, _):
+        if event == "c_return" and next(steps) == step:
+            raise KeyboardInterrupt
+
+    for step in count():
+        steps, future = count(), ThreadFuture()
+        future.set_result(1)
+        with suppress(KeyboardInterrupt):
+            try:
+                sys.setprofile(interrupt)
+                getattr(future, method)()
+                break
+            finally:
+                sys.setprofile(None)
+        assert not future._condition._is_owned(), step
