@@ -103,10 +103,11 @@ def _unlocking(method: MethodT) -> MethodT:
 
     @wraps(method)
     def call(future: Any, *args: Any, **kwargs: Any) -> Any:
+        was_owned = future._condition._is_owned()  # A signal handler may have interrupted a call.
         try:
             return method(future, *args, **kwargs)
         except BaseException:
-            if future._condition._is_owned():
+            if future._condition._is_owned() and not was_owned:
                 future._condition.release()
             raise
 

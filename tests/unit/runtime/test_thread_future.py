@@ -45,3 +45,10 @@ def test_an_interrupt_after_any_call_leaves_the_future_unlocked(method):
             finally:
                 sys.setprofile(None)
         assert not future._condition._is_owned(), step
+
+
+def test_an_error_in_a_nested_call_leaves_the_lock_to_the_outer_call():
+    future = ThreadFuture()
+    future.complete_with(lambda: 1 / 0)
+    with future._condition, pytest.raises(ZeroDivisionError):
+        future.result()
