@@ -8,8 +8,8 @@ from typing import Final
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.operations import Survey, describe_topics, list_groups, partitions_of
 from minikafka.operations.topic_changes import PROTECTED_TOPICS
-from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.pattern import Pattern
+from minikafka.regex.errors import PatternError
+from minikafka.regex.pattern import Pattern
 from minikafka_client import BrokerError, ErrorCode, GroupListing, TopicPartition
 
 _PROPAGATION_S: Final = 1.0

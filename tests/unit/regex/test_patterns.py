@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.pattern import Pattern
+from minikafka.regex.errors import PatternError
+from minikafka.regex.pattern import Pattern
 
 ANSWERS = json.loads((Path(__file__).parent / "re2j.json").read_text())
 
@@ -70,6 +70,6 @@ def test_pattern_size_and_depth_are_limited() -> None:
 def test_matching_is_correct_when_the_state_cache_overflows(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("minikafka.server.regex.pattern.CACHED_INSTRUCTIONS_MAX", 10)
+    monkeypatch.setattr("minikafka.regex.pattern.CACHED_INSTRUCTIONS_MAX", 10)
     pattern = Pattern("(a|b)*a(a|b){3}")
     assert [pattern.matches(text) for text in ("bbbab", "aabbb", "aaaa")] == [False, True, True]

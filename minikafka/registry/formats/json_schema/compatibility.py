@@ -8,6 +8,8 @@ module handles all other keywords.
 from collections.abc import Iterable, Sequence
 from itertools import islice
 
+from minikafka.regex.errors import PatternError
+from minikafka.regex.pattern import Pattern
 from minikafka.registry.formats.json_schema.keywords import KeywordRules, reason
 from minikafka.registry.formats.json_schema.nodes import (
     ANYTHING,
@@ -20,8 +22,6 @@ from minikafka.registry.formats.json_schema.nodes import (
     reachable,
 )
 from minikafka.registry.formats.limits import MAX_REASON_COUNT, Budget
-from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.pattern import Pattern
 
 
 class Comparison:

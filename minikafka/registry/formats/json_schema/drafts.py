@@ -6,11 +6,11 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from minikafka.regex.errors import PatternError
+from minikafka.regex.syntax import parse
 from minikafka.registry.formats import json_text
 from minikafka.registry.formats.limits import Budget
 from minikafka.registry.formats.schema import InvalidSchemaError
-from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.syntax import parse
 from minikafka_client.schema_registry.json_dialect import VALIDATORS, python_pattern
 
 _COMPANIONS: Final = {

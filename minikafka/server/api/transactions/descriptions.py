@@ -22,14 +22,14 @@ from minikafka.protocol.messages.list_transactions import (
     ListTransactionsRequest,
     ListTransactionsResponse,
 )
+from minikafka.regex.errors import PatternError
+from minikafka.regex.pattern import Pattern
 from minikafka.runtime.slices import Steps
 from minikafka.server.api.coordinator_listing import respond_with_listing
 from minikafka.server.coordinators.transaction.descriptions import STATES
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.pattern import Pattern
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.regex.errors import PatternError
+from minikafka.regex.pattern import Pattern
 from minikafka.server.coordinators.group.modern.heartbeat_validation import (
     JOIN_EPOCH,
     check_names,
     require,
 )
 from minikafka.server.coordinators.group.modern.member import LEAVE_GROUP_STATIC_EPOCH
-from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.pattern import Pattern
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.server.regex.pattern import Pattern
+from minikafka.regex.pattern import Pattern
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:

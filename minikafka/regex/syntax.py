@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import sys
 
-from minikafka.server.regex.characters import (
+from minikafka.regex.characters import (
     CaseFolded,
     CharacterSet,
     Ranges,
@@ -18,8 +18,8 @@ from minikafka.server.regex.characters import (
     posix_class,
     unicode_class,
 )
-from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.nodes import (
+from minikafka.regex.errors import PatternError
+from minikafka.regex.nodes import (
     Anchor,
     Assertion,
     Character,

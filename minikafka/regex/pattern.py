@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Generator
 from typing import NamedTuple
 
-from minikafka.server.regex.characters import CharacterSet
-from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.nodes import (
+from minikafka.regex.characters import CharacterSet
+from minikafka.regex.errors import PatternError
+from minikafka.regex.nodes import (
     Anchor,
     Assertion,
     Character,
@@ -21,7 +21,7 @@ from minikafka.server.regex.nodes import (
     Repeat,
     Sequence,
 )
-from minikafka.server.regex.syntax import parse
+from minikafka.regex.syntax import parse
 
 PROGRAM_MAX = 2_500
 """The maximum number of instructions in a compiled regular expression. This limit bounds the work

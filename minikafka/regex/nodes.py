@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import IntFlag
 from typing import NamedTuple, TypeAlias
 
-from minikafka.server.regex.characters import CharacterSet
+from minikafka.regex.characters import CharacterSet
 
 
 class Assertion(IntFlag):
