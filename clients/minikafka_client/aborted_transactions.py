@@ -5,7 +5,8 @@ from collections.abc import Iterable
 from minikafka.protocol.messages.fetch import AbortedTransaction
 from minikafka.records.batch import BatchHeader
 from minikafka.records.control import decode_end_transaction
-from minikafka.records.record import decode_records
+from minikafka.records.limits import MARKER_LIMITS
+from minikafka.records.record import decode_batch
 
 
 class AbortedTransactions:
@@ -34,5 +35,6 @@ class AbortedTransactions:
 
 
 def _is_abort_marker(batch: memoryview) -> bool:
-    markers = [decode_end_transaction(each.key, each.value) for each in decode_records(batch)]
+    records = decode_batch(batch, MARKER_LIMITS)
+    markers = [decode_end_transaction(each.key, each.value) for each in records]
     return any(marker is not None and not marker.committed for marker in markers)

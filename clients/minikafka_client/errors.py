@@ -302,7 +302,7 @@ class BufferFull(ClientError):
 
 
 class CorruptData(ClientError):
-    """A fetched batch has a wrong CRC or malformed contents."""
+    """A fetched batch has a wrong CRC or malformed contents, or exceeds the consumer's limits."""
 
 
 class CorruptMessage(BrokerError, CorruptData):

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
-from minikafka.records.batch import HEADER_BYTES, BatchHeader
-from minikafka.records.compression import decompress
+from minikafka.records.batch import BatchHeader
 from minikafka.records.errors import CorruptRecordError, DecompressionLimitError, MissingExtraError
-from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, Headers, decode_body_as
+from minikafka.records.limits import CONSUMER_LIMITS, BatchLimits
+from minikafka.records.record import Headers, decode_batch_as, expand
 from minikafka_client.errors import ClientError, ConfigError, CorruptData
 from minikafka_client.options.renamed import accepts_old_keyword
 from minikafka_client.serialization.records import K, V
@@ -21,8 +22,8 @@ from minikafka_client.value_decoder import decode_values
 
 T = TypeVar("T")
 
-_SMALL_BYTES: Final = 8 << 20
-_SMALL_COUNT: Final = 100_000
+_SMALL: Final = BatchLimits(bytes=8 << 20, records=100_000, headers=250_000)
+"""A batch that exceeds these limits is decoded in a thread."""
 _RECORD_OVERHEAD_BYTES: Final = 250
 """The approximate memory that a decoded record needs in addition to its contents."""
 
@@ -94,6 +95,7 @@ class FetchedBatch(Generic[K, V]):
         first_offset: The first offset to include.
         next_offset: The offset after the last one to include.
         records: The deserialized records, or None to decode them from `data` on demand.
+        limits: The most bytes, records and headers that decoding the batch may produce.
 
     Attributes:
         topic: The name of the topic.
@@ -105,6 +107,7 @@ class FetchedBatch(Generic[K, V]):
     __slots__ = (
         "_data",
         "_header",
+        "_limits",
         "_records",
         "first_offset",
         "next_offset",
@@ -121,6 +124,7 @@ class FetchedBatch(Generic[K, V]):
         first_offset: int,
         next_offset: int,
         records: list[ConsumerRecord[K, V]] | None = None,
+        limits: BatchLimits = CONSUMER_LIMITS,
     ) -> None:
         self.topic, self.partition = topic_partition
         self.first_offset = max(first_offset, header.base_offset)
@@ -128,6 +132,7 @@ class FetchedBatch(Generic[K, V]):
         self._data = data
         self._header = header
         self._records = records
+        self._limits = limits
 
     def part(
         self, first: int, end: int, records: list[ConsumerRecord[K, V]] | None = None
@@ -142,7 +147,9 @@ class FetchedBatch(Generic[K, V]):
         if records is None and self._records is not None:
             records = [each for each in self._records if first <= each.offset < end]
         topic_partition = (self.topic, self.partition)
-        return FetchedBatch(topic_partition, self._data, self._header, first, end, records)
+        return FetchedBatch(
+            topic_partition, self._data, self._header, first, end, records, self._limits
+        )
 
     def rest_from(self, offset: int) -> FetchedBatch[K, V]:
         """Return a batch without this batch's first records.
@@ -185,14 +192,14 @@ class FetchedBatch(Generic[K, V]):
         """Return the values of the records, which is faster than decoding whole records.
 
         Raises:
-            CorruptData: The batch is damaged.
+            CorruptData: The batch is damaged, or exceeds a `max_decompressed_*` option.
             ConfigError: The batch's compression codec is not installed.
         """
         header = self._header
         values: list[Any] | None = None
         if self._records is None and self._is_whole():
             try:
-                body = decompress(header.codec, self._data[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
+                body = expand(self._data, header, self._limits)
             except (CorruptRecordError, MissingExtraError) as error:
                 raise self._unreadable(error) from error
             values = decode_values(body, header.record_count)
@@ -202,19 +209,18 @@ class FetchedBatch(Generic[K, V]):
         """Return an iterator over the records.
 
         Raises:
-            CorruptData: The batch is damaged.
+            CorruptData: The batch is damaged, or exceeds a `max_decompressed_*` option.
             ConfigError: The batch's compression codec is not installed.
         """
         if self._records is not None:
             return iter(self._records)
-        return iter(self._decode(DECOMPRESSED_LIMIT_BYTES).records)
+        return iter(self._decode(self._limits).records)
 
-    def _decode(self, limit_bytes: int) -> DecodedBatch:
+    def _decode(self, limits: BatchLimits) -> DecodedBatch:
         header = self._header
         try:
-            body = decompress(header.codec, self._data[HEADER_BYTES:], limit_bytes)
-            records: list[ConsumerRecord[Any, Any]] = decode_body_as(
-                ConsumerRecord, (self.topic, self.partition), body, header
+            records, body_bytes = decode_batch_as(
+                ConsumerRecord, (self.topic, self.partition), self._data, header, limits
             )
         except (CorruptRecordError, MissingExtraError) as error:
             raise self._unreadable(error) from error
@@ -223,15 +229,19 @@ class FetchedBatch(Generic[K, V]):
                 each for each in records if self.first_offset <= each.offset < self.next_offset
             ]
         return DecodedBatch(
-            records, _RECORD_OVERHEAD_BYTES + len(body) // (header.record_count or 1)
+            records, _RECORD_OVERHEAD_BYTES + body_bytes // (header.record_count or 1)
         )
 
     def _is_whole(self) -> bool:
         return self.next_offset - self.first_offset > self._header.last_offset_delta
 
     def _unreadable(self, error: Exception) -> ClientError:
-        kind = ConfigError if isinstance(error, MissingExtraError) else CorruptData
-        return kind(f"{self.topic}-{self.partition} at offset {self.first_offset}: {error}")
+        # The consumer stores the error, and these tracebacks refer to the decompressed data.
+        error.__traceback__ = error.__cause__ = error.__context__ = None
+        text = f"{self.topic}-{self.partition} at offset {self.first_offset}: {error}"
+        if isinstance(error, DecompressionLimitError):
+            text += f"; raise the consumer's option max_decompressed_{error.unit} to read it"
+        return ConfigError(text) if isinstance(error, MissingExtraError) else CorruptData(text)
 
     def __repr__(self) -> str:
         return f"<batch {self.topic}-{self.partition} from {self.first_offset}>"
@@ -239,18 +249,21 @@ class FetchedBatch(Generic[K, V]):
 
 def decode_if_small(batch: FetchedBatch) -> DecodedBatch | None:
     """Decode a batch, or return None if it is so large that this would block the event loop."""
-    if batch._header.record_count > _SMALL_COUNT:
-        return None
     try:
-        return batch._decode(_SMALL_BYTES)
+        return batch._decode(_stricter(_SMALL, batch._limits))
     except CorruptData as error:
         if isinstance(error.__cause__, DecompressionLimitError):
             return None
         raise
 
 
+@lru_cache(maxsize=16)  # Every batch needs the result, even if it has only one record.
+def _stricter(first: BatchLimits, second: BatchLimits) -> BatchLimits:
+    return BatchLimits(*map(min, first, second))
+
+
 async def decode_in_thread(batch: FetchedBatch) -> DecodedBatch:
-    return await asyncio.to_thread(batch._decode, DECOMPRESSED_LIMIT_BYTES)
+    return await asyncio.to_thread(batch._decode, batch._limits)
 
 
 def detach(batch: FetchedBatch) -> None:

@@ -2,6 +2,9 @@
 
 The event loop reads into a scratch buffer. A frame that has arrived only in part gets a separate
 buffer, and the rest is received directly into it. The recipient of a frame may keep it.
+
+The size that a frame announces is not trusted. Its buffer grows as the bytes arrive, unless the
+connection has already delivered a frame of that size.
 """
 
 from __future__ import annotations
@@ -16,6 +19,7 @@ from minikafka.protocol.types import Buffer
 _unpack_size = Struct(">i").unpack_from
 _PREFIX_BYTES: Final = 4
 _SCRATCH_BYTES: Final = 64 * 1024
+_GROWTH_FACTOR: Final = 4
 _TLS_ALERT: Final = 0x1503  # The record type and the major version of a TLS alert.
 FRAME_MAX_BYTES: Final = 1 << 30
 """The maximum size of a response. If a frame announces a larger size, the peer is assumed not to
@@ -52,6 +56,8 @@ class FrameReceiver(asyncio.BufferedProtocol):
         self._part = 0
         self._own: memoryview | None = None
         self._filled = 0
+        self._frame_bytes = 0
+        self._trusted_bytes = _SCRATCH_BYTES
 
     def get_buffer(self, sizehint: int) -> memoryview:
         if self._own is not None:
@@ -65,9 +71,12 @@ class FrameReceiver(asyncio.BufferedProtocol):
         own = self._own
         if own is not None:
             self._filled += nbytes
-            if self._filled == len(own):
+            if self._filled == self._frame_bytes:
                 self._own = None
+                self._trusted_bytes = max(self._trusted_bytes, self._filled)
                 self.frame_received(own)
+            elif self._filled == len(own):
+                self._make_room(own)
             return
         scratch = self._scratch
         end = self._part + nbytes
@@ -86,15 +95,23 @@ class FrameReceiver(asyncio.BufferedProtocol):
             start = position + _PREFIX_BYTES
             position = start + size
             if position > end:
-                self._part = 0
-                self._own = self._allocate(size)
-                self._filled = end - start
-                self._own[: self._filled] = scratch[start:end]
+                self._part, self._frame_bytes = 0, size
+                self._make_room(scratch[start:end])
                 return
             self._spare = None
             self.frame_received(bytes(scratch[start:position]))
         self._part = end - position
         scratch[: self._part] = bytes(scratch[position:end])
+
+    def _make_room(self, arrived: memoryview) -> None:
+        """Move the part of a frame that has arrived into a buffer with room for more."""
+        self._filled = len(arrived)
+        size, allowed = self._frame_bytes, max(self._trusted_bytes, _GROWTH_FACTOR * len(arrived))
+        # Dividing the frame's size keeps the last and largest copy to a fraction of the frame.
+        while size > allowed:
+            size = -(-size // _GROWTH_FACTOR)
+        self._own = self._allocate(size)
+        self._own[: len(arrived)] = arrived
 
     def _allocate(self, size: int) -> memoryview:
         buffer = self._spare

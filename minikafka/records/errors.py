@@ -1,6 +1,7 @@
 """Exceptions for invalid records. Each carries the error code that Kafka returns in that case."""
 
 from collections.abc import Sequence
+from typing import Literal
 
 from minikafka.extras import install_hint
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -16,11 +17,12 @@ class CorruptRecordError(KafkaError):
 
 
 class DecompressionLimitError(CorruptRecordError):
-    """The decompressed data would be larger than the caller's limit."""
+    """A batch exceeds one of the caller's `BatchLimits`. `unit` is the name of that limit."""
 
-    def __init__(self, limit_bytes: int) -> None:
-        super().__init__(f"compressed records exceed {limit_bytes} bytes when decompressed")
-        self.limit_bytes = limit_bytes
+    def __init__(self, limit: int, unit: Literal["bytes", "records", "headers"] = "bytes") -> None:
+        super().__init__(f"the batch expands to more than {limit} {unit}")
+        self.limit = limit
+        self.unit = unit
 
 
 class InvalidRecordsError(KafkaError):

@@ -15,8 +15,9 @@ from minikafka.records.batch import (
     BatchHeader,
     read_header,
 )
-from minikafka.records.compression import Codec, decompress
-from minikafka.records.errors import CorruptRecordError
+from minikafka.records.compression import decompress
+from minikafka.records.errors import CorruptRecordError, DecompressionLimitError
+from minikafka.records.limits import CONSUMER_LIMITS, BatchLimits
 from minikafka.records.varint import (
     NULL_LENGTH,
     MalformedRecordError,
@@ -55,70 +56,72 @@ class Record(NamedTuple):
 
 
 def decode_records(
-    batch: Buffer, limit_bytes: int = DECOMPRESSED_LIMIT_BYTES, *, limit_count: int | None = None
+    batch: Buffer, limit_bytes: int = CONSUMER_LIMITS.bytes, *, limit_count: int | None = None
 ) -> list[Record]:
+    """Call `decode_batch` for an application, by default with the limits of the SDK's consumers.
+
+    `limit_bytes` limits the size of a compressed body after decompression. `limit_count` limits the
+    total number of records and headers. minikafka itself never relies on the defaults.
+    """
+    header = _checked_header(batch)
+    limits = CONSUMER_LIMITS._replace(bytes=limit_bytes if header.codec else len(batch))
+    if limit_count is not None:
+        limits = limits._replace(records=limit_count, headers=limit_count - header.record_count)
+    try:
+        return decode_batch(batch, limits)
+    except DecompressionLimitError as error:
+        if limit_count is None or error.unit == "bytes":
+            raise
+    raise CorruptRecordError(f"the batch has more than {limit_count} records and headers")
+
+
+def decode_batch(batch: Buffer, limits: BatchLimits) -> list[Record]:
     """Decode all records of a batch, including control records, without checking the CRC.
 
-    `limit_bytes` limits the size of the decompressed body. `limit_count` limits the total number of
-    records and headers, because Python objects need up to 30 times as much memory as the encoded
-    data.
-
-    Raises `CorruptRecordError` if the body does not match the header or a limit is exceeded
-    (`DecompressionLimitError` for `limit_bytes`). Raises `MissingExtraError` if the codec's package
-    is not installed.
+    Raises `CorruptRecordError` if the body does not match the header, its subclass
+    `DecompressionLimitError` if the batch exceeds `limits`, and `MissingExtraError` if the codec's
+    package is not installed.
     """
+    return decode_batch_as(Record, (), memoryview(batch), _checked_header(batch), limits)[0]
+
+
+def _checked_header(batch: Buffer) -> BatchHeader:
     if len(batch) < HEADER_BYTES:
         raise CorruptRecordError("the batch is shorter than a batch header")
     header = read_header(batch)
     if header.batch_length + LOG_OVERHEAD_BYTES != len(batch):
         raise CorruptRecordError("the batch's length field does not match its actual size")
-    body = memoryview(batch)[HEADER_BYTES:]
-    codec = header.attributes & CODEC_MASK
-    data = bytes(body) if codec == Codec.NONE else decompress(codec, body, limit_bytes)
-    return decode_body_as(Record, (), data, header, limit_count)
+    return header
 
 
-def decode_body_as(
+def decode_batch_as(
     kind: type[R],
     prefix: tuple[str, int] | tuple[()],
-    data: bytes,
+    batch: memoryview,
     header: BatchHeader,
-    limit_count: int | None = None,
-) -> list[R]:
-    """Decode the decompressed body of a batch into named tuples of type `kind`.
+    limits: BatchLimits,
+) -> tuple[list[R], int]:
+    """Decode a batch into named tuples of type `kind`. Also return the size of its body.
 
     Each tuple contains the topic and partition in `prefix`, if any, and the fields of `Record`.
     """
-    if header.record_count < 0:
-        raise CorruptRecordError("malformed record: negative number of records")
+    data = expand(batch, header, limits)
     try:
-        if limit_count is not None and _holds_more(data, header.record_count, limit_count):
-            raise CorruptRecordError(f"the batch has more than {limit_count} records and headers")
-        return _decode(kind, prefix, data, header)
+        return _decode(kind, prefix, data, header, limits.headers), len(data)
     except (MalformedRecordError, IndexError) as error:
         raise CorruptRecordError(f"malformed record: {error}") from error
 
 
-def _holds_more(data: bytes, record_count: int, limit: int) -> bool:
-    """Return whether the total number of records and headers in a batch body exceeds `limit`.
+def expand(batch: memoryview, header: BatchHeader, limits: BatchLimits) -> bytes:
+    """Return the uncompressed body of a batch, with the errors of `decode_batch`.
 
-    May raise `MalformedRecordError` or `IndexError` if the body is malformed.
+    A caller that goes on to parse the records' headers must enforce `limits.headers` itself.
     """
-    if len(data) <= 2 * limit:  # Every record or header takes at least two bytes.
-        return False
-    count, start = record_count, 0
-    for _ in range(record_count):
-        if count > limit:
-            break
-        length, at = read_varint(data, start)
-        start = at + length
-        _, at = read_varlong(data, at + 1)
-        _, at = read_varint(data, at)
-        for _field in ("key", "value"):
-            length, at = read_varint(data, at)
-            at += max(length, 0)
-        count += _read_header_count(data, at)[0]
-    return count > limit
+    if not 0 <= header.record_count <= limits.records:
+        if header.record_count < 0:
+            raise CorruptRecordError("malformed record: negative number of records")
+        raise DecompressionLimitError(limits.records, "records")
+    return decompress(header.attributes & CODEC_MASK, batch[HEADER_BYTES:], limits.bytes)
 
 
 def _read_header_name(data: bytes, at: int) -> tuple[bytes, int]:
@@ -129,7 +132,11 @@ def _read_header_name(data: bytes, at: int) -> tuple[bytes, int]:
 
 
 def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as decoding a field.
-    kind: type[R], prefix: tuple[str, int] | tuple[()], data: bytes, header: BatchHeader
+    kind: type[R],
+    prefix: tuple[str, int] | tuple[()],
+    data: bytes,
+    header: BatchHeader,
+    max_headers: int,
 ) -> list[R]:
     """Decode the records in an uncompressed batch body.
 
@@ -139,7 +146,7 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
     new, short, low, high = tuple.__new__, ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
     append_time = header.max_timestamp if header.timestamp_type == LOG_APPEND_TIME else None
-    at = 0
+    at = header_count = 0
     topic, partition = prefix or (None, None)
     headers: list[tuple[str, bytes | None]] = []
     for _ in range(header.record_count):
@@ -171,10 +178,12 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
             value: bytes | None = data[at + 2 : (at := at + (length + 2))]
         else:
             value, at = read_bytes(data, at)
-        if (count := short[data[at]]) >= 0:
-            at += 1
+        if count := short[data[at]]:
+            count, at = (count, at + 1) if count > 0 else _read_header_count(data, at)
+            if (header_count := header_count + count) > max_headers:
+                raise DecompressionLimitError(max_headers, "headers")
         else:
-            count, at = _read_header_count(data, at)
+            at += 1
         while count:
             count -= 1
             if (length := short[data[at]]) >= 0:

@@ -304,7 +304,7 @@ def _decompressed(batch: memoryview, header: BatchHeader, rules: ProduceRules) -
             header.attributes & CODEC_MASK, batch[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES
         )
     except DecompressionLimitError as error:
-        if header.record_count * (rules.max_record_bytes + _LENGTH_BYTES) < error.limit_bytes:
+        if header.record_count * (rules.max_record_bytes + _LENGTH_BYTES) < error.limit:
             raise OversizedRecordError(rules.max_record_bytes) from error
         raise InvalidRecordsError(ErrorCode.MESSAGE_TOO_LARGE, before_log=True) from error
     except CorruptRecordError as error:

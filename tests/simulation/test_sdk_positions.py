@@ -237,7 +237,7 @@ async def test_a_seek_discards_the_batch_that_a_thread_is_decoding(world, monkey
 
     await world.create([1])
     await write(world, A, A)
-    monkeypatch.setattr(fetched, "_SMALL_COUNT", 2)
+    monkeypatch.setattr(fetched, "_SMALL", fetched._SMALL._replace(records=2))
     monkeypatch.setattr(fetched, "asyncio", SimpleNamespace(to_thread=slowly))
     async with Consumer(world.bootstrap, "t", start="earliest") as consumer:
         asyncio.get_running_loop().call_later(0.2, consumer.seek, A, 4)

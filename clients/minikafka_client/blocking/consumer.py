@@ -12,6 +12,7 @@ from collections.abc import (
 from functools import partial
 from typing import Generic, Literal, Unpack
 
+from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client.assignors import Assignor
 from minikafka_client.blocking.client import BlockingClient, forward, forward_plain, options_for
 from minikafka_client.blocking.consumer_driver import ConsumerDriver
@@ -69,6 +70,9 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         partition_max_bytes: int = 1 << 20,
         max_buffered_bytes: int = MAX_BUFFERED_BYTES,
         check_crcs: bool = True,
+        max_decompressed_bytes: int = CONSUMER_LIMITS.bytes,
+        max_decompressed_records: int = CONSUMER_LIMITS.records,
+        max_decompressed_headers: int = CONSUMER_LIMITS.headers,
         client_rack: str | None = None,
         group: str | None = None,
         group_protocol: GroupProtocol = "classic",

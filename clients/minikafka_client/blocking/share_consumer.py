@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any, Generic, Literal, Unpack
 
+from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client.blocking.client import (
     BlockingClient,
     Driver,
@@ -56,6 +57,9 @@ class ShareConsumer(BlockingClient[_ShareDriver], Generic[K, V]):
         fetch_min_bytes: int = 1,
         fetch_max_bytes: int = 50 << 20,
         check_crcs: bool = True,
+        max_decompressed_bytes: int = CONSUMER_LIMITS.bytes,
+        max_decompressed_records: int = CONSUMER_LIMITS.records,
+        max_decompressed_headers: int = CONSUMER_LIMITS.headers,
         client_rack: str | None = None,
         **options: Unpack[CallOptions],
     ) -> None:

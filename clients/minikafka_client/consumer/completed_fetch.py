@@ -8,6 +8,7 @@ from __future__ import annotations
 from minikafka.protocol.messages.fetch import PartitionData
 from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
+from minikafka.records.limits import BatchLimits
 from minikafka_client.aborted_transactions import AbortedTransactions
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.errors import CorruptData
@@ -15,7 +16,12 @@ from minikafka_client.fetched import FetchedBatch
 
 
 def buffer_records(
-    state: PartitionState, data: PartitionData, *, read_committed: bool, check_crcs: bool
+    state: PartitionState,
+    data: PartitionData,
+    *,
+    read_committed: bool,
+    check_crcs: bool,
+    limits: BatchLimits,
 ) -> int:
     """Add the fetched batches that the application may read to the partition's buffer.
 
@@ -48,7 +54,9 @@ def buffer_records(
                 continue
             state.advance(end, header.partition_leader_epoch)
             if not hidden and header.record_count:  # Compaction can leave empty batches.
-                batch: FetchedBatch = FetchedBatch(state.topic_partition, raw, header, first, end)
+                batch: FetchedBatch = FetchedBatch(
+                    state.topic_partition, raw, header, first, end, None, limits
+                )
                 state.batches.append(batch)
                 state.buffered_bytes += len(raw)
                 count += len(batch)

@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mappin
 from typing import Any, Generic, Literal, Self, Unpack
 from uuid import UUID
 
+from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client.assignors import Assignor
 from minikafka_client.checks import is_enabled
 from minikafka_client.cluster import Cluster
@@ -27,6 +28,7 @@ from minikafka_client.consumer.settings import (
     STARTS,
     ConsumerSettings,
     FetchSettings,
+    batch_limits,
     idle_timeout_ms,
     one_of,
     record_limit,
@@ -89,6 +91,10 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         max_buffered_bytes: The limit on prefetched data for all partitions together, 64 MiB by
             default. It applies separately to paused partitions and to decoded records.
         check_crcs: Whether to verify the checksum of each batch.
+        max_decompressed_bytes: The size limit of one batch after decompression, 1 GiB by default.
+            A batch that exceeds this limit or one of the next two causes CorruptData.
+        max_decompressed_records: The most records that one batch may hold.
+        max_decompressed_headers: The most headers that the records of one batch may have in total.
         client_rack: The consumer's rack. If the brokers are configured for it, the consumer reads
             from a replica in this rack (KIP-392).
         group: The id of the consumer group. Without a group, offsets cannot be committed.
@@ -144,6 +150,9 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         partition_max_bytes: int = 1 << 20,
         max_buffered_bytes: int = MAX_BUFFERED_BYTES,
         check_crcs: bool = True,
+        max_decompressed_bytes: int = CONSUMER_LIMITS.bytes,
+        max_decompressed_records: int = CONSUMER_LIMITS.records,
+        max_decompressed_headers: int = CONSUMER_LIMITS.headers,
         client_rack: str | None = None,
         group: str | None = None,
         group_protocol: GroupProtocol = "classic",
@@ -175,6 +184,9 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
                 max_buffered_bytes=max_buffered_bytes,
                 isolation_level=one_of("isolation_level", isolation_level, ISOLATION_LEVELS),
                 check_crcs=is_enabled(check_crcs),
+                batch_limits=batch_limits(
+                    max_decompressed_bytes, max_decompressed_records, max_decompressed_headers
+                ),
                 reset_to=reset_policy(on_out_of_range, start),
                 rack=client_rack or "",
             ),

@@ -319,6 +319,7 @@ class Fetcher:
             data,
             read_committed=self._settings.isolation_level == READ_COMMITTED,
             check_crcs=self._settings.check_crcs,
+            limits=self._settings.batch_limits,
         )
         if data.records:
             state.served_by_fetch = self._fetches.value

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from math import inf
 from typing import Final, NamedTuple, TypeVar
 
+from minikafka.records.limits import BatchLimits
 from minikafka_client.callbacks import check_hook
 from minikafka_client.config import at_least
 from minikafka_client.consumer.hooks import RebalanceHook
@@ -37,6 +39,7 @@ class FetchSettings(NamedTuple):
     max_buffered_bytes: int
     isolation_level: int
     check_crcs: bool
+    batch_limits: BatchLimits
     reset_to: int | None
     """Where to continue if an offset is out of range: EARLIEST, LATEST, or None to raise an error.
     """
@@ -114,6 +117,16 @@ def record_limit(name: str, given: object) -> int | None:
     if given is None or (isinstance(given, int) and given > 0):
         return given
     raise ConfigError(f"{name} is {given!r}, but must be a positive integer")
+
+
+def batch_limits(max_bytes: int, max_records: int, max_headers: int) -> BatchLimits:
+    """Validate the `max_decompressed_*` options. Infinity means no limit."""
+    at_least("max_decompressed_bytes", max_bytes, 1)
+    at_least("max_decompressed_records", max_records, 1)
+    at_least("max_decompressed_headers", max_headers, 0)
+    # The codecs need an integer that fits into a machine word.
+    given = (max_bytes, max_records, max_headers)
+    return BatchLimits(*(int(min(sys.maxsize - 1, each)) for each in given))
 
 
 def idle_timeout_ms(given: float | None) -> float | None:

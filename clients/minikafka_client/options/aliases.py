@@ -103,6 +103,7 @@ _CONSUMER_NAMES: Final = """
     enable_auto_offset_store enable_partition_eof max_poll_interval_ms max_poll_records on_commit
     partition_assignment_strategy queued_max_messages_kbytes queued_min_messages
     share_acknowledgement_mode share_acquire_mode share_auto_offset_reset
+    max_decompressed_bytes max_decompressed_headers max_decompressed_records
 """
 OF_PRODUCERS: Final = frozenset(_PRODUCER_NAMES.split())
 OF_CONSUMERS: Final = frozenset(_CONSUMER_NAMES.split())

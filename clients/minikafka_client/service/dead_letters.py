@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records.compression import best_codec
-from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
+from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client.config import ConnectionOptions
 from minikafka_client.errors import BrokerError, ClientError
 from minikafka_client.fetched import ConsumerRecord
@@ -47,7 +47,7 @@ class DeadLetters:
         self._bootstrap = bootstrap
         self._group = group
         # The service already limits the records in progress, so the buffer needs no tighter limit.
-        self._options = {**options, "buffer_bytes": DECOMPRESSED_LIMIT_BYTES}
+        self._options = {**options, "buffer_bytes": CONSUMER_LIMITS.bytes}
         self.producer = self._new_producer(compression="gzip")
 
     @classmethod

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from minikafka.protocol.messages.share_fetch import AcquiredRecords, PartitionData
 from minikafka.records.batch import BatchHeader, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
+from minikafka.records.limits import BatchLimits
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.consumer.time_slice import TimeSlice
 from minikafka_client.errors import ClientError, CorruptData
@@ -64,8 +65,11 @@ class BatchReader:
     Once the decoded records have reached `limit_bytes`, it returns placeholders for the others.
     """
 
-    def __init__(self, *, check_crcs: bool, limit_bytes: float = inf) -> None:
+    def __init__(
+        self, batch_limits: BatchLimits, *, check_crcs: bool, limit_bytes: float = inf
+    ) -> None:
         self._limit_bytes = self._space_bytes = limit_bytes
+        self._batch_limits = batch_limits
         self._check_crcs = check_crcs
         self._cache: dict[SharePartition, _Decoded] = {}
         self._cached_bytes = 0
@@ -126,7 +130,8 @@ class BatchReader:
             acquired.unreadable.extend(_unreadable(partition, *at, error) for at in counts.items())
             return
         if self._space_bytes <= 0:
-            acquired.records.extend(_placeholders(_whole(partition, raw, header), decoded, counts))
+            batch = self._whole(partition, raw, header)
+            acquired.records.extend(_placeholders(batch, decoded, counts))
             return
         self._space_bytes -= decoded.size_bytes * len(counts) // (header.last_offset_delta + 1)
         for offset, count in counts.items():
@@ -149,7 +154,7 @@ class BatchReader:
             raise CorruptData(f"{where}: the batch at offset {first} has a wrong CRC")
         if header.is_control:
             return _Decoded(header, {}, 0)
-        batch = _whole(partition, raw, header)
+        batch = self._whole(partition, raw, header)
         if self._slice.is_over:
             await yield_to_loop()
             self._slice.restart()
@@ -157,6 +162,12 @@ class BatchReader:
         return _Decoded(
             header, {each.offset: each for each in records}, len(records) * record_bytes
         )
+
+    def _whole(
+        self, partition: SharePartition, raw: memoryview, header: BatchHeader
+    ) -> FetchedBatch:
+        first, end, limits = header.base_offset, header.next_offset, self._batch_limits
+        return FetchedBatch(partition.topic_partition, raw, header, first, end, None, limits)
 
     def _keep(self, partition: SharePartition, decoded: _Decoded) -> None:
         self._evict(partition)
@@ -168,11 +179,6 @@ class BatchReader:
     def _evict(self, partition: SharePartition) -> None:
         if (decoded := self._cache.pop(partition, None)) is not None:
             self._cached_bytes -= decoded.size_bytes
-
-
-def _whole(partition: SharePartition, raw: memoryview, header: BatchHeader) -> FetchedBatch:
-    first, end = header.base_offset, header.next_offset
-    return FetchedBatch(partition.topic_partition, raw, header, first, end)
 
 
 def _placeholders(

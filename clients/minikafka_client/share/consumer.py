@@ -10,12 +10,13 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterable
 from typing import Any, Generic, Literal, Self, Unpack
 
+from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client.admin.share_groups import ShareOffset
 from minikafka_client.checks import is_enabled
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.lifetime import AsyncContext, AsyncIteration
 from minikafka_client.config import CallOptions, ClientConfig, at_least
-from minikafka_client.consumer.settings import idle_timeout_ms, one_of, topic_names
+from minikafka_client.consumer.settings import batch_limits, idle_timeout_ms, one_of, topic_names
 from minikafka_client.errors import Closed, ConfigError
 from minikafka_client.fetched import ConsumerRecord, TopicPartition
 from minikafka_client.observability.metrics import Metrics
@@ -62,6 +63,10 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
         fetch_min_bytes: The amount of data that a broker waits for.
         fetch_max_bytes: The size limit of one response, 50 MiB by default.
         check_crcs: Whether to verify the checksum of each batch.
+        max_decompressed_bytes: The size limit of one batch after decompression, 1 GiB by default.
+            A batch that exceeds this limit or one of the next two causes CorruptData.
+        max_decompressed_records: The most records that one batch may hold.
+        max_decompressed_headers: The most headers that the records of one batch may have in total.
         client_rack: The consumer's rack, which is reported to the group's coordinator.
         **options: The connection, security and timeout options in `CallOptions`.
 
@@ -87,6 +92,9 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
         fetch_min_bytes: int = 1,
         fetch_max_bytes: int = 50 << 20,
         check_crcs: bool = True,
+        max_decompressed_bytes: int = CONSUMER_LIMITS.bytes,
+        max_decompressed_records: int = CONSUMER_LIMITS.records,
+        max_decompressed_headers: int = CONSUMER_LIMITS.headers,
         client_rack: str | None = None,
         **options: Unpack[CallOptions],
     ) -> None:
@@ -104,6 +112,9 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
             fetch_min_bytes=fetch_min_bytes,
             fetch_max_bytes=fetch_max_bytes,
             check_crcs=is_enabled(check_crcs),
+            batch_limits=batch_limits(
+                max_decompressed_bytes, max_decompressed_records, max_decompressed_headers
+            ),
             rack=client_rack or None,
             deserializer=RecordDeserializer.of(key_deserializer, value_deserializer),
         )

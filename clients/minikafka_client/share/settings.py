@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, Protocol
 
+from minikafka.records.limits import BatchLimits
 from minikafka_client.config import at_least
 from minikafka_client.errors import ConfigError
 from minikafka_client.serialization.records import RecordDeserializer
@@ -49,6 +50,7 @@ class ShareSettings:
     fetch_min_bytes: int
     fetch_max_bytes: int
     check_crcs: bool
+    batch_limits: BatchLimits
     rack: str | None
     deserializer: RecordDeserializer | None
     policy: DeliveryPolicy | None = None

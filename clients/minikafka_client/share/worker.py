@@ -43,7 +43,9 @@ class Worker:
         self.configs = GroupConfigs(cluster, settings)
         # A service acquires only as many records as it can handle immediately.
         limit_bytes = MAX_BUFFERED_BYTES if settings.policy is None else inf
-        self.batches = BatchReader(check_crcs=settings.check_crcs, limit_bytes=limit_bytes)
+        self.batches = BatchReader(
+            settings.batch_limits, check_crcs=settings.check_crcs, limit_bytes=limit_bytes
+        )
         self.fetch_numbers = count()
         is_strict = settings.acquire_mode == ACQUIRE_MODES["record_limit"]
         self.turns = FetchTurns(wake_sessions, is_exclusive=is_strict)

@@ -200,7 +200,7 @@ async def test_blocking_async_handlers_leave_time_for_requests(world: World, kin
 @both_consumers
 @on_one_node
 async def test_a_large_batch_is_decoded_off_the_loop(world: World, kind, monkeypatch) -> None:
-    monkeypatch.setattr(fetched, "_SMALL_BYTES", 1000)
+    monkeypatch.setattr(fetched, "_SMALL", fetched._SMALL._replace(bytes=1000))
     await fill(world, 2, 5, bytes(2000), compression="gzip")
     async with client(world, kind) as consumer:
         assert [record.value async for record in consumer.records(2000)] == [bytes(2000)] * 10

@@ -1,4 +1,6 @@
-"""A receiver reuses a large frame's memory only when no view of the frame is alive."""
+"""A receiver allocates memory as a frame arrives, and reuses it only when no view is alive."""
+
+import tracemalloc
 
 import pytest
 
@@ -29,3 +31,23 @@ def test_memory_is_reused_only_while_it_is_free_and_frames_stay_large(reuses):
     memory = receive(receiver, b"d" * (LARGE + 1)).obj
     receive(receiver, b"small")
     assert receive(receiver, b"e" * LARGE).obj is not memory
+
+
+def test_memory_grows_with_the_bytes_that_arrive_and_not_with_the_announced_size():
+    receiver, arrived = FrameReceiver(), 0
+    tracemalloc.start()
+    try:
+        receiver.get_buffer(-1)[:4] = (1 << 30).to_bytes(4)
+        receiver.buffer_updated(4)
+        while arrived < 2 << 20:
+            assert tracemalloc.get_traced_memory()[1] < 100_000 + 6 * arrived
+            count = min(50_000, len(receiver.get_buffer(-1)))
+            receiver.buffer_updated(count)
+            arrived += count
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("size", [65_533, 65_537, 262_128, 262_129, 262_145, 5_000_003])
+def test_frame_survives_the_growth_of_its_buffer(size):
+    receive(FrameReceiver(), (bytes(range(251)) * (size // 251 + 1))[:size])

@@ -1,11 +1,15 @@
 """Buffering a Fetch response skips markers, aborted records and offsets before the position."""
 
+import tracemalloc
+
 import pytest
+from unit.records.raw import gzipped, record
 
 from minikafka.protocol.messages.fetch import AbortedTransaction, PartitionData
 from minikafka.records.batch import HEADER_BYTES, rewrite_crc
 from minikafka.records.builder import build_batch
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
+from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client import Consumer
 from minikafka_client.consumer.completed_fetch import buffer_records
 from minikafka_client.consumer.decoder import Decoder
@@ -54,7 +58,9 @@ LOG = b"".join(
 
 def buffered(answer: PartitionData, offset: int, read_committed: bool) -> PartitionState:
     state = PartitionState(PARTITION, EARLIEST, fetch_offset=offset)
-    buffer_records(state, answer, read_committed=read_committed, check_crcs=True)
+    buffer_records(
+        state, answer, read_committed=read_committed, check_crcs=True, limits=CONSUMER_LIMITS
+    )
     return state
 
 
@@ -115,3 +121,19 @@ def test_a_batch_that_cannot_be_decoded_is_not_skipped() -> None:
     assert Decoder(SubscriptionState(1), settings, print).open_batch(state)
     assert isinstance(state.error, CorruptData)
     assert (state.position, taken(state)) == (0, [])
+
+
+def test_default_limits_refuse_millions_of_headers_and_the_error_keeps_no_data() -> None:
+    raw = gzipped([record(header_count=8_000_000, tail=b"\0\1" * 8_000_000)])
+    batch = buffered(PartitionData(records=memoryview(raw)), 0, read_committed=False).take_batch()
+    assert Consumer("localhost:1")._settings.fetch.batch_limits.bytes == 1 << 30
+    tracemalloc.start()
+    try:
+        with pytest.raises(CorruptData, match="max_decompressed_headers") as caught:
+            batch.records()
+        kept_bytes, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert caught.value is not None
+    assert kept_bytes < 1 << 20
+    assert peak_bytes < 64 << 20

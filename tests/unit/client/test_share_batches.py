@@ -7,6 +7,7 @@ import pytest
 
 from minikafka.protocol.messages.share_fetch import AcquiredRecords, PartitionData
 from minikafka.records.builder import build_batch
+from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client import CorruptData, TopicPartition
 from minikafka_client.share.batches import AcknowledgeType, BatchReader, acknowledgement_ranges
 from minikafka_client.share.record import SharePartition
@@ -24,7 +25,9 @@ def read(data, *ranges, reader=None):
         AcquiredRecords(first_offset=a, last_offset=b, delivery_count=c) for a, b, c in ranges
     ]
     response = PartitionData(records=memoryview(data), acquired_records=acquired)
-    return asyncio.run((reader or BatchReader(check_crcs=True)).read(PARTITION, response))
+    return asyncio.run(
+        (reader or BatchReader(CONSUMER_LIMITS, check_crcs=True)).read(PARTITION, response)
+    )
 
 
 def test_only_acquired_offsets_count_and_holes_and_markers_are_gaps():
@@ -58,7 +61,7 @@ def test_unreadable_records_are_not_gaps(damage):
 
 
 def test_a_batch_is_decoded_once_and_only_while_its_header_is_the_same():
-    reader, data = BatchReader(check_crcs=True), batch(0, 4)
+    reader, data = BatchReader(CONSUMER_LIMITS, check_crcs=True), batch(0, 4)
     read(data, (0, 0, 1), reader=reader)
     undecodable = data[:-1] + b"\xff"
     assert [each.value for each in read(undecodable, (1, 1, 1), reader=reader).records] == [b"x"]

@@ -1,0 +1,22 @@
+"""The limits that a caller states when it decompresses or decodes a batch (ADR 4).
+
+A few kilobytes can decompress to gigabytes. A limit on bytes is not enough, because a decoded
+record or header needs up to 40 times as much memory as its encoded form.
+"""
+
+from typing import Final, NamedTuple
+
+
+class BatchLimits(NamedTuple):
+    """The most that one batch may hold after decompression. `headers` counts all its records'."""
+
+    bytes: int
+    records: int
+    headers: int
+
+
+CONSUMER_LIMITS: Final = BatchLimits(bytes=1 << 30, records=5_000_000, headers=5_000_000)
+"""The default limits of the SDK's consumers. Each allows roughly a gigabyte of memory."""
+
+MARKER_LIMITS: Final = BatchLimits(bytes=1 << 16, records=100, headers=100)
+"""The limits for a transaction marker, which brokers write as a single small record."""
