@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from minikafka.protocol.topic_names import collision_key, may_collide
 from minikafka.server.controller_core.nodes.sessions import BrokerSessions
 from minikafka.server.controller_core.replicas.partition_change import PartitionRules
+from minikafka.server.metadata.delegation_tokens import TokensByHmac
 from minikafka.server.metadata.features import ELIGIBLE_LEADER_REPLICAS
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.record_versions import FEATURE_3_6_IV0, has_directories
@@ -45,6 +46,7 @@ class ControllerState:
         "random",
         "sessions",
         "settings",
+        "tokens_by_hmac",
     )
 
     def __init__(
@@ -62,6 +64,7 @@ class ControllerState:
         self.can_upgrade_kraft_version: Callable[[int], bool] = lambda level: False
         self.first_leader_epoch = 0
         self.image = MetadataImage()
+        self.tokens_by_hmac = TokensByHmac()
         self.sessions = BrokerSessions(
             settings.broker_session_timeout_ms,
             settings.broker_heartbeat_interval_ms,
@@ -87,6 +90,7 @@ class ControllerState:
     def load(self, image: MetadataImage) -> None:
         """Replace the current metadata with `image`, which this object then owns."""
         self.image = image
+        self.tokens_by_hmac = TokensByHmac()
         self._directory_counts = None
         self._names_by_collision_key = {}
         self._add_names(image.topics)

@@ -1,8 +1,8 @@
-"""The ACLs of the metadata image, indexed by id and by resource pattern."""
+"""The ACLs of the metadata image, indexed by id, by principal and by resource pattern."""
 
 from __future__ import annotations
 
-from collections import Counter
+from bisect import bisect_left, bisect_right, insort
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 from uuid import UUID
@@ -10,13 +10,15 @@ from uuid import UUID
 from minikafka.protocol.acls import WILDCARD, PatternType
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator, ValuesView
 
     from minikafka.protocol.records.metadata.access_control_entry_record import (
         AccessControlEntryRecord,
     )
 
-AclsByPrincipal = dict[str, "list[AccessControlEntryRecord]"]
+AclsByPrincipal = dict[str, "dict[UUID, AccessControlEntryRecord]"]
+ResourcePattern = tuple[int, int, str]
+"""A resource type, a pattern type, and a name or prefix."""
 
 
 class AclImage(Mapping[UUID, "AccessControlEntryRecord"]):
@@ -26,12 +28,13 @@ class AclImage(Mapping[UUID, "AccessControlEntryRecord"]):
     results.
     """
 
-    __slots__ = ("_by_id", "_by_pattern", "_prefix_lengths", "generation")
+    __slots__ = ("_by_id", "_by_pattern", "_by_principal", "_prefixes", "generation")
 
     def __init__(self) -> None:
         self._by_id: dict[UUID, AccessControlEntryRecord] = {}
-        self._by_pattern: dict[tuple[int, int, str], AclsByPrincipal] = {}
-        self._prefix_lengths: Counter[int] = Counter()
+        self._by_pattern: dict[ResourcePattern, AclsByPrincipal] = {}
+        self._by_principal: AclsByPrincipal = {}
+        self._prefixes: dict[int, list[str]] = {}  # The sorted prefixes of each resource type.
         self.generation = object()
 
     def __getitem__(self, acl_id: UUID) -> AccessControlEntryRecord:
@@ -46,6 +49,9 @@ class AclImage(Mapping[UUID, "AccessControlEntryRecord"]):
     def __repr__(self) -> str:
         return f"AclImage({list(self._by_id.values())})"
 
+    def values(self) -> ValuesView[AccessControlEntryRecord]:
+        return self._by_id.values()  # The inherited method would hash every id.
+
     def copy(self) -> AclImage:
         clone = AclImage()
         for acl in self._by_id.values():
@@ -55,36 +61,54 @@ class AclImage(Mapping[UUID, "AccessControlEntryRecord"]):
     def add(self, acl: AccessControlEntryRecord) -> None:
         assert acl.id not in self._by_id, "ACL ids must be unique"
         self._by_id[acl.id] = acl
-        of_pattern = self._by_pattern.setdefault(_pattern_of(acl), {})
-        of_pattern.setdefault(acl.principal, []).append(acl)
-        if acl.pattern_type == PatternType.PREFIXED:
-            self._prefix_lengths[len(acl.resource_name)] += 1
+        pattern = _pattern_of(acl)
+        if acl.pattern_type == PatternType.PREFIXED and pattern not in self._by_pattern:
+            insort(self._prefixes.setdefault(acl.resource_type, []), acl.resource_name)
+        for index in (self._by_pattern.setdefault(pattern, {}), self._by_principal):
+            index.setdefault(acl.principal, {})[acl.id] = acl
         self.generation = object()
 
     def remove(self, acl_id: UUID) -> None:
         acl = self._by_id.pop(acl_id)
-        of_pattern = self._by_pattern[_pattern_of(acl)]
-        of_pattern[acl.principal].remove(acl)
-        if not of_pattern[acl.principal]:
-            del of_pattern[acl.principal]
-        if not of_pattern:
-            del self._by_pattern[_pattern_of(acl)]
-        if acl.pattern_type == PatternType.PREFIXED:
-            self._prefix_lengths -= Counter([len(acl.resource_name)])
+        pattern = _pattern_of(acl)
+        for index in (self._by_pattern[pattern], self._by_principal):
+            del index[acl.principal][acl_id]
+            if not index[acl.principal]:
+                del index[acl.principal]
+        if not self._by_pattern[pattern]:
+            del self._by_pattern[pattern]
+            if acl.pattern_type == PatternType.PREFIXED:
+                prefixes = self._prefixes[acl.resource_type]
+                del prefixes[bisect_left(prefixes, acl.resource_name)]
         self.generation = object()
 
-    def of_pattern(self, resource_type: int, pattern_type: int, name: str) -> AclsByPrincipal:
-        """Return the ACLs that have exactly this resource pattern, grouped by principal."""
-        return self._by_pattern.get((resource_type, pattern_type, name), {})
+    def of_principal(
+        self, principal: str, pattern: ResourcePattern | None = None
+    ) -> Collection[AccessControlEntryRecord]:
+        """Return the ACLs that name exactly this principal, and this pattern if one is given."""
+        index = self._by_principal if pattern is None else self._by_pattern.get(pattern, {})
+        return index.get(principal, {}).values()
 
-    def applying_to(self, resource_type: int, name: str) -> list[AclsByPrincipal]:
-        """Return the ACLs of each pattern that matches a resource: its name, `*`, or a prefix."""
-        literals = [(PatternType.LITERAL, each) for each in dict.fromkeys((name, WILDCARD))]
-        lengths = (length for length in self._prefix_lengths if length <= len(name))
-        prefixes = [(PatternType.PREFIXED, name[:length]) for length in lengths]
-        found = (self.of_pattern(resource_type, *pattern) for pattern in literals + prefixes)
-        return [acls for acls in found if acls]
+    def of_pattern(self, pattern: ResourcePattern) -> list[AccessControlEntryRecord]:
+        """Return the ACLs that have exactly this resource pattern."""
+        return [acl for same in self._by_pattern.get(pattern, {}).values() for acl in same.values()]
+
+    def applying_to(self, resource_type: int, name: str) -> list[ResourcePattern]:
+        """Return the patterns with ACLs that match a resource: its name, `*`, or a prefix."""
+        names = dict.fromkeys((name, WILDCARD))
+        literals = ((resource_type, PatternType.LITERAL, each) for each in names)
+        patterns: list[ResourcePattern] = [each for each in literals if each in self._by_pattern]
+        prefixes = self._prefixes.get(resource_type, [])
+        end = len(prefixes)
+        # Every prefix of the name sorts before it, and is also a prefix of all that lies between.
+        while end := bisect_right(prefixes, name, hi=end):
+            end -= 1
+            if name.startswith(nearest := prefixes[end]):
+                patterns.append((resource_type, PatternType.PREFIXED, nearest))
+            else:
+                name = name[: next(at for at, each in enumerate(nearest) if each != name[at])]
+        return patterns
 
 
-def _pattern_of(acl: AccessControlEntryRecord) -> tuple[int, int, str]:
+def _pattern_of(acl: AccessControlEntryRecord) -> ResourcePattern:
     return acl.resource_type, acl.pattern_type, acl.resource_name

@@ -23,10 +23,11 @@ from minikafka.protocol.messages.describe_acls import (
     DescribeAclsResponse,
 )
 from minikafka.protocol.types import Message
+from minikafka.runtime.slices import Steps
 from minikafka.server.api.controller.commands import refuse_command
 from minikafka.server.dispatch.context import NodeContext
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.security.authorizer.acl_filter import AclFilter, matching_acls
+from minikafka.server.security.authorizer.acl_filter import AclFilter, candidates, matches
 from minikafka.server.security.authorizer.permissions import Permission
 
 _RESOURCE_TYPES: Final = frozenset(ResourceType)
@@ -36,7 +37,9 @@ _PERMISSIONS: Final = frozenset(PermissionType)
 
 
 @handles(ApiKey.DESCRIBE_ACLS, needs=[Permission.DESCRIBE_CLUSTER])
-def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> DescribeAclsResponse:
+def describe_acls(
+    context: NodeContext, request: DescribeAclsRequest
+) -> Steps[DescribeAclsResponse]:
     """Return the ACLs that match the filter, grouped by resource pattern.
 
     Raises SECURITY_DISABLED if no authorizer is configured.
@@ -44,9 +47,21 @@ def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> Describ
     _check_filter(request)
     if context.services.authorizer is None:
         raise KafkaError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured on the broker")
-    by_pattern: dict[tuple[int, str, int], list[AclDescription]] = {}
-    for acl in matching_acls(context.services.image.acls, request):
-        by_pattern.setdefault((acl.resource_type, acl.resource_name, acl.pattern_type), []).append(
+    return _describe(context, request)
+
+
+def _describe(context: NodeContext, request: DescribeAclsRequest) -> Steps[DescribeAclsResponse]:
+    resources: dict[tuple[int, str, int], DescribeAclsResource] = {}
+    for acl in candidates(context.services.image.acls, request):
+        yield
+        if not matches(acl, request):
+            continue
+        key = kind, name, pattern = acl.resource_type, acl.resource_name, acl.pattern_type
+        if key not in resources:
+            resources[key] = DescribeAclsResource(
+                resource_type=kind, resource_name=name, pattern_type=pattern
+            )
+        resources[key].acls.append(
             AclDescription(
                 principal=acl.principal,
                 host=acl.host,
@@ -54,14 +69,7 @@ def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> Describ
                 permission_type=acl.permission_type,
             )
         )
-    return DescribeAclsResponse(
-        resources=[
-            DescribeAclsResource(
-                resource_type=kind, resource_name=name, pattern_type=pattern, acls=acls
-            )
-            for (kind, name, pattern), acls in by_pattern.items()
-        ]
-    )
+    return DescribeAclsResponse(resources=list(resources.values()))
 
 
 @handles(ApiKey.CREATE_ACLS, refusal=refuse_command, checks=[Permission.ALTER_CLUSTER])

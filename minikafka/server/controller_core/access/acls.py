@@ -24,7 +24,6 @@ from minikafka.protocol.messages.create_acls import (
     CreateAclsResponse,
 )
 from minikafka.protocol.messages.delete_acls import (
-    DeleteAclsFilter,
     DeleteAclsFilterResult,
     DeleteAclsMatchingAcl,
     DeleteAclsRequest,
@@ -39,7 +38,7 @@ from minikafka.protocol.records.metadata.remove_access_control_entry_record impo
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.partitions import RECORDS_PER_REQUEST
 from minikafka.server.metadata.record_versions import FEATURE_4_4_IV1
-from minikafka.server.security.authorizer.acl_filter import matching_acls
+from minikafka.server.security.authorizer.acl_filter import candidates, matches
 from minikafka.server.security.authorizer.hosts import cidr_block
 
 if TYPE_CHECKING:
@@ -71,7 +70,7 @@ def create_acls(
 
     @cache  # A principal can have thousands of ACLs on one resource.
     def present(pattern: tuple[int, int, str], principal: str) -> set[tuple[str, str, int, int]]:
-        return set(map(_entry, state.image.acls.of_pattern(*pattern).get(principal, ())))
+        return set(map(_entry, state.image.acls.of_principal(principal, pattern)))
 
     for requested in request.creations:
         try:
@@ -174,8 +173,9 @@ def delete_acls(
                 DeleteAclsFilterResult(error_code=ErrorCode.INVALID_REQUEST, error_message=text)
             )
             continue
-        found = matching_acls(state.image.acls, wanted)
-        examined_count += _examined_count(state, wanted)
+        examined = candidates(state.image.acls, wanted)
+        found = [acl for acl in examined if matches(acl, wanted)]
+        examined_count += len(examined)
         listed_count += len(found)
         result = DeleteAclsFilterResult(error_message=None)
         if len(removed) + sum(acl.id not in removed for acl in found) > RECORDS_PER_REQUEST:
@@ -189,20 +189,6 @@ def delete_acls(
         results.append(result)
     records = [RemoveAccessControlEntryRecord(id=acl_id) for acl_id in removed]
     return Decision(records, DeleteAclsResponse(filter_results=results))
-
-
-def _examined_count(state: ControllerState, wanted: DeleteAclsFilter) -> int:
-    """Estimate how many ACLs must be examined to apply a DeleteAcls filter.
-
-    ACLs are indexed only by resource name, so a filter without a name examines all of them.
-    """
-    acls, name = state.image.acls, wanted.resource_name_filter
-    if name is None:
-        return len(acls)
-    kind = wanted.resource_type_filter
-    kinds = list(ResourceType) if kind == ResourceType.ANY else [kind]
-    patterns = [found for each in kinds for found in acls.applying_to(each, name)]
-    return sum(len(same) for pattern in patterns for same in pattern.values())
 
 
 def _removed(acl: AccessControlEntryRecord) -> DeleteAclsMatchingAcl:

@@ -7,7 +7,6 @@ users cannot. All times are wall-clock times.
 
 from __future__ import annotations
 
-import hmac
 from base64 import urlsafe_b64encode
 from typing import TYPE_CHECKING, Final
 
@@ -195,11 +194,10 @@ def _secret_key(state: ControllerState) -> str:
 
 
 def _find(state: ControllerState, given_hmac: Buffer) -> DelegationTokenRecord:
-    secret_key = _secret_key(state)
-    for token_id, token in state.image.delegation_tokens.items():
-        if hmac.compare_digest(token_hmac(secret_key, token_id), given_hmac):
-            return token
-    raise KafkaError(ErrorCode.DELEGATION_TOKEN_NOT_FOUND)
+    token = state.tokens_by_hmac.find(state.image.delegation_tokens, _secret_key(state), given_hmac)
+    if token is None:
+        raise KafkaError(ErrorCode.DELEGATION_TOKEN_NOT_FOUND)
+    return token
 
 
 def _require_valid(token: DelegationTokenRecord, wall_ms: int) -> None:

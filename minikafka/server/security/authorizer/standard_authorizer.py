@@ -7,7 +7,7 @@ have no ACLs at all.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from minikafka.protocol.acls import (
     WILDCARD,
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from minikafka.protocol.records.metadata.access_control_entry_record import (
         AccessControlEntryRecord,
     )
+    from minikafka.server.metadata.acl_image import ResourcePattern
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.security.authorizer.permissions import Permission
     from minikafka.server.settings.broker import BrokerSettings
@@ -68,9 +69,11 @@ class StandardAuthorizer:
     """
 
     __slots__ = (
+        "_any_cache",
         "_cache",
         "_generation",
         "_is_loaded",
+        "_pattern_cache",
         "_super_users",
         "_without_acls",
         "audit",
@@ -92,6 +95,9 @@ class StandardAuthorizer:
         self._without_acls = _EVERYTHING if settings.allow_everyone_if_no_acl_found else 0
         self._generation = image.acls.generation
         self._cache: dict[tuple[KafkaPrincipal, str, int, str], int] = {}
+        self._any_cache: dict[tuple[KafkaPrincipal, str, Permission], bool] = {}
+        # One pattern can have thousands of ACLs for different hosts, and match thousands of names.
+        self._pattern_cache: dict[tuple[str, str, ResourcePattern], tuple[int, int]] = {}
 
     def operations(
         self, principal: KafkaPrincipal, host: str, resource_type: int, name: str
@@ -104,15 +110,14 @@ class StandardAuthorizer:
         """
         generation = self.image.acls.generation
         if generation is not self._generation:
-            self._generation, self._cache = generation, {}
+            self._generation = generation
+            self._cache, self._any_cache, self._pattern_cache = {}, {}, {}
         key = principal, host, resource_type, name
         allowed = self._cache.get(key)
         if allowed is None:
             allowed = self._decide(str(principal), host, resource_type, name)
-            if len(self._cache) >= MAX_CACHE_ENTRIES:
-                self._cache.clear()
             if len(name) <= _MAX_CACHED_NAME_LENGTH:
-                self._cache[key] = allowed
+                _remember(self._cache, key, allowed)
         return allowed
 
     def allows_any(self, principal: KafkaPrincipal, host: str, permission: Permission) -> bool:
@@ -126,29 +131,30 @@ class StandardAuthorizer:
         """
         if self.operations(principal, host, permission.resource_type, _ANY_NAME) & permission.bit:
             return True
-        principals, address = (str(principal), WILDCARD_PRINCIPAL), ClientAddress(host)
+        key = principal, host, permission
+        if key not in self._any_cache:
+            _remember(self._any_cache, key, self._decide_any(str(principal), host, permission))
+        return self._any_cache[key]
 
-        def counts(acl: AccessControlEntryRecord, kind: PermissionType) -> bool:
-            return (
-                acl.principal in principals
-                and acl.permission_type == kind
-                and acl.resource_type == permission.resource_type
-                and address.matches(acl.host)
-                and _bits(acl) & permission.bit != 0
-            )
+    def _decide_any(self, principal: str, host: str, permission: Permission) -> bool:
+        acls, address = self.image.acls, ClientAddress(host)
 
         def is_covered(allowing: AccessControlEntryRecord) -> bool:
             return any(
-                counts(acl, PermissionType.DENY) and _covers(acl, allowing)
-                for acls in self.image.acls.applying_to(
-                    permission.resource_type, allowing.resource_name
-                )
-                for each in principals
-                for acl in acls.get(each, ())
+                _covers(pattern, allowing)
+                and self._of_pattern(principal, host, pattern)[1] & permission.bit
+                for pattern in acls.applying_to(permission.resource_type, allowing.resource_name)
             )
 
-        acls = self.image.acls.values()
-        return any(counts(acl, PermissionType.ALLOW) and not is_covered(acl) for acl in acls)
+        return any(
+            acl.resource_type == permission.resource_type
+            and _bits(acl) & permission.bit
+            and acl.permission_type == PermissionType.ALLOW
+            and address.matches(acl.host)
+            and not is_covered(acl)
+            for each in (principal, WILDCARD_PRINCIPAL)
+            for acl in acls.of_principal(each)
+        )
 
     def _decide(self, principal: str, host: str, resource_type: int, name: str) -> int:
         if principal in self._super_users:
@@ -160,27 +166,47 @@ class StandardAuthorizer:
         if not patterns:
             return self._without_acls
         allowed = denied = 0
+        for pattern in patterns:
+            more_allowed, more_denied = self._of_pattern(principal, host, pattern)
+            allowed |= more_allowed
+            denied |= more_denied
+        return allowed & ~denied
+
+    def _of_pattern(self, principal: str, host: str, pattern: ResourcePattern) -> tuple[int, int]:
+        """Return the operations that the ACLs of one pattern allow and those that they deny."""
+        key = principal, host, pattern
+        if key in self._pattern_cache:
+            return self._pattern_cache[key]
+        allowed = denied = 0
         address = ClientAddress(host)
-        for acls in patterns:
-            for acl in (*acls.get(principal, ()), *acls.get(WILDCARD_PRINCIPAL, ())):
+        for each in (principal, WILDCARD_PRINCIPAL):
+            for acl in self.image.acls.of_principal(each, pattern):
                 if not address.matches(acl.host):
                     continue
                 if acl.permission_type == PermissionType.ALLOW:
                     allowed |= _bits(acl) | _IMPLIED.get(acl.operation, 0)
                 else:
                     denied |= _bits(acl)
-        return allowed & ~denied
+        _remember(self._pattern_cache, key, (allowed, denied))
+        return allowed, denied
+
+
+def _remember(cache: dict[Any, Any], key: object, value: object) -> None:
+    if len(cache) >= MAX_CACHE_ENTRIES:
+        cache.clear()
+    cache[key] = value
 
 
 def _bits(acl: AccessControlEntryRecord) -> int:
     return _EVERYTHING if acl.operation == AclOperation.ALL else 1 << acl.operation
 
 
-def _covers(denying: AccessControlEntryRecord, allowing: AccessControlEntryRecord) -> bool:
-    """Return whether the ACL `denying` covers every resource that the ACL `allowing` matches.
+def _covers(denying: ResourcePattern, allowing: AccessControlEntryRecord) -> bool:
+    """Return whether the pattern `denying` covers every resource that the ACL `allowing` matches.
 
     The caller must already have checked that `denying` matches the resource name in `allowing`.
     """
-    if denying.pattern_type == PatternType.LITERAL:
-        return denying.resource_name == WILDCARD or allowing.pattern_type == PatternType.LITERAL
+    _, pattern_type, name = denying
+    if pattern_type == PatternType.LITERAL:
+        return name == WILDCARD or allowing.pattern_type == PatternType.LITERAL
     return (allowing.pattern_type, allowing.resource_name) != (PatternType.LITERAL, WILDCARD)

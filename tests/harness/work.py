@@ -1,0 +1,58 @@
+"""Counts work in function calls, so that tests of costs do not depend on the machine's speed."""
+
+import asyncio
+import sys
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+
+from minikafka.runtime.slices import slices_of
+
+
+class CountedText(str):
+    """A string whose comparisons count as calls, even within the methods of lists and sets."""
+
+    __slots__ = ()
+
+    def __eq__(self, other: object) -> bool:
+        return super().__eq__(other)
+
+    def __hash__(self) -> int:
+        return super().__hash__()
+
+    def split(self, *arguments):  # type: ignore[no-untyped-def]  # the arguments of `str.split`
+        return [CountedText(each) for each in super().split(*arguments)]
+
+
+@contextmanager
+def _counting(counts: list[int]) -> Iterator[None]:
+    def count(frame: object, event: str, argument: object) -> None:
+        counts[-1] += event in ("call", "c_call")
+
+    before = sys.getprofile()
+    sys.setprofile(count)
+    try:
+        yield
+    finally:
+        sys.setprofile(before)
+
+
+def calls_of(work: Callable[[], object]) -> int:
+    """Run `work`, and return how many calls it makes. Resuming a generator counts as a call."""
+    counts = [0]
+    with _counting(counts):
+        work()
+    return counts[0]
+
+
+async def calls_of_longest_turn(work: Awaitable[object]) -> int:
+    """Await `work` with time slices of one step, and return the most calls in one iteration of the
+    event loop.
+    """
+    counts = [0]
+    with slices_of(0), _counting(counts):
+        task = asyncio.ensure_future(work)
+        while not task.done():
+            counts.append(0)
+            await asyncio.sleep(0)
+    task.result()
+    return max(counts)
