@@ -4,6 +4,7 @@
 of the resource type. Each exception has the protocol's error code in its `error_code` attribute.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
 from functools import partial
@@ -71,9 +72,9 @@ def apply_operations(
 
 
 def _require_well_formed(alterations: list[Alteration]) -> None:
-    keys = [key for key, _, _ in alterations]
-    if len(set(keys)) < len(keys):
-        repeated = next(key for key in keys if keys.count(key) > 1)
+    counts = Counter(key for key, _, _ in alterations)
+    if len(counts) < len(alterations):
+        repeated = next(key for key, count in counts.items() if count > 1)
         text = "Error due to duplicate config keys"
         raise SettingRequestError(repeated, None, "one operation per key", text)
     for key, operation, value in alterations:
@@ -100,12 +101,16 @@ def _with_elements(
         raise SettingError(key, value, "SET or DELETE", text)
     held = current.get(key, declared.default_text) or ""
     elements = held.split(",") if held else []
-    for element in value.split(","):
-        if operation == Operation.SUBTRACT and element in elements:
-            elements.remove(element)
-        elif operation == Operation.APPEND and element not in elements:
-            elements.append(element)
-    return ",".join(elements)
+    given = Counter(value.split(","))
+    if operation == Operation.APPEND:
+        present = set(elements)
+        return ",".join(elements + [each for each in given if each not in present])
+    kept = []
+    for element in elements:  # As in Kafka, each given element removes only its first occurrence.
+        given[element] -= 1
+        if given[element] < 0:
+            kept.append(element)
+    return ",".join(kept)
 
 
 def _validate_change(
