@@ -221,6 +221,8 @@ class ClassicGroup:
     def _count(self, protocols: Protocols, by: int) -> None:
         for name in {name for name, _ in protocols}:
             self._supporters[name] = self._supporters.get(name, 0) + by
+            if not self._supporters[name]:
+                del self._supporters[name]
 
     def candidate_protocols(self) -> set[str]:
         """Return the names of the assignment protocols that every member of the group supports."""

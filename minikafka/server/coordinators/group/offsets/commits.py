@@ -235,7 +235,7 @@ def _delete_topic(
 ) -> OffsetDeleteResponseTopic:
     in_use = bool(group.members) and group.is_subscribed_to(topic.name)
     committed = state.offsets.get(group.group_id, {}).get(topic.name, {})
-    pending = set(state.pending_offsets.partitions(group.group_id))
+    pending = state.pending_offsets.partitions(group.group_id)
     answers = []
     for partition in topic.partitions:
         index = partition.partition_index

@@ -39,7 +39,7 @@ def expire_offsets(
     with offsets in an open transaction are skipped.
     """
     for group_id in group_ids:
-        if any(state.pending_offsets.partitions(group_id)):
+        if state.pending_offsets.partitions(group_id):
             continue
         modern = state.modern_groups.get(group_id)
         if modern is not None and modern.kind.commits_offsets:

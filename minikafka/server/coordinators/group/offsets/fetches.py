@@ -35,7 +35,7 @@ def fetch(
     if modern is not None:
         check_fetch(modern, request.member_id, request.member_epoch)
     committed = state.offsets.get(request.group_id, {})
-    unstable = set(state.pending_offsets.partitions(request.group_id)) if require_stable else set()
+    unstable = state.pending_offsets.partitions(request.group_id) if require_stable else ()
     if request.topics is None:
         wanted = {
             name: list(valid)

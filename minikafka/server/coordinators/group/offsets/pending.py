@@ -7,7 +7,7 @@ OffsetFetch must report the partition as unstable until that transaction's marke
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Collection, Container, Iterator
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
@@ -36,9 +36,9 @@ class PendingOffsets:
     def __bool__(self) -> bool:
         return bool(self._groups)
 
-    def partitions(self, group_id: str) -> Iterator[TopicPartition]:
+    def partitions(self, group_id: str) -> Collection[TopicPartition]:
         """Return the partitions for which the group has an offset in an open transaction."""
-        return iter(self._groups.get(group_id, ()))
+        return self._groups.get(group_id, {}).keys()
 
     def of_topics(self, names: Container[str]) -> Iterator[tuple[str, str, int]]:
         """Yield the group id, topic and partition of each offset that an open transaction has
