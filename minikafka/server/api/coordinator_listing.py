@@ -24,13 +24,13 @@ def respond_with_listing(
     runtime: CoordinatorRuntime[Any],
     *,
     element_type: type[Struct],
-    list_shard: Callable[[Any], Iterable[Struct | None]],
+    list_shard: Callable[[Any], Iterable[object]],
     make_response: Callable[[EncodedArray], Message],
 ) -> Steps[None]:
     """Send one response that lists all groups or transactions that this broker coordinates.
 
     `list_shard` receives the coordinator's state for one partition of its internal topic. It yields
-    that partition's entries, and None for each entry that is filtered out. The response is sent
+    that partition's entries, and any other value where its search may pause. The response is sent
     once the state that it reports is committed. The whole request fails with
     COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR if any of the partitions is loading or has moved
     to another broker.
@@ -40,7 +40,7 @@ def respond_with_listing(
     for coordinator in coordinators:
         coordinator.require_active()
         for element in list_shard(coordinator.shard):
-            if element is not None:
+            if isinstance(element, element_type):
                 encode(element, listed.append)  # The garbage collector ignores bytes.
             yield
         yield

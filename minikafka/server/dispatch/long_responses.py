@@ -4,10 +4,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import Any, Final
 
+from minikafka.protocol.apis import response_class
 from minikafka.protocol.encoding import compile_element_encoder
 from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import EncodedArray, Message, Struct
@@ -19,6 +20,8 @@ _MAX_STRUCTS_PER_STEP: Final = 2000
 """The maximum number of nested structures, such as partition entries, that are encoded in one step
 of a large response. A step takes one or two milliseconds.
 """
+_VALUES_PER_STRUCT: Final = 4
+"""The number of names or numbers in an array that take as long to encode as one structure."""
 
 
 def respond_in_slices(
@@ -54,8 +57,18 @@ def _encode_arrays(message: type[Message], version: int, struct: Struct) -> Step
         setattr(struct, name, encoded)
 
 
+def encode_listing(
+    context: NodeContext, element_type: type, elements: Iterable[Struct | None]
+) -> Steps[EncodedArray]:
+    """Encode an array of the response while its elements are produced, and yield after each.
+
+    `elements` has None for each item that a filter has rejected, so that the search can pause too.
+    """
+    return encode_elements(response_class(context.api_key), context.version, element_type, elements)
+
+
 def encode_elements(
-    message: type[Message], version: int, element_type: type, elements: list[Any]
+    message: type[Message], version: int, element_type: type, elements: Iterable[Any]
 ) -> Steps[EncodedArray]:
     """Encode the elements of an array in a response, and yield after each of them.
 
@@ -65,6 +78,9 @@ def encode_elements(
     has_arrays = bool(_array_fields(element_type))
     for element in elements:
         parts: list[Any] = []
+        if element is None:
+            yield
+            continue
         if type(element) is not bytes:
             if has_arrays and _count(element) > _MAX_STRUCTS_PER_STEP:
                 yield from _encode_arrays(message, version, element)
@@ -75,18 +91,35 @@ def encode_elements(
 
 
 def _count(struct: Struct) -> int:
-    """Count the structures nested in a protocol message that are not encoded yet.
+    """Count the structures nested in a protocol message that are not encoded yet. Long arrays of
+    names or numbers count too.
 
     Counting stops early once the count exceeds `_MAX_STRUCTS_PER_STEP`.
     """
     count = 0
-    for _, element_type, elements in _unencoded_arrays(struct):
+    for name, is_array, element_type in _nested_fields(type(struct)):
+        nested = getattr(struct, name)
+        if not nested or type(nested) is EncodedArray:
+            continue
+        if element_type is None:
+            count += len(nested) // _VALUES_PER_STRUCT
+            continue
+        elements = nested if is_array else (nested,)
         count += len(elements)
-        for element in elements if _array_fields(element_type) else ():
+        for element in elements if _nested_fields(element_type) else ():
             if count > _MAX_STRUCTS_PER_STEP:
                 return count
             count += _count(element)
     return count
+
+
+@cache
+def _nested_fields(struct_type: type) -> list[tuple[str, bool, type | None]]:
+    """Return the name of each field that is an array or a structure, whether it is an array, and
+    the type of its structures.
+    """
+    fields = fields_of(struct_type)
+    return [(f.name, f.is_array, f.struct) for f in fields if f.is_array or f.struct]
 
 
 def _unencoded_arrays(struct: Struct) -> Iterator[tuple[str, type, list[Any]]]:

@@ -17,8 +17,10 @@ from minikafka.protocol.messages.describe_client_quotas import (
     EntryData,
     ValueData,
 )
+from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
+from minikafka.server.dispatch.long_responses import encode_listing
 from minikafka.server.metadata.image import QuotaEntity
 from minikafka.server.security.authorizer.permissions import Permission
 
@@ -45,7 +47,7 @@ def refuse_description(
 )
 def describe_client_quotas(
     context: RequestContext, request: DescribeClientQuotasRequest
-) -> DescribeClientQuotasResponse:
+) -> Steps[DescribeClientQuotasResponse]:
     """Return the quotas of the entities that match every component of the filter.
 
     A strict filter excludes entities that have additional components. Raises INVALID_REQUEST for an
@@ -60,16 +62,18 @@ def describe_client_quotas(
             "Invalid entity filter component combination. IP filter component should not be used "
             "with user or clientId filter component."
         )
-    return DescribeClientQuotasResponse(
-        entries=[
-            EntryData(
-                entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity],
-                values=[ValueData(key=key, value=value) for key, value in quotas.items()],
-            )
-            for entity, quotas in context.services.image.client_quotas.items()
-            if _matches(entity, components, strict=request.strict)
-        ]
-    )
+    quotas = context.services.image.client_quotas
+
+    def describe(entity: QuotaEntity) -> EntryData | None:
+        if entity not in quotas or not _matches(entity, components, strict=request.strict):
+            return None
+        return EntryData(
+            entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity],
+            values=[ValueData(key=key, value=value) for key, value in quotas[entity].items()],
+        )
+
+    entries = yield from encode_listing(context, EntryData, map(describe, list(quotas)))
+    return DescribeClientQuotasResponse(entries=entries)
 
 
 def _check(component: ComponentData, before: dict[str, ComponentData]) -> None:

@@ -16,9 +16,11 @@ from minikafka.protocol.messages.list_config_resources import (
     ListConfigResourcesRequest,
     ListConfigResourcesResponse,
 )
+from minikafka.runtime.slices import Steps
 from minikafka.server.api.discovery.listener_view import ListenerView
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
+from minikafka.server.dispatch.long_responses import encode_listing
 from minikafka.server.metadata.image import (
     BROKER_LOGGER_RESOURCE,
     BROKER_RESOURCE,
@@ -32,7 +34,7 @@ from minikafka.server.security.authorizer.permissions import Permission
 @handles(ApiKey.LIST_CONFIG_RESOURCES, needs=[Permission.DESCRIBE_CLUSTER_CONFIGS])
 def list_config_resources(
     context: RequestContext, request: ListConfigResourcesRequest
-) -> ListConfigResourcesResponse:
+) -> Steps[ListConfigResourcesResponse]:
     """List the names of the configurable resources, such as topics and brokers, of the requested
     types. Raises UNSUPPORTED_VERSION for an unknown type.
     """
@@ -41,14 +43,14 @@ def list_config_resources(
         wanted = {CLIENT_METRICS_RESOURCE}
     if not wanted <= _NAMES.keys():
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
-    return ListConfigResourcesResponse(
-        config_resources=[
-            ConfigResource(resource_name=name, resource_type=kind)
-            for kind, names in _NAMES.items()
-            if kind in wanted
-            for name in names(context)
-        ]
+    resources = (
+        ConfigResource(resource_name=name, resource_type=kind)
+        for kind, names in _NAMES.items()
+        if kind in wanted
+        for name in names(context)
     )
+    listed = yield from encode_listing(context, ConfigResource, resources)
+    return ListConfigResourcesResponse(config_resources=listed)
 
 
 def _configured(kind: int) -> Callable[[RequestContext], Iterable[str]]:
@@ -65,7 +67,7 @@ def _configured(kind: int) -> Callable[[RequestContext], Iterable[str]]:
 
 
 def _topics(context: RequestContext) -> Iterable[str]:
-    return context.services.image.topics
+    return list(context.services.image.topics)
 
 
 def _brokers(context: RequestContext) -> Iterable[str]:

@@ -15,6 +15,7 @@ from minikafka.protocol.messages.describe_delegation_token import (
     DescribeDelegationTokenRequest,
     DescribeDelegationTokenResponse,
 )
+from minikafka.runtime.slices import Steps
 from minikafka.server.controller_core.access.delegation_tokens import (
     creation_response,
     owner_of,
@@ -22,6 +23,7 @@ from minikafka.server.controller_core.access.delegation_tokens import (
 )
 from minikafka.server.dispatch.context import NodeContext, RequestContext
 from minikafka.server.dispatch.handlers import handles
+from minikafka.server.dispatch.long_responses import encode_listing
 from minikafka.server.metadata.delegation_tokens import token_hmac
 from minikafka.server.security.authorizer.permissions import Permission
 
@@ -71,7 +73,7 @@ async def change_token(context: NodeContext, request: Message) -> Message:
 )
 def describe_delegation_token(
     context: NodeContext, request: DescribeDelegationTokenRequest
-) -> DescribeDelegationTokenResponse:
+) -> Steps[DescribeDelegationTokenResponse]:
     """Return the delegation tokens that the client may see, including their HMACs.
 
     A client may see a token if it is the token's owner, requester or renewer, or if it has
@@ -97,9 +99,12 @@ def describe_delegation_token(
             or caller.may(Permission.DESCRIBE_TOKENS_OF_USER, token.owner)
         )
 
-    tokens = filter(is_listed, context.services.image.delegation_tokens.values())
-    described = [_described(token, secret_key, context.version) for token in tokens]
-    return DescribeDelegationTokenResponse(tokens=described)
+    described = (
+        _described(token, secret_key, context.version) if is_listed(token) else None
+        for token in list(context.services.image.delegation_tokens.values())
+    )
+    tokens = yield from encode_listing(context, DescribedDelegationToken, described)
+    return DescribeDelegationTokenResponse(tokens=tokens)
 
 
 def _described(

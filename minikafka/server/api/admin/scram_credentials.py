@@ -16,8 +16,11 @@ from minikafka.protocol.messages.describe_user_scram_credentials import (
     DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 )
+from minikafka.protocol.scram import SCRAM_BY_NUMBER
+from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import NodeContext
-from minikafka.server.dispatch.handlers import handles, per_item
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.dispatch.long_responses import encode_listing
 from minikafka.server.security.authorizer.permissions import Permission
 
 
@@ -43,31 +46,28 @@ def refuse_description(
 )
 def describe_user_scram_credentials(
     context: NodeContext, request: DescribeUserScramCredentialsRequest
-) -> DescribeUserScramCredentialsResponse:
+) -> Steps[DescribeUserScramCredentialsResponse]:
     """List the SCRAM mechanisms of the requested users, or of all users if none are named."""
-    found: dict[str, list[CredentialInfo]] = {}
-    for (user, mechanism), record in context.services.image.scram_credentials.items():
-        found.setdefault(user, []).append(
-            CredentialInfo(mechanism=mechanism, iterations=record.iterations)
-        )
+    credentials = context.services.image.scram_credentials
     asked = Counter(user.name for user in request.users or [])
 
-    def describe(user: str) -> DescribeUserScramCredentialsResult:
+    def describe(user: str) -> DescribeUserScramCredentialsResult | None:
         if asked[user] > 1:
-            raise KafkaError(
-                ErrorCode.DUPLICATE_RESOURCE,
-                "Cannot describe SCRAM credentials for the same user twice in a single request: "
-                f"{user}",
-            )
-        if user not in found:
-            raise KafkaError(
-                ErrorCode.RESOURCE_NOT_FOUND,
-                f"Attempt to describe a user credential that does not exist: {user}",
-            )
-        return DescribeUserScramCredentialsResult(user=user, credential_infos=found[user])
+            text = "Cannot describe SCRAM credentials for the same user twice in a single request"
+            return _unknown(user, KafkaError(ErrorCode.DUPLICATE_RESOURCE, f"{text}: {user}"))
+        found = [
+            CredentialInfo(mechanism=mechanism, iterations=record.iterations)
+            for mechanism in SCRAM_BY_NUMBER
+            if (record := credentials.get((user, mechanism))) is not None
+        ]
+        if found:
+            return DescribeUserScramCredentialsResult(user=user, credential_infos=found)
+        text = f"Attempt to describe a user credential that does not exist: {user}"
+        return _unknown(user, KafkaError(ErrorCode.RESOURCE_NOT_FOUND, text)) if asked else None
 
-    users = dict.fromkeys(asked or found)
-    return DescribeUserScramCredentialsResponse(results=per_item(users, describe, _unknown))
+    described = map(describe, asked or dict.fromkeys(user for user, _ in credentials))
+    results = yield from encode_listing(context, DescribeUserScramCredentialsResult, described)
+    return DescribeUserScramCredentialsResponse(results=results)
 
 
 def _unknown(user: str, error: KafkaError) -> DescribeUserScramCredentialsResult:

@@ -17,10 +17,11 @@ from minikafka.protocol.messages.find_coordinator import (
     FindCoordinatorRequest,
     FindCoordinatorResponse,
 )
+from minikafka.runtime.slices import Steps
 from minikafka.server.api.discovery.endpoints import endpoint_for
 from minikafka.server.coordinators.share.state import SharePartitionKey
 from minikafka.server.dispatch.context import RequestContext
-from minikafka.server.dispatch.handlers import handles, per_item
+from minikafka.server.dispatch.handlers import handles, per_item_in_steps
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
@@ -65,13 +66,13 @@ def refuse(
 )
 def find_coordinator(
     context: RequestContext, request: FindCoordinatorRequest
-) -> FindCoordinatorResponse:
+) -> Steps[FindCoordinatorResponse]:
     """Find the coordinator of each group, transactional id or share partition in a FindCoordinator
     request. Raises INVALID_REQUEST for an unknown key type.
     """
     if request.key_type not in _KEY_TYPES:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
-    found = per_item(
+    found = yield from per_item_in_steps(
         _keys(context, request), lambda key: _find(context, request.key_type, key), _not_found
     )
     return _response(context, found)

@@ -52,13 +52,13 @@ def list_all(context: RequestContext, request: ListTransactionsRequest) -> Steps
     wall_ms = context.services.wall_clock.now_ms()
     unknown_states = [each for each in request.state_filters if each not in STATES]
 
-    def list_shard(
-        shard: TransactionCoordinatorShard,
-    ) -> Iterator[list_transactions.TransactionState | None]:
+    def list_shard(shard: TransactionCoordinatorShard) -> Iterator[object]:
         for each in shard.list_transactions(request, wall_ms):
             name = each.transactional_id
-            is_wanted = pattern is None or pattern.matches(name)
-            yield each if is_wanted and caller.may(describe, name) else None
+            is_listed = caller.may(describe, name)
+            if is_listed and pattern is not None:
+                is_listed = yield from pattern.match_in_pieces(name)
+            yield each if is_listed else None
 
     return respond_with_listing(
         context,

@@ -29,6 +29,7 @@ from minikafka.protocol.messages.add_partitions_to_txn import (
 )
 from minikafka.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS
+from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import CombinedResponse, PendingResponse
 from minikafka.server.dispatch.handlers import handles
@@ -97,7 +98,9 @@ def _results(
     refusal=refuse_partitions,
     checks=[Permission.CLUSTER_ACTION, Permission.WRITE_TRANSACTIONAL_ID, Permission.WRITE_TOPIC],
 )
-def add_partitions_to_txn(context: RequestContext, request: AddPartitionsToTxnRequest) -> None:
+def add_partitions_to_txn(
+    context: RequestContext, request: AddPartitionsToTxnRequest
+) -> Steps[None]:
     """Add partitions to each transaction of the request, or verify that they were added.
 
     If one partition of a transaction is rejected, none of that transaction's partitions is added.
@@ -133,6 +136,7 @@ def add_partitions_to_txn(context: RequestContext, request: AddPartitionsToTxnRe
             return _answer(transaction, lambda _: error_code_for_version(context, error))
 
         _add(context, transaction, whole.part(index, refuse))
+        yield  # Each addition writes all partitions of its transaction again.
 
 
 def _answer(
