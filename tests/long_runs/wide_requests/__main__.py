@@ -1,5 +1,6 @@
 """Fill each array of each API to just below its limit and far above it, as a user without any
-permission and as a super user. The exit status is 1 if a request exceeds the bounds.
+permission and as a super user. Then grow the sizes whose costs multiply (`products/table.py`). The
+exit status is 1 if a request or a background job exceeds the bounds.
 """
 
 import argparse
@@ -10,6 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from long_runs.wide_requests.frames import Target, targets, with_tags
+from long_runs.wide_requests.products.table import PRODUCTS, try_product
 from long_runs.wide_requests.run import USERS, Run, limit_of, running
 from minikafka.protocol.apis import request_class
 from minikafka.server.api.served_apis import served_apis
@@ -60,14 +62,8 @@ def _report(run: Run, shown: int) -> None:
     _say("\n".join(run.faults))
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", default="", help="a regular expression that selects arrays")
-    parser.add_argument(
-        "--most", type=int, default=DEFAULT_MAX_REQUEST_ELEMENTS, help="fill no array beyond this"
-    )
-    parser.add_argument("--shown", type=int, default=10, help="the length of each ranking")
-    arguments = parser.parse_args()
+def _try_arrays(arguments: argparse.Namespace) -> bool:
+    """Try the selected arrays, and return whether there were faults."""
     with TemporaryDirectory() as directory, running(Path(directory)) as run:
         for target in targets():
             if re.search(arguments.only, str(target)):
@@ -75,6 +71,29 @@ def main() -> int:
         _try_tags(run)
     _report(run, arguments.shown)
     return bool(run.faults)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--only", default="", help="a regular expression that selects arrays")
+    parser.add_argument(
+        "--most", type=int, default=DEFAULT_MAX_REQUEST_ELEMENTS, help="fill no array beyond this"
+    )
+    parser.add_argument("--shown", type=int, default=10, help="the length of each ranking")
+    parser.add_argument(
+        "--products",
+        nargs="*",
+        choices=PRODUCTS,
+        metavar="NAME",
+        help=f"fill no arrays, and try these products or all of them: {', '.join(PRODUCTS)}",
+    )
+    arguments = parser.parse_args()
+    has_failed = arguments.products is None and _try_arrays(arguments)
+    if not arguments.only:
+        faults = [fault for name in arguments.products or PRODUCTS for fault in try_product(name)]
+        _say("\n".join([f"The products had {len(faults)} faults.", *faults]))
+        has_failed |= bool(faults)
+    return has_failed
 
 
 if __name__ == "__main__":

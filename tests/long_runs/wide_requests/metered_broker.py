@@ -12,14 +12,17 @@ import time
 from pathlib import Path
 
 from minikafka.runtime.parent import parent_to_follow
+from minikafka.runtime.pypy import IS_PYPY
 from minikafka.server.node.log_output import set_up_logging
 from minikafka.server.node.process import run_broker
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.properties import parse_properties
 
 MEMORY_CAP_MIB = 768
-READINGS = struct.Struct(">ddq")
-"""The CPU seconds of the longest iteration and of all iterations, and the peak memory in KiB."""
+READINGS = struct.Struct(">ddqq")
+"""The CPU seconds of the longest iteration and of all iterations, the peak memory in KiB, and the
+number of allocated objects.
+"""
 
 
 class Meter:
@@ -46,8 +49,10 @@ class Meter:
     def _report(self) -> None:
         self._measure()
         peak_kib = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+        object_count = 0 if IS_PYPY else sys.getallocatedblocks()
+        total_s = self._last_s - self._began_s
         with self._listener.accept()[0] as reader:
-            reader.sendall(READINGS.pack(self._longest_s, self._last_s - self._began_s, peak_kib))
+            reader.sendall(READINGS.pack(self._longest_s, total_s, peak_kib, object_count))
         self._longest_s, self._began_s = 0.0, self._last_s
 
 

@@ -55,12 +55,12 @@ class MeasuredNode(RunningBroker):
         assert not peer.call(SaslAuthenticateRequest(auth_bytes=token), 1).error_code
         return peer
 
-    def read_meter(self) -> tuple[float, float, float]:
+    def read_meter(self) -> tuple[float, float, float, int]:
         """Return the CPU seconds of the longest iteration and of all iterations since the last
-        call, and the process's peak memory in MiB.
+        call, the process's peak memory in MiB, and its number of allocated objects.
         """
         with socket.create_connection((self.host, self._meter_port), 300) as meter:
-            longest_s, total_s, peak_kib = metered_broker.READINGS.unpack(
+            longest_s, total_s, peak_kib, object_count = metered_broker.READINGS.unpack(
                 meter.recv(metered_broker.READINGS.size)
             )
-        return longest_s, total_s, peak_kib / 1024
+        return longest_s, total_s, peak_kib / 1024, object_count

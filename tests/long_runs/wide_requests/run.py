@@ -37,13 +37,14 @@ class Outcome(NamedTuple):
     blocked_s: float
     total_s: float
     peak_mib: float
+    object_count: int
 
 
 class Run:
     """Sends requests to one node. `faults` describes each violation of the bounds."""
 
     def __init__(self, node: MeasuredNode, topic_id: UUID) -> None:
-        self._node = node
+        self.node = node
         self._topic_id = topic_id
         self.outcomes: list[Outcome] = []
         self.faults: list[str] = []
@@ -71,14 +72,14 @@ class Run:
             self.faults.append(f"no quick refusal: {outcome}")
 
     def send(self, what: str, frame: bytes, user: str, on_controller: bool) -> Outcome:
-        with self._node.log_in(user, on_controller=on_controller) as peer:
-            self._node.read_meter()
+        with self.node.log_in(user, on_controller=on_controller) as peer:
+            self.node.read_meter()
             try:
                 peer.ask(frame)
                 is_answered = True
             except ConnectionError:
                 is_answered = False
-        outcome = Outcome(what, is_answered, *self._node.read_meter())
+        outcome = Outcome(what, is_answered, *self.node.read_meter())
         self.outcomes.append(outcome)
         if outcome.total_s > 1:  # These lines show the progress of a long run.
             sys.stderr.write(f"{outcome}\n")
@@ -100,9 +101,9 @@ def limit_of(target: Target) -> int:
 
 
 @contextmanager
-def running(directory: Path) -> Iterator[Run]:
+def running(directory: Path, settings: dict[str, str] | None = None) -> Iterator[Run]:
     """Start a node that has a topic and its coordinators. At the end, check the node's log."""
-    with MeasuredNode(directory, {"auto.create.topics.enable": "false"}) as node:
+    with MeasuredNode(directory, {"auto.create.topics.enable": "false"} | (settings or {})) as node:
         with Peer(node.host, node.port) as peer:
             topic_id = Topic.create(peer, TOPIC, 4).topic_id
             for key_type, key in enumerate(("group", "transaction", f"group:{'A' * 21}Q:0")):

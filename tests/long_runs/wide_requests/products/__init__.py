@@ -1,0 +1,1 @@
+"""Grows pairs of sizes whose costs multiply, and measures what they cost a node together."""
