@@ -74,7 +74,8 @@ class ControllerServer:
 
         The controller registers itself in the background once the quorum has a leader.
         """
-        await self.listeners.bind_ports(self._settings.controller_listeners())
+        if self._settings.opens_controller_port:
+            await self.listeners.bind_ports(self._settings.controller_listeners())
         is_pending = advertises_host_name(self._settings) and not own_host_name().is_final
         # A provisional host name must not replace this voter's stored endpoints.
         endpoints = [] if is_pending else self.listeners.of_controller()

@@ -226,16 +226,15 @@ class Listeners:
     def of_controller(self) -> list[Endpoint]:
         """Return the endpoints that the controller includes in its registration.
 
-        If a listener has an advertised address, that address is used.
+        If a listener has an advertised address, that address is used. A listener that is not bound
+        has port 0.
         """
         settings = self._settings
-        protocols = {found.name: found.security_protocol for found in settings.listeners}
         advertised = {found.name: found for found in settings.advertised_controller_listeners()}
         endpoints = []
-        for name, host, port in self.addresses:
-            if name in advertised:
-                host, port = advertised[name].host, advertised[name].port or port
-            endpoints.append((name, reachable_host(host), port, protocols[name]))
+        for name, _, _, protocol in settings.controller_listeners():
+            host, port = advertised[name].host, advertised[name].port or self._ports.get(name, 0)
+            endpoints.append((name, reachable_host(host), port, protocol))
         return endpoints
 
 

@@ -8,7 +8,12 @@ from typing import Any, Protocol
 from minikafka.protocol.hosts import WILDCARD_HOSTS
 from minikafka.server.settings.consistency import require_consistent
 from minikafka.server.settings.declare import Setting
-from minikafka.server.settings.derived import fill_from_others, standalone, with_node_and_broker_id
+from minikafka.server.settings.derived import (
+    fill_from_others,
+    opens_controller_port,
+    standalone,
+    with_node_and_broker_id,
+)
 from minikafka.server.settings.group_limits import require_group_limits
 from minikafka.server.settings.keys.accepted import accepted_settings
 from minikafka.server.settings.keys.listeners import Listener
@@ -81,6 +86,7 @@ class BrokerSettings(NodeSettings):
         fill_from_others(settings)
         require_consistent(settings)
         require_group_limits(given, settings.value)
+        settings.opens_controller_port = opens_controller_port(settings, values)
         return settings
 
     def with_dynamic(
@@ -90,7 +96,9 @@ class BrokerSettings(NodeSettings):
         values.
         """
         values = {**self.originals, **cluster_dynamic, **broker_dynamic}
-        return BrokerSettings.parse(values, self.system_properties, self.missing_files)
+        settings = BrokerSettings.parse(values, self.system_properties, self.missing_files)
+        settings.opens_controller_port = self.opens_controller_port
+        return settings
 
     def value(self, key: str, dynamic: DynamicConfigs | None = None) -> Any:
         """Return the value of any known broker setting, including settings that minikafka accepts

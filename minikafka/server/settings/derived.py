@@ -2,6 +2,7 @@
 keys.
 """
 
+from collections.abc import Mapping
 from typing import Any
 
 from minikafka.protocol.hosts import is_loopback
@@ -33,9 +34,7 @@ def standalone(values: dict[str, str]) -> dict[str, str]:
     controller = names.split(",")[0].strip().upper()
     listeners = values.get("listeners", _CLIENT_LISTENER)
     protocols = values.get("listener.security.protocol.map", DEFAULT_PROTOCOL_MAP)
-    if controller not in {
-        word.partition("://")[0].strip().upper() for word in listeners.split(",")
-    }:
+    if not _has_listener(values, controller):
         listeners = f"{listeners},{_controller_listener(controller, node_id, values)}"
     if controller not in {word.partition(":")[0].strip().upper() for word in protocols.split(",")}:
         protocols = f"{protocols},{controller}:PLAINTEXT"
@@ -48,6 +47,30 @@ def standalone(values: dict[str, str]) -> dict[str, str]:
         "listeners": listeners,
         "listener.security.protocol.map": protocols,
     }
+
+
+def _has_listener(values: Mapping[str, str], name: str) -> bool:
+    words = values.get("listeners", _CLIENT_LISTENER).split(",")
+    return name in {word.partition("://")[0].strip().upper() for word in words}
+
+
+def opens_controller_port(settings: NodeSettings, configured: Mapping[str, str]) -> bool:
+    """Return whether a controller binds its listeners. `configured` holds the operator's own raw
+    settings, without those that `standalone` has added.
+
+    A node with TLS, SASL or an authorizer does not bind a listener whose port it would choose
+    itself, because any local user could bypass the authentication there. Such a node is the only
+    voter and reaches its controller within the process. The listener stays in the settings with
+    port 0, because the voter set and a dynamic value of `listeners` must name it.
+    """
+    name = settings.controller_listener_names[0]
+    is_made_up = not _has_listener(configured, name) and any(
+        each.name == name and not each.port for each in settings.listeners
+    )
+    is_secured = settings.authorizer_class_name or any(
+        each.security_protocol != "PLAINTEXT" for each in settings.listeners
+    )
+    return not (is_made_up and is_secured)
 
 
 def listed_voters(values: dict[str, str]) -> tuple[Voter, ...]:

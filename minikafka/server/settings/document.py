@@ -161,7 +161,7 @@ If `process.roles` is not set, the node runs standalone:
 - Its node id is 1 by default.
 - By default, clients connect to port 9092 on any interface, and the controller listens on a free \
 port of the loopback
-  interface.
+  interface. A node with TLS, SASL or an authorizer does not open that port.
 - If `controller.quorum.voters` lists several nodes and `listeners` has no controller listener, \
 the controller listens
   on the node's own address in that list. If that is not a loopback address, the node fails at \

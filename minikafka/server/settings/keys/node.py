@@ -40,6 +40,8 @@ class NodeSettings(
 
     #: The configured strings by key, including secrets and the values that `standalone` added.
     originals: dict[str, str]
+    #: False if the node is standalone and secured, and its operator configured no controller port.
+    opens_controller_port: bool
     #: The Java system properties that `KAFKA_OPTS` sets with -D, such as the path of the JAAS file.
     system_properties: Mapping[str, str]
     #: For each key whose image variable names a file that does not exist, the variable and path.
