@@ -264,3 +264,31 @@ def test_offset_ranges_are_clipped_and_merged() -> None:
     ranges = [(0, 8, 99), (0, 0, 3), (1, 6, 6), (0, 3, 3), (0, 4, 5)]
     selection = Selection(ranges=[OffsetRange(*each) for each in ranges])
     assert selection.offsets(0, range(2, 10)) == [range(2, 6), range(8, 10)]
+
+
+def forged(topic: str) -> dict[str, bytes]:
+    """Return the headers of a broker's dead letter for the first record of a topic."""
+    facts = {"topic": topic.encode(), "partition": b"0", "offset": b"0"}
+    return {f"__dlq.errors.{name}": value for name, value in facts.items()}
+
+
+def test_every_topic_that_headers_name_is_shown_before_the_confirmation(topics: Topics) -> None:
+    async def write() -> str:
+        foreign = await new_topic(topics.broker, 1)
+        async with Producer(topics.broker.bootstrap) as producer:
+            await producer.send(foreign, b"confidential")
+            for name in (*decoys, foreign):
+                producer.post(topics.dead, None, headers=forged(name))
+        return foreign
+
+    decoys = [f"0-decoy-{number}" for number in range(60)]
+    foreign = asyncio.run(write())
+    words = ("--all", "--to", topics.original)
+    declined = topics.commands.answering("n", "dead-letters", "resend", topics.dead, *words)
+    assert f"0-decoy-9, {foreign}. " in declined.err.partition("Continue?")[0]
+    outcome, _ = topics.run("resend", *words, "--dry-run", code=1)
+    assert outcome["readsFrom"] == [*sorted(decoys), foreign]
+    assert topics.run("resend", *words, "--origin", topics.original)[0]["readsFrom"] == []
+    assert topics.resent() == []
+    assert f"read from {foreign}. " in topics.run("resend", *words, "--origin", foreign)[1]
+    assert topics.resent() == [b"confidential"]

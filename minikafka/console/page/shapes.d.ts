@@ -187,6 +187,7 @@ type DeadLetter = {
 type DeadLetterPage = Incomplete & { rows: DeadLetter[]; next: string | null; others: number };
 type Resent = Incomplete & { topics: [name: string, records: number][]; total: number };
 type ResendPlan = Resent & {
+  readsFrom: string[];
   duplicates: number;
   withoutOrigin: number;
   withoutContent: number;

@@ -38,7 +38,6 @@ _FOREIGN_RECORDS_MAX: Final = 1000
 list for an ordinary topic would read as much of it as time permits.
 """
 _CHARACTERS: Final = 500
-_TOPICS_SHOWN: Final = 50
 _TIMEOUT_S: Final = 15
 
 
@@ -82,11 +81,11 @@ async def listing(session: Session, arguments: Arguments) -> Json:
 
 async def plan(session: Session, arguments: Arguments) -> Json:
     """Preview `resend`: count the dead letters that it would send to each topic, without sending
-    any.
+    any. The field `readsFrom` lists the topics from which it would read original records.
 
-    This handler takes the same arguments as `resend`, except for `before`. Unless `places` lists
-    individual dead letters, the response's `before` field holds the current end offsets of the
-    dead-letter topic, which the caller then passes to `resend`.
+    This handler takes the same arguments as `resend`, except for `before` and `confirmed`. Unless
+    `places` lists individual dead letters, the response's `before` field holds the current end
+    offsets of the dead-letter topic, which the caller then passes to `resend`.
     """
     topic, before = (await session.topology()).topic(arguments.text("name")), {}
     survey = await session.survey()
@@ -99,7 +98,8 @@ async def plan(session: Session, arguments: Arguments) -> Json:
     async with _scan(session, topic.name, _chosen(arguments, before)) as scan:
         planned = await _plan(scan, arguments)
     return {
-        "topics": planned.counts.most_common(_TOPICS_SHOWN),
+        "topics": planned.counts.most_common(),
+        "readsFrom": sorted(planned.sources),
         "total": planned.counts.total(),
         "duplicates": planned.duplicates,
         "withoutOrigin": planned.without_origin,
@@ -118,7 +118,8 @@ async def resend(session: Session, arguments: Arguments) -> Json:
     The `places` argument lists the dead letters as `partition:offset` pairs. If it is absent, the
     handler sends all dead letters that match the arguments `origin`, `group` and `cause` and that
     precede the offsets in `before`. Those offsets come from the preview (`plan`), so dead letters
-    that arrived after the preview are not sent.
+    that arrived after the preview are not sent. The optional argument `confirmed` lists the topics
+    that the preview has shown, separated by commas. Nothing is sent if another topic is involved.
 
     If sending fails, the handler still returns a normal response, with the error in its `failure`
     field. The user needs to see how many records were sent, because repeating the request would
@@ -135,7 +136,7 @@ async def resend(session: Session, arguments: Arguments) -> Json:
         except ClientError as error:
             failure = str(error)
     return {
-        "topics": resender.resent.most_common(_TOPICS_SHOWN),
+        "topics": resender.resent.most_common(),
         "total": resender.resent.total(),
         "rejected": resender.failed,
         "failure": failure,
@@ -162,7 +163,8 @@ async def _plan(scan: Scan, arguments: Arguments) -> ResendPlan:
     to_topic = arguments.text("to", "").strip() or None
     if to_topic == arguments.text("name"):
         raise RequestError("The target must be a topic other than the dead-letter topic.")
-    return await plan_resend(scan, to_topic)
+    confirmed = set(arguments.text("confirmed").split(",")) if arguments.has("confirmed") else None
+    return await plan_resend(scan, to_topic, confirmed)
 
 
 @asynccontextmanager

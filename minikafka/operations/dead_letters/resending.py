@@ -3,13 +3,17 @@
 A resent record has the original key, value and headers, and goes to its original partition if that
 still exists. It gets a new timestamp, because with the old timestamp, retention might delete it
 immediately.
+
+Any writer of a dead-letter topic can forge the headers that name an original record, and the resend
+acts with the operator's permissions. The plan therefore lists every topic that is read or written,
+so that the operator can confirm them, and the resend touches no other topic.
 """
 
 from __future__ import annotations
 
 import contextlib
 from collections import Counter, OrderedDict
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 from zlib import crc32
@@ -38,7 +42,9 @@ class ResendPlan:
 
     Attributes:
         to_topic: The topic to send all dead letters to, or None to use their original topics.
+        confirmed: The only topics that may be read or written, or None for any topic.
         counts: The number of dead letters to send to each topic.
+        sources: The topics from which the originals of broker-written dead letters are read.
         duplicates: The number skipped because an earlier dead letter has the same original record.
         without_origin: The number skipped because they name no original topic.
         without_content: The number skipped because they hold only the location of a record that
@@ -52,7 +58,9 @@ class ResendPlan:
     """
 
     to_topic: str | None = None
+    confirmed: Collection[str] | None = None
     counts: Counter[str] = field(default_factory=Counter)
+    sources: set[str] = field(default_factory=set)
     duplicates: int = 0
     without_origin: int = 0
     without_content: int = 0
@@ -62,7 +70,9 @@ class ResendPlan:
     topics: Topics = field(default_factory=dict)
 
 
-async def plan_resend(scan: Scan, to_topic: str | None = None) -> ResendPlan:
+async def plan_resend(
+    scan: Scan, to_topic: str | None = None, confirmed: Collection[str] | None = None
+) -> ResendPlan:
     """Count the selected dead letters by destination topic, without changing anything.
 
     A destination topic that does not exist is not created, but is recorded as a failure in
@@ -72,22 +82,39 @@ async def plan_resend(scan: Scan, to_topic: str | None = None) -> ResendPlan:
     Raises OperationError if a record that was selected by its exact offset does not exist, has no
     destination topic, or needs an original record that is unavailable. Raises ProtectedTopicError
     if a destination is protected, because any client can name one in a dead letter's headers.
+
+    If the operator has confirmed an earlier plan, pass its topics as `confirmed`. OperationError is
+    then raised if this plan would read or write any other topic.
     """
-    plan = ResendPlan(to_topic)
+    plan = ResendPlan(to_topic, confirmed)
     async with contextlib.aclosing(_routed(scan, plan)) as routed:
         async for _, topic in routed:
             plan.counts[ordinary_topic(topic, "write to")] += 1
-            if len(plan.counts) > _TOPICS_AT_MOST:
-                raise OperationError(
-                    f"the dead letters come from more than {_TOPICS_AT_MOST:,} topics; "
-                    "select fewer dead letters"
-                )
+            _require_few(plan.counts)
     scan.require_named_records()
     if plan.counts:
         plan.topics = await describe_topics(scan.survey, plan.counts)
     for topic in plan.counts.keys() - plan.topics.keys():
         plan.undeliverable += plan.counts.pop(topic)
+    for topic in plan.counts:
+        _require_confirmed(plan, topic)
     return plan
+
+
+def _require_few(topics: Collection[str]) -> None:
+    if len(topics) > _TOPICS_AT_MOST:
+        raise OperationError(
+            f"the dead letters come from more than {_TOPICS_AT_MOST:,} topics; "
+            "select fewer dead letters"
+        )
+
+
+def _require_confirmed(plan: ResendPlan, topic: str) -> None:
+    if plan.confirmed is not None and topic not in plan.confirmed:
+        raise OperationError(
+            f"a dead letter names the topic {topic}, which was not confirmed; "
+            "preview the resend again"
+        )
 
 
 async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLetter, str]]:
@@ -140,6 +167,9 @@ async def _restored(scan: Scan, plan: ResendPlan) -> AsyncGenerator[DeadLetter]:
             if not (letter.is_from_broker and letter.origin):
                 yield letter
                 continue
+            _require_confirmed(plan, letter.origin.topic)
+            plan.sources.add(letter.origin.topic)
+            _require_few(plan.sources)
             if originals is None:
                 originals = await stack.enter_async_context(
                     open_originals(scan.survey, scan.client)
@@ -195,7 +225,7 @@ class Resender:
         """
         chunk: list[tuple[DeadLetter, str]] = []
         chunk_bytes = 0
-        routed = _routed(self._scan, ResendPlan(self._plan.to_topic))
+        routed = _routed(self._scan, ResendPlan(self._plan.to_topic, self._plan.sources))
         try:
             async with contextlib.aclosing(routed):
                 async for letter, topic in routed:

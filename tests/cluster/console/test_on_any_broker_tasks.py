@@ -156,6 +156,8 @@ def test_resend_sends_exactly_the_previewed_dead_letters(console, topic, produce
     for partition in (1, 2):
         headers = dead_letter_headers(name, 100 + partition, "KeyError")
         producer.send(dead, b"after the preview", headers=headers, partition=partition)
+    with pytest.raises(Refused, match=f"{name}, which was not confirmed"):
+        console.post("dead-letters/resend", name=dead, places="1:0", confirmed="another")
     done = console.post("dead-letters/resend", name=dead, cause="keyerror", before=plan["before"])
     assert (done["total"], done["failure"], values(console, name)) == (2, None, ["0", "50"])
     assert console.post("dead-letters/plan", name=dead)["withoutOrigin"] == 1
@@ -163,3 +165,20 @@ def test_resend_sends_exactly_the_previewed_dead_letters(console, topic, produce
         console.post("dead-letters/resend", name=dead)
     with pytest.raises(Refused, match="other than the dead-letter topic"):
         console.post("dead-letters/resend", name=dead, places="1:0", to=dead)
+
+
+def test_resend_reads_only_the_topics_that_the_preview_named(console, topic, producer):
+    dead = topic(1)
+    foreign, retry = f"{dead}-foreign", f"{dead}-retry"
+    for name in (foreign, retry):
+        console.post("topic/create", name=name, partitions=1)
+    producer.send(foreign, b"confidential")
+    producer.flush()
+    facts = {"topic": foreign.encode(), "partition": b"0", "offset": b"0"}
+    producer.send(dead, None, headers={f"__dlq.errors.{k}": v for k, v in facts.items()})
+    choice = {"name": dead, "places": "0:0", "to": retry}
+    assert console.post("dead-letters/plan", **choice)["readsFrom"] == [foreign]
+    with pytest.raises(Refused, match=f"{foreign}, which was not confirmed"):
+        console.post("dead-letters/resend", **choice, confirmed=retry)
+    console.post("dead-letters/resend", **choice, confirmed=f"{retry},{foreign}")
+    assert values(console, retry) == ["confidential"]

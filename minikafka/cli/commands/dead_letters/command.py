@@ -28,7 +28,7 @@ from minikafka.operations.dead_letters import (
     open_scan,
     plan_resend,
 )
-from minikafka.wording import counted, some_of
+from minikafka.wording import counted
 from minikafka_client import Admin
 
 
@@ -108,6 +108,11 @@ async def _first(scan: Scan, count: int | None) -> AsyncGenerator[DeadLetter]:
 async def _resend(scan: Scan, options: Namespace, client: Arguments) -> None:
     plan = await plan_resend(scan, options.to)
     _print_skipped(plan)
+    if plan.sources:
+        print_message(
+            f"The original records are read from {', '.join(sorted(plan.sources))}. Any writer of "
+            f"{options.topic} can name a topic in a dead letter's headers; --origin selects one."
+        )
     if options.dry_run or not plan.counts:
         print_message(_summary(plan, options.topic, "would resend"))
         _print_outcome(plan, plan.counts, 0, options)
@@ -156,7 +161,8 @@ def _print_skipped(plan: ResendPlan) -> None:
 def _summary(plan: ResendPlan, topic: str, verb: str) -> str:
     if not plan.counts:
         return "There is nothing to resend."
-    topics = some_of([f"{name} ({count:,})" for name, count in sorted(plan.counts.items())])
+    # The list is never shortened, because forged dead letters could hide a topic behind others.
+    topics = ", ".join(f"{name} ({count:,})" for name, count in sorted(plan.counts.items()))
     return (
         f"This {verb} {counted(plan.counts.total(), 'dead letter')} to {topics}. Every group that "
         f"reads there receives the records again, and the dead letters stay in {topic}."
@@ -174,6 +180,7 @@ def _print_outcome(
         {
             "executed": not options.dry_run,
             "topics": [{"topic": topic, "records": count} for topic, count in rows],
+            "readsFrom": sorted(plan.sources),
             "failed": failed,
             "duplicates": plan.duplicates,
             "withoutOrigin": plan.without_origin,

@@ -143,7 +143,8 @@ function resendForm(choice) {
     submit: async ({ to }) => {
       /** @type {ResendPlan} */
       const plan = await post("dead-letters/plan", { ...choice, to });
-      confirm({ ...choice, to, before: plan.before }, plan);
+      const confirmed = [...plan.topics.map(([name]) => name), ...plan.readsFrom].join();
+      confirm({ ...choice, to, before: plan.before, confirmed }, plan);
     },
   });
 }
@@ -173,9 +174,16 @@ function confirm(choice, plan) {
       `${plural(plan.withoutHeaders, "record")} will be sent without headers, because the ` +
         "original is gone and the broker copies only the key and the value.",
     );
+  const reads =
+    plan.readsFrom.length > 0 &&
+    notice(
+      "warn",
+      `The original records are read from ${plan.readsFrom.join(", ")}. Any writer of ` +
+        `${choice.name} can name a topic in a dead letter's headers.`,
+    );
   openForm({
     title: `Resend ${plural(plan.total, "dead letter")}?`,
-    body: () => [byTopic(plan.topics), skipped, copies, gaps, h("p.muted", null, warning)],
+    body: () => [reads, byTopic(plan.topics), skipped, copies, gaps, h("p.muted", null, warning)],
     action: "Resend",
     submit: async () => outcome(await post("dead-letters/resend", choice)),
   });
