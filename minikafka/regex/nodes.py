@@ -33,10 +33,10 @@ class Character(NamedTuple):
 
 class Anchor(NamedTuple):
     """A regular expression node that matches the empty string where a condition such as `^`
-    holds.
+    holds. `assertion` is the condition's bit, such as a member of `Assertion`.
     """
 
-    assertion: Assertion
+    assertion: int
 
 
 class Sequence(NamedTuple):

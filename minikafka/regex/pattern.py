@@ -7,7 +7,7 @@ instructions at most once, and its result is cached.
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 from typing import NamedTuple
 
 from minikafka.regex.characters import CharacterSet
@@ -44,25 +44,101 @@ class _Instruction(NamedTuple):
 
     after: tuple[int, ...]
     characters: CharacterSet | None = None
-    assertion: Assertion | None = None
+    assertion: int | None = None
 
 
-class Pattern:
+class Automaton:
+    """The automaton for a syntax tree. Its states are computed when a text first reaches them."""
+
+    __slots__ = ("_cached_size", "_program", "_roles", "_start", "_states", "_steps")
+
+    def __init__(self, tree: Node, program_max: int, pattern: str = "") -> None:
+        """Compile `tree`. Raises `PatternError`, which quotes `pattern`, if that takes more than
+        `program_max` instructions.
+        """
+        compiled = _Compiler(tree, program_max, pattern)
+        self._program, self._roles = compiled.program, compiled.roles
+        self._start = frozenset((compiled.start,))
+        # Maps (state, conditions, next character or "" at the end) to the next state.
+        self._steps: dict[tuple[frozenset[int], int, str], frozenset[int]] = {}
+        # Equal states share one object, so that a lookup need not compare their contents.
+        self._states: dict[frozenset[int], frozenset[int]] = {}
+        self._cached_size = 0
+
+    def ends(self, text: str, conditions: list[int]) -> Iterator[int]:
+        """Yield the length of each prefix of `text` that matches. `conditions` holds the bits of
+        the zero-width conditions at each position, including the end of the text.
+        """
+        state = self._start
+        for position, holding in enumerate(conditions):
+            if self._step(state, holding, ""):
+                yield position
+            state = self._step(state, holding, text[position : position + 1])
+
+    def _step(self, state: frozenset[int], assertion: int, character: str) -> frozenset[int]:
+        following = self._steps.get((state, assertion, character))
+        return (
+            self._compute_step(state, assertion, character)[0] if following is None else following
+        )
+
+    def _compute_step(
+        self, state: frozenset[int], assertion: int, character: str
+    ) -> tuple[frozenset[int], int]:
+        """Compute and cache the state that the regular expression's automaton reaches from `state`
+        by reading `character`.
+
+        Return that state and the number of instructions that were visited. At the end of the text,
+        `character` is "", and a non-empty state means that the text has matched.
+        """
+        program, pending, seen = self._program, list(state), set(state)
+        following: set[int] = set()
+        hits: dict[CharacterSet, bool] = {}
+        while pending:
+            number = pending.pop()
+            after, characters, wanted = program[number]
+            if characters is not None:
+                if character and characters not in hits:
+                    hits[characters] = characters.has(character)
+                if character and hits[characters]:
+                    following.update(after)
+            elif not after:
+                if not character:
+                    following.add(number)
+            elif wanted is None or wanted & assertion:
+                pending.extend(each for each in after if each not in seen)
+                seen.update(after)
+        found = self._without_redundant(following)
+        self._cached_size += len(found) + 1
+        if self._cached_size > CACHED_INSTRUCTIONS_MAX:
+            self._steps.clear()
+            self._states.clear()
+            self._cached_size = len(found) + 1
+        found = self._steps[state, assertion, character] = self._states.setdefault(found, found)
+        return found, len(seen)
+
+    def _without_redundant(self, numbers: set[int]) -> frozenset[int]:
+        """Drop each instruction whose counterpart with more repetitions left is present too, as
+        that matches the same texts and more. Nested counts would otherwise multiply a state's size.
+        """
+        taken: set[object] = set()
+        for number in sorted((each for each in numbers if each in self._roles), reverse=True):
+            if not taken.isdisjoint(self._roles[number]):
+                numbers.remove(number)
+            taken.update(self._roles[number])
+        return frozenset(numbers)
+
+
+class Pattern(Automaton):
     """A compiled RE2 regular expression that is matched against whole strings."""
 
-    __slots__ = ("_cached_size", "_has_assertions", "_program", "_start", "_steps")
+    __slots__ = ("_has_assertions",)
 
     def __init__(self, pattern: str) -> None:
         """Compile the regular expression `pattern`. Raises `PatternError` if it is invalid or too
         large.
         """
-        compiled = _Compiler(pattern)
-        self._program = compiled.program
-        self._start = frozenset((compiled.start,))
+        super().__init__(parse(pattern), PROGRAM_MAX, pattern)
         self._has_assertions = any(each.assertion is not None for each in self._program)
-        # Maps (state, conditions, next character or "" at the end) to the next state.
-        self._steps: dict[tuple[frozenset[int], Assertion, str], frozenset[int]] = {}
-        self._cached_size = 0
 
     def matches(self, text: str) -> bool:
         """Return whether the pattern matches all of `text`."""
@@ -95,53 +171,24 @@ class Pattern:
             state, before = following, character
         return True
 
-    def _compute_step(
-        self, state: frozenset[int], assertion: Assertion, character: str
-    ) -> tuple[frozenset[int], int]:
-        """Compute and cache the state that the regular expression's automaton reaches from `state`
-        by reading `character`.
-
-        Return that state and the number of instructions that were visited. At the end of the text,
-        `character` is "", and a non-empty state means that the text has matched.
-        """
-        program, pending, seen = self._program, list(state), set(state)
-        following: set[int] = set()
-        hits: dict[CharacterSet, bool] = {}
-        while pending:
-            number = pending.pop()
-            after, characters, wanted = program[number]
-            if characters is not None:
-                if character and characters not in hits:
-                    hits[characters] = characters.has(character)
-                if character and hits[characters]:
-                    following.update(after)
-            elif not after:
-                if not character:
-                    following.add(number)
-            elif wanted is None or wanted & assertion:
-                pending.extend(each for each in after if each not in seen)
-                seen.update(after)
-        found = frozenset(following)
-        self._cached_size += len(found) + 1
-        if self._cached_size > CACHED_INSTRUCTIONS_MAX:
-            self._steps.clear()
-            self._cached_size = len(found) + 1
-        self._steps[state, assertion, character] = found
-        return found, len(seen)
-
 
 class _Compiler:
     """Compiles a regular expression into automaton instructions, working backwards from the end of
     the expression.
+
+    A repetition such as `x{1,9}` becomes copies of its body. The corresponding instructions of the
+    optional copies share a value in `roles`, and a higher index has more repetitions left.
     """
 
-    def __init__(self, pattern: str) -> None:
+    def __init__(self, tree: Node, program_max: int, pattern: str) -> None:
+        self._program_max = program_max
         self._pattern = pattern
         self.program: list[_Instruction] = []
-        self.start = self._add(parse(pattern), self._emit(_Instruction(())))
+        self.roles: dict[int, list[object]] = {}
+        self.start = self._add(tree, self._emit(_Instruction(())))
 
     def _emit(self, instruction: _Instruction) -> int:
-        if len(self.program) >= PROGRAM_MAX:
+        if len(self.program) >= self._program_max:
             raise PatternError("expression too large", self._pattern)
         self.program.append(instruction)
         return len(self.program) - 1
@@ -174,10 +221,16 @@ class _Compiler:
             self.program[loop] = _Instruction((body, after))
             start, least = (body, least - 1) if least else (loop, 0)
         else:
+            repetition = object()
             for _ in range(most - least):
+                first = len(self.program)
                 start = self._emit(_Instruction((self._add(repeated, start), after)))
+                for number in range(first, start + 1):
+                    self.roles.setdefault(number, []).append((repetition, number - first))
         for _ in range(least):
-            start = self._add(repeated, start)
+            following, start = start, self._add(repeated, start)
+            if start == following:
+                break  # An empty expression adds no instructions, so no limit would end the loop.
         return start
 
 

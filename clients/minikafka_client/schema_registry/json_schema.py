@@ -16,6 +16,7 @@ from minikafka_client.schema_registry.json_dialect import (
     definitions_of,
     draft_of,
 )
+from minikafka_client.schema_registry.json_validators import with_safe_patterns
 from minikafka_client.schema_registry.reading import Decode, RegistryDeserializer, T
 from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
 from minikafka_client.schema_registry.subjects import SubjectNameStrategy, topic_name_strategy
@@ -111,7 +112,7 @@ def validating_parser(writer: ResolvedSchema) -> Decode:
     with _bounded_recursion("schema"):
         root = _document(writer.schema)
         draft = _draft(root)
-        validator = draft(root, registry=_resources(writer, root, draft))
+        validator = with_safe_patterns(draft)(root, registry=_resources(writer, root, draft))
 
     def parse(payload: bytes) -> Any:
         try:

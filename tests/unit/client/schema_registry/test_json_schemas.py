@@ -17,7 +17,32 @@ from minikafka_client.schema_registry.json_schema import (
 DRAFT_4 = "https://json-schema.org/draft-04/schema#"
 DRAFT_2020 = "http://json-schema.org/draft/2020-12/schema"
 INTEGER = {"type": "integer"}
+WORDS = r"^([a-zA-Z0-9]+\s?)*$"
+NAME = "Annamaria Lopezfernandez Martinezcruz"
+NAMED, MISNAMED = {NAME: 1}, {f"{NAME}!": 1}
+BY_WORDS = {"patternProperties": {WORDS: INTEGER, "^(?!x)y": INTEGER}}
 CASES: dict[str, tuple[Any, Any, Any]] = {  # schema, valid, not valid
+    "nested repetition": ({"pattern": WORDS}, NAME, f"{NAME}!"),
+    "nested repetition in propertyNames": ({"propertyNames": {"pattern": WORDS}}, NAMED, MISNAMED),
+    "nested repetition in patternProperties": (BY_WORDS, MISNAMED, {NAME: ""}),
+    "nested repetition and additionalProperties": (
+        {**BY_WORDS, "additionalProperties": False},
+        NAMED,
+        MISNAMED,
+    ),
+    **{
+        f"nested repetition and unevaluatedProperties in {draft}": (
+            {"$schema": draft, "allOf": [BY_WORDS], "unevaluatedProperties": False},
+            NAMED,
+            MISNAMED,
+        )
+        for draft in (DRAFT_2020, "https://json-schema.org/draft/2019-09/schema")
+    },
+    "nested repetition after a reference to the root": (
+        {"$schema": DRAFT_4, "pattern": WORDS, "items": {"$ref": "#"}},
+        [[NAME]],
+        [[f"{NAME}!"]],
+    ),
     "draft 4": ({"$schema": DRAFT_4, "minimum": 1, "exclusiveMinimum": True}, 2, 1),
     "draft 4 unnamed": ({"minimum": 1, "exclusiveMinimum": True}, 2, 1),
     "draft 7 unnamed": ({"const": 1}, 1, 2),
