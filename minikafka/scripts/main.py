@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from contextlib import redirect_stderr, redirect_stdout
 from importlib import import_module
 from io import TextIOWrapper
 
@@ -11,6 +12,7 @@ from minikafka.cli.commands.scripts.names import CLASS_OF_SCRIPT, SCRIPTS
 from minikafka.cli.exits import FAILED, INTERRUPTED, OK, ToolError, discard_stdout
 from minikafka.runtime.printable import printable
 from minikafka.runtime.system import is_broken_stdout
+from minikafka.scripts.terminal import escaped_on_terminal
 
 
 def main(words: Sequence[str]) -> int:
@@ -21,6 +23,14 @@ def main(words: Sequence[str]) -> int:
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(encoding="utf-8", errors="surrogateescape", newline="\n")
+    with (
+        redirect_stdout(escaped_on_terminal(sys.stdout)),
+        redirect_stderr(escaped_on_terminal(sys.stderr)),
+    ):
+        return _run(words)
+
+
+def _run(words: Sequence[str]) -> int:
     try:
         name, arguments = _script(words)
         module = name.removeprefix("kafka-").replace("-", "_")

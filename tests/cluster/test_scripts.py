@@ -3,10 +3,12 @@ pipes, `cub`, and the options that Kafka has removed.
 """
 
 import os
+import pty
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import redirect_stdout
 from pathlib import Path
 
 import pytest
@@ -383,3 +385,25 @@ def test_latency_percentiles() -> None:
         "1000 records sent, 500.000000 records/sec (500.00 MB/sec), 499.50 ms avg latency, "
         "999.00 ms max latency, 500 ms 50th, 950 ms 95th, 990 ms 99th, 999 ms 99.9th."
     )
+
+
+def test_control_characters_are_escaped_only_on_a_terminal(address: str) -> None:
+    def on_terminal(line: str) -> str:
+        ours, theirs = pty.openpty()
+        with os.fdopen(theirs, "w") as terminal, redirect_stdout(terminal):
+            assert main(line.split()) == 0
+            os.write(theirs, b"\0")
+            shown = b""
+            while not shown.endswith(b"\0"):
+                shown += os.read(ours, 4096)
+        os.close(ours)
+        return shown[:-1].decode()
+
+    at = f"--bootstrap-server {address}"
+    quotas = f"kafka-configs {at} --entity-type clients"
+    script(f"{quotas} --entity-name é\x1b[2J\x9b --alter --add-config producer_byte_rate=9999")
+    assert "é\x1b[2J\x9b" in script(f"{quotas} --describe").out
+    assert r"é\x1b[2J\x9b" in on_terminal(f"{quotas} --describe")
+    script(f"kafka-console-producer {at} --topic escapes", b"a\t\x1b]0;b\x07\n")
+    consume = f"kafka-console-consumer {at} --topic escapes --partition 0 --offset 0"
+    assert on_terminal(f"{consume} --max-messages 1") == "a\t\\x1b]0;b\\x07\r\n"
