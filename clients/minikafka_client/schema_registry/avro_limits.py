@@ -1,4 +1,4 @@
-"""Validates the union indexes, array sizes and nesting depth of Avro data, which fastavro trusts.
+"""Validates the union indexes, sizes and nesting depth of Avro data, which fastavro trusts.
 
 The checks are inserted into the schema that is used for reading, and only where a malicious payload
 could do harm.
@@ -14,6 +14,11 @@ from minikafka_client.schema_registry.avro_types import PRIMITIVES, AvroType
 EMPTY_ITEMS_MAX: Final = 100_000
 """The maximum number of array items in one payload that are encoded in zero bytes, such as nulls.
 The number of all other items is limited by the size of the payload.
+"""
+VALUES_PER_BYTE: Final = 8
+SURPLUS_VALUES_MAX: Final = 300_000
+"""The number of values in one payload's records that may exceed `VALUES_PER_BYTE`. Records and
+nulls take no bytes, so the size of a payload does not limit their number.
 """
 DEPTH_MAX: Final = 1_000
 """The nesting limit of a recursive type."""
@@ -35,15 +40,14 @@ class _NeedsLargeStackError(Exception):
 
 
 class Limits:
-    """Limits the nesting depth and the number of zero-byte array items while an Avro payload is
-    decoded.
+    """Limits the nesting depth and the number of zero-byte values while an Avro payload is decoded.
 
     The methods are installed in the schema as logical type conversions, so fastavro calls them as
     it reads.
     """
 
     def __init__(self) -> None:
-        self._empty_items = self._depth = 0
+        self._empty_items = self._values_left = self._depth = 0
         self._safe_depth = self._depth_max = self._allowed_depth = 0
 
     def adapt_to(self, schema: Any) -> None:
@@ -61,19 +65,34 @@ class Limits:
 
     def apply(self, read: Callable[[bytes], T], payload: bytes) -> T:
         """Decode an Avro payload by calling `read(payload)`. Raise ValueError if the payload is
-        nested too deeply or has too many zero-byte array items.
+        nested too deeply or has too many zero-byte values.
 
         A deeply nested payload is decoded in a separate thread with a large stack, because the
         caller's stack may be small, as it is on Windows and in some threads.
         """
         if self._safe_depth >= 0:
-            self._empty_items, self._depth, self._allowed_depth = 0, 0, self._safe_depth
+            self._reset(payload, self._safe_depth)
             try:
                 return read(payload)
             except _NeedsLargeStackError:
                 pass
-        self._empty_items, self._depth, self._allowed_depth = 0, 0, self._depth_max
+        self._reset(payload, self._depth_max)
         return _on_large_stack(read, payload)
+
+    def _reset(self, payload: bytes, allowed_depth: int) -> None:
+        self._empty_items, self._depth, self._allowed_depth = 0, 0, allowed_depth
+        self._values_left = SURPLUS_VALUES_MAX + VALUES_PER_BYTE * len(payload)
+
+    def count_values(self, surplus: int, _: None) -> None:
+        """Count the values of a record that its own bytes do not account for. Raise ValueError if
+        the payload has too many such values.
+        """
+        self._values_left -= surplus
+        if self._values_left < 0:
+            raise ValueError(
+                f"the payload has more than {SURPLUS_VALUES_MAX} records and fields that are "
+                "encoded in zero bytes"
+            )
 
     def count_empty_item(self, _: None) -> None:
         """Count an Avro array item that is encoded in zero bytes. Raise ValueError if the payload

@@ -21,6 +21,8 @@ Convert: TypeAlias = Callable[[Any], Any]
 
 _DURATION: Final = struct.Struct("<III")
 """The layout of an Avro duration: months, days and milliseconds."""
+_DECIMAL_BYTES_MAX: Final = 64 << 10
+"""The size limit of a decimal, whose conversion takes quadratic time. It allows 157,000 digits."""
 _NARROWER_IN_PYTHON: Final = ("date", "duration", "time", "local-timestamp", "uuid")
 """The name prefixes of the logical types that Python cannot always represent. For example, Python's
 years end at 9999, but databases write "infinity" as the largest long.
@@ -59,6 +61,8 @@ def from_underlying(of: AvroType) -> Convert | None:
         attributes["precision"] = MAX_PREC
 
     def convert(value: Any) -> Any:
+        if name == "decimal" and len(value) > _DECIMAL_BYTES_MAX:
+            raise ValueError(f"a decimal has more than {_DECIMAL_BYTES_MAX} bytes")
         if name == "duration" and (len(value) != _DURATION.size or any(value[:4])):
             return value  # A number of months cannot be converted to days.
         if name in ("time-millis", "time-micros") and value < 0:

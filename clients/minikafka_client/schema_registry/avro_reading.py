@@ -15,7 +15,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 from minikafka_client.extras import requires_extra
-from minikafka_client.schema_registry.avro_limits import Limits, takes_no_bytes
+from minikafka_client.schema_registry.avro_limits import VALUES_PER_BYTE, Limits, takes_no_bytes
 from minikafka_client.schema_registry.avro_logical import Convert, from_underlying
 from minikafka_client.schema_registry.avro_types import (
     NAMED,
@@ -44,6 +44,13 @@ _CONVERTED: Final = "minikafka.converted"
 """The name of an internal Avro logical type. A declaration of this type contains the function that
 converts its values.
 """
+_COUNTER: Final = "minikafka.counter"
+"""The name of an internal field, which is not a valid name for a field of the writer's schema."""
+
+
+def _without_counter(record: dict[str, Any]) -> dict[str, Any]:
+    del record[_COUNTER]
+    return record
 
 
 def _convert(value: Any, declaration: Any, _: object) -> Any:
@@ -65,6 +72,7 @@ class Resolution:
         self._names: dict[tuple[AvroType, AvroType, bool], str] = {}
         self._unfinished: set[str] = set()
         self._wrappers = count()
+        self._surplus_of: dict[AvroType, int] = {}
         self.limits = Limits()
 
     def of(self, writer: AvroType, reader: AvroType) -> Any:
@@ -88,9 +96,30 @@ class Resolution:
             node["name"] = self._names[writer, matched, is_tagged] = f"T{len(self._names)}"
             self._unfinished.add(node["name"])
         resolve = self._complete(node, writer, matched)
+        uncount = self._count_values(node, writer) if writer.kind == "record" else None
         self._unfinished.discard(node.get("name", ""))
         tag = (lambda value: (matched.name, value)) if is_tagged else None
-        return _converted(node, resolve, _logical(writer, matched), tag)
+        return _converted(node, uncount, resolve, _logical(writer, matched), tag)
+
+    def _count_values(self, node: dict[str, Any], record: AvroType) -> Convert | None:
+        """If a record has more values than its bytes account for, prepend a field that counts them
+        to its fastavro schema `node`, and return the function that removes that field again.
+
+        Ordinary records have no such surplus, and are read without a check.
+        """
+        surplus = 1 + sum(self._surplus(each.type) for each in record.fields)
+        # The bytes of one field must not account for any number of values in the other fields.
+        self._surplus_of[record] = min(max(surplus, 1 - VALUES_PER_BYTE), 0)
+        if surplus <= 0:
+            return None
+        counter = _converted({"type": "null"}, partial(self.limits.count_values, surplus))
+        node["fields"].insert(0, {"name": _COUNTER, "type": counter})
+        return _without_counter
+
+    def _surplus(self, of: AvroType) -> int:
+        if of.kind == "record":
+            return self._surplus_of.get(of, 0)
+        return 1 if takes_no_bytes(of) else 1 - VALUES_PER_BYTE
 
     def _recursion(self, name: str) -> Any:
         """Return a fastavro schema for a recursive reference to the Avro record `name`. The schema

@@ -8,14 +8,21 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import count
 from typing import Any, Final
 
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
 PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 NAMED: Final = ("record", "enum", "fixed")
+EXPANDED_VALUES_MAX: Final = 1_000_000
+"""The maximum number of values that one record type or default stands for. A few types that each
+use the previous one twice would otherwise stand for billions.
+"""
+SCALE_MAX: Final = 16_383
+"""The largest scale of a decimal. It is that of PostgreSQL's NUMERIC type."""
 
 
 @dataclass(eq=False)
@@ -37,6 +44,10 @@ class AvroType:
     value type of a map.
     """
     fields: list[Field] = field(default_factory=list)
+    expanded_count: int = 1
+    """The number of values in this type, including the fields of nested records. A union, an array
+    or a map counts as one value, because the payload determines its contents.
+    """
 
     @property
     def logical_type(self) -> str | None:
@@ -73,19 +84,16 @@ class Field:
         """Return the field's default value, without converting logical types.
 
         For a union, return the pair (branch name, value). Raise ValueError if there is no default
-        or if it does not match the field's type.
+        or if it does not match the field's type or is too large.
         """
-        if "default" not in self.attributes:
-            raise ValueError(
-                f"the field is missing: there is no value and no default for {self.name}"
-            )
-        return _from_json(self.type, self.attributes["default"])
+        return _default(self, count(1))
 
 
 def parse(resolved: ResolvedSchema) -> AvroType:
     """Parse an Avro schema and the schemas that it refers to, and return its top-level type.
 
-    Raise ValueError, KeyError or TypeError if a declaration is malformed.
+    Raise ValueError, KeyError or TypeError if a declaration is malformed, and ValueError if a type
+    exceeds `EXPANDED_VALUES_MAX` or `SCALE_MAX`.
     """
     named: dict[str, AvroType] = {}
     for each in resolved.references.values():
@@ -113,7 +121,7 @@ def _parse(node: Any, namespace: str, named: dict[str, AvroType], declared: set[
     attributes = node if isinstance(node, dict) else {"type": node}
     kind = "record" if attributes["type"] == "error" else attributes["type"]
     if kind in PRIMITIVES:
-        return AvroType(kind, kind, attributes)
+        return _within_limits(AvroType(kind, kind, attributes))
     if kind in ("array", "map") and isinstance(node, dict):
         inner = _parse(node["items" if kind == "array" else "values"], namespace, named, declared)
         return AvroType(kind, kind, attributes, [inner])
@@ -130,13 +138,36 @@ def _parse(node: Any, namespace: str, named: dict[str, AvroType], declared: set[
     for each in attributes.get("fields", ()) if kind == "record" else ():
         inner = _parse(each["type"], name.rpartition(".")[0], named, declared)
         parsed.fields.append(Field(each["name"], inner, each))
-    return parsed
+    parsed.expanded_count += sum(each.type.expanded_count for each in parsed.fields)
+    return _within_limits(parsed)
 
 
-def _from_json(of: AvroType, value: Any) -> Any:
+def _within_limits(of: AvroType) -> AvroType:
+    if of.expanded_count > EXPANDED_VALUES_MAX:
+        raise ValueError(f"the record {of.name} expands to more than {EXPANDED_VALUES_MAX} values")
+    is_decimal = of.kind in ("bytes", "fixed") and of.logical_type == "decimal"
+    if is_decimal and (scale := of.attributes.get("scale", 0)) > SCALE_MAX:
+        raise ValueError(f"a decimal has the scale {scale}, but the limit is {SCALE_MAX}")
+    return of
+
+
+def _default(of: Field, counter: Iterator[int]) -> Any:
+    if "default" not in of.attributes:
+        raise ValueError(f"the field is missing: there is no value and no default for {of.name}")
+    return _from_json(of.type, of.attributes["default"], counter)
+
+
+class _DefaultTooLargeError(ValueError):
+    """A default stands for too many values, so no other branch of a union is tried."""
+
+
+def _from_json(of: AvroType, value: Any, counter: Iterator[int]) -> Any:
+    """Convert a part of a default. `counter` counts the values of the whole default."""
+    if next(counter) > EXPANDED_VALUES_MAX:
+        raise _DefaultTooLargeError(f"a default expands to more than {EXPANDED_VALUES_MAX} values")
     match of.kind, value:
         case "union", _:
-            return _first_branch(of, value)
+            return _first_branch(of, value, counter)
         case ("null", None) | ("boolean", bool()) | ("string", str()):
             return value
         case "int" | "long", int() if not isinstance(value, bool):
@@ -148,25 +179,27 @@ def _from_json(of: AvroType, value: Any) -> Any:
         case "bytes" | "fixed", str() if len(value) == of.attributes.get("size", len(value)):
             return value.encode("latin-1")
         case "array", list():
-            return [_from_json(of.members[0], each) for each in value]
+            return [_from_json(of.members[0], each, counter) for each in value]
         case "map", dict():
-            return {key: _from_json(of.members[0], each) for key, each in value.items()}
+            return {key: _from_json(of.members[0], each, counter) for key, each in value.items()}
         case "record", dict():
             return {
-                each.name: _from_json(each.type, value[each.name])
+                each.name: _from_json(each.type, value[each.name], counter)
                 if each.name in value
-                else each.default()
+                else _default(each, counter)
                 for each in of.fields
             }
         case _:
             raise ValueError(f"the default {value!r} is not a valid {of.name}")
 
 
-def _first_branch(union: AvroType, value: Any) -> tuple[str, Any]:
+def _first_branch(union: AvroType, value: Any, counter: Iterator[int]) -> tuple[str, Any]:
     reasons = []
     for branch in union.members:
         try:
-            return branch.name, _from_json(branch, value)
+            return branch.name, _from_json(branch, value, counter)
+        except _DefaultTooLargeError:
+            raise
         except ValueError as error:
             reasons.append(str(error))
     raise ValueError("; ".join(reasons))

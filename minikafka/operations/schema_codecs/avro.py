@@ -34,6 +34,7 @@ from minikafka_client.schema_registry.avro_writing import Checks
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
 _FLOAT: Final = struct.Struct("<f")
+_LEADING_ZEROS_MAX: Final = 100
 _ADVICE: Final = (
     "if it is in Avro's JSON encoding, where each character of a decimal or of bytes is one byte, "
     "use minikafka produce --avro-json"
@@ -132,7 +133,8 @@ def _plain_scalar(of: AvroType, value: Any) -> Any:
             text = value.decode(errors="surrogateescape")
             return text if text.isprintable() else {"base64": b64encode(value).decode()}
         case Decimal():
-            return f"{value:f}"
+            # Leading zeros take no space in the payload, so their number must be limited here.
+            return f"{value:f}" if value.adjusted() > -_LEADING_ZEROS_MAX else f"{value:e}"
         case date() | time() | UUID():
             return str(value)
         case _:

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from harness.registry_stand_in import StandIn, framed, read
 
+from minikafka.operations.schema_codecs.avro import AvroFormat
 from minikafka_client.schema_registry import SchemaRegistry
 from minikafka_client.schema_registry.avro import AvroDeserializer, value_encoder
 from minikafka_client.schema_registry.avro_types import parse
@@ -22,6 +23,18 @@ def record(name: str, **fields: Any) -> dict[str, Any]:
 
 def array(items: Any) -> dict[str, Any]:
     return {"type": "array", "items": items}
+
+
+def doubled(levels: int, leaf: Any) -> Any:
+    """Return a record type with 2 ** `levels` fields of the type `leaf`."""
+    schema = record("D0", a=leaf, b=leaf)
+    for level in range(1, levels):
+        schema = record(f"D{level}", a=schema, b=f"D{level - 1}")
+    return schema
+
+
+def decimal(scale: int) -> Any:
+    return {"type": "bytes", "logicalType": "decimal", "precision": scale, "scale": scale}
 
 
 OPTIONAL = ["null", "long"]
@@ -42,6 +55,26 @@ REFUSED: dict[str, tuple[Any, bytes, str]] = {
         TWO_TO_THE_41,
         "encoded in zero bytes",
     ),
+    "a billion nulls": (doubled(30, "null"), b"", "expands to more than"),
+    "a billion numbers": (["null", doubled(30, "int")], b"\2", "expands to more than"),
+    "many large items": (array(doubled(12, "null")), b"\xd0\x0f\0", "zero bytes"),
+    "many nulls for each byte": (
+        {"type": "map", "values": record("R", a="int", b=doubled(12, "null"))},
+        b"\xd0\x0f" + bytes(2001),
+        "zero bytes",
+    ),
+    "many nulls for each recursion": (
+        record("R", next=["null", "R"], **{f"f{number}": "null" for number in range(1000)}),
+        b"\2" * 900 + b"\0",
+        "zero bytes",
+    ),
+    "many arrays of nulls": (
+        record("R", **{f"f{number}": array("null") for number in range(16)}),
+        16 * b"\xa0\x9c\x01\0",
+        "zero bytes",
+    ),
+    "a huge scale": (record("R", a=decimal(10**9)), b"\2\1", "the scale 1000000000"),
+    "a huge decimal": (decimal(2), b"\1" * 70_000, "a decimal has more than"),
     "a long chain": (CHAIN, b"\2" * 500_000 + b"\0", "nested"),
     "a deep tree": (record("Tree", children=array("Tree")), b"\2" * 500_000, "nested"),
     "a type without end": (record("Loop", again="Loop"), b"", "nested"),
@@ -70,6 +103,29 @@ async def test_depth_limit_resets_for_each_payload_and_sibling(
     while link := link["next"]:
         depth += 1
     assert (depth, value["c"]) == (1000, [None, None])
+
+
+def test_large_ordinary_values_are_read_and_shown() -> None:
+    def shown(schema: Any, payload: bytes) -> Any:
+        codec = AvroFormat(ResolvedSchema(Schema(json.dumps(schema)), {}))
+        document = codec.decode(payload)
+        assert codec.encode(document).data == payload
+        return json.loads(document.text)
+
+    assert shown(doubled(14, "int"), bytes(1 << 14)).keys() == {"a", "b"}
+    assert shown(array(NOTHING), b"\4\0") == 2 * [{"a": None, "b": ""}]
+    assert shown(record("R", a=decimal(16_383)), b"\2\7") == {"a": "7e-16383"}
+
+
+def test_defaults_cannot_multiply(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("minikafka_client.schema_registry.avro_types.EXPANDED_VALUES_MAX", 1000)
+    schema = record("D0")
+    for level in range(1, 40):
+        schema = record(f"D{level}", a=["null", array(schema)])
+        schema["fields"][0]["default"] = [{}, {}]
+    encode = value_encoder(parse(ResolvedSchema(Schema(json.dumps(schema)), {})), validate=True)
+    with pytest.raises(ValueError, match="a default expands to more than"):
+        encode({})
 
 
 def nested(levels: int, innermost: Any) -> Any:
