@@ -143,8 +143,8 @@ def claim_active_tasks_only(original: Any, group: Any, *what: Any) -> Any:
 @wrap(sticky, "_assign_standbys")
 def assign_one_standby_less(
     original: Any, before: Any, after: Any, tasks: Any, count: int, restored: Any
-) -> None:
-    original(before, after, tasks, max(0, count - 1), restored)
+) -> Any:
+    return original(before, after, tasks, max(0, count - 1), restored)
 
 
 async def _return_immediately(*_: object) -> None:

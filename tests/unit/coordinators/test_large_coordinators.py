@@ -12,7 +12,7 @@ from unit.coordinators.transaction.test_transaction_coordinator import Coordinat
 from minikafka.protocol.messages import initialize_share_group_state, write_share_group_state
 from minikafka.protocol.records.metadata.partition_record import PartitionRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
-from minikafka.runtime.slices import run_to_completion
+from minikafka.runtime.slices import run_to_completion, slices_of
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.server.coordinators.share.state import SharePartitionKey
 from minikafka.server.coordinators.share_service import LENGTH_CHECK_MS, ShareCoordinators
@@ -36,7 +36,8 @@ async def test_transactions_that_time_out_together_are_aborted_in_steps(environm
     context = CoordinatorContext(
         "test", environment.partition, lambda: model.shard, environment.broker, environment.config
     )
-    run_to_completion(context.load_piece())
+    with slices_of(0):
+        run_to_completion(context.load_piece())
     async with asyncio.timeout(30):
         while (before := environment.log.log_end_offset) < 500:
             await asyncio.sleep(0)

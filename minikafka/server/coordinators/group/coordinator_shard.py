@@ -16,11 +16,19 @@ from minikafka.server.coordinators.decision import CoordinatorRecord, CurrentTim
 from minikafka.server.coordinators.group import descriptions, kinds, refusals, replay
 from minikafka.server.coordinators.group.classic import joining, membership, rebalance, syncing
 from minikafka.server.coordinators.group.consumer import topic_patterns
+from minikafka.server.coordinators.group.modern import target_assignment
 from minikafka.server.coordinators.group.modern import timers as modern_timers
 from minikafka.server.coordinators.group.offsets import commits as offset_commits
 from minikafka.server.coordinators.group.offsets import expiry, transactional_commits
 from minikafka.server.coordinators.group.offsets import fetches as offset_fetches
-from minikafka.server.coordinators.group.state import JOIN, PATTERNS, SESSION, SYNC, GroupsState
+from minikafka.server.coordinators.group.state import (
+    ASSIGNMENT,
+    JOIN,
+    PATTERNS,
+    SESSION,
+    SYNC,
+    GroupsState,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
@@ -112,6 +120,9 @@ class GroupCoordinatorShard:
             return
         if key[0] == PATTERNS:
             topic_patterns.continue_search(state, key[1], decision, now)
+            return
+        if key[0] == ASSIGNMENT:
+            target_assignment.resume(state, key[1], decision, now)
             return
         if (modern := state.modern_groups.get(key[1])) is not None:
             if overdue := modern_timers.overdue_members(

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
 from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
 from minikafka.server.coordinators.group.kinds import MODERN_GROUP_RECORDS, group_type
+from minikafka.server.coordinators.group.modern import target_assignment
 from minikafka.server.coordinators.group.state import JOIN, SYNC
 
 if TYPE_CHECKING:
@@ -37,7 +38,9 @@ def roll_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
             _forget_refused_member(state, key)
             if key.group_id not in state.modern_groups:
                 state.forget_modern_group(key.group_id)
-            elif key.group_id in state.groups:
+                continue
+            target_assignment.on_refused(state, state.modern_groups[key.group_id], key)
+            if key.group_id in state.groups:
                 # The rejected records would have downgraded the group to a classic group.
                 _forget(state, state.groups[key.group_id], decision)
         elif isinstance(key, GroupMetadataKey) and key.group in state.groups:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.consumer.pattern_search import PatternSearch
     from minikafka.server.coordinators.group.modern.group import ModernGroup
     from minikafka.server.coordinators.group.modern.member import ModernMember
+    from minikafka.server.coordinators.group.modern.target_assignment import PendingAssignment
     from minikafka.server.coordinators.group.streams.announcements import Announcements
     from minikafka.server.coordinators.group.streams.task_offsets import TaskOffsets
     from minikafka.server.metadata.image import MetadataImage
@@ -35,6 +36,8 @@ GroupT = TypeVar("GroupT", bound="ModernGroup[Any]")
 Offsets = dict[str, "dict[int, OffsetCommitValue]"]
 """A group's committed offsets by topic and partition."""
 
+ASSIGNMENT = "assignment"
+"""The kind of timer that continues a paused target assignment. It also delays the next one."""
 PATTERNS = "patterns"
 """The kind of timer that continues the search for topics that match a consumer group's patterns."""
 SESSION = "session"
@@ -59,6 +62,7 @@ class GroupsState:
 
     __slots__ = (
         "announcements",
+        "assignments",
         "configs",
         "connections",
         "groups",
@@ -91,6 +95,8 @@ class GroupsState:
         """Each consumer group's latest search for topics that match its patterns. The search may
         still be running.
         """
+        self.assignments: dict[str, PendingAssignment] = {}
+        """The paused target assignments, by group id."""
         self.groups: dict[str, ClassicGroup] = {}
         self.modern_groups: dict[str, ModernGroup[Any]] = {}
         self.offsets: dict[str, Offsets] = {}
@@ -143,6 +149,7 @@ class GroupsState:
         """Remove a consumer, share or streams group and its in-memory state."""
         for by_group in (self.modern_groups, self.searches, self.announcements, self.task_offsets):
             by_group.pop(group_id, None)
+        self.assignments.pop(group_id, None)
 
     def new_member_id(self, prefix: str) -> str:
         """Generate a member id that starts with `prefix`, which is a client id or instance id.

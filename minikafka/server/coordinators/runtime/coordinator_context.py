@@ -20,7 +20,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, Unen
 from minikafka.records.batch import read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.descriptors import lacks_descriptors
-from minikafka.runtime.slices import Steps, after_catching_up, run_to_completion
+from minikafka.runtime.slices import Steps, after_catching_up, run_in_slices, run_to_completion
 from minikafka.server.coordinators.decision import MAX_TOMBSTONES_PER_STEP, CurrentTime, Decision
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.server.coordinators.runtime.interfaces import CoordinatorShard
@@ -43,7 +43,6 @@ ShardT = TypeVar("ShardT", bound=CoordinatorShard)
 logger = logging.getLogger("minikafka.coordinators")
 
 _KEYS_PER_STEP = 50
-_TIMERS_PER_STEP = 50
 
 # Maps append errors to the errors that clients receive, as in Kafka. Any other error becomes
 # UNKNOWN_SERVER_ERROR.
@@ -379,24 +378,29 @@ class CoordinatorContext(Generic[ShardT]):
         def fired(due_s: float) -> None:
             until_ms = self.now().monotonic_ms
             if self._shard.has_sessions:
-                after_catching_up(due_s, lambda: self._expire_timers(until_ms))
+                after_catching_up(due_s, lambda: run_in_slices(self._expire_timers(until_ms)))
             else:
-                self._expire_timers(until_ms)
+                run_in_slices(self._expire_timers(until_ms))
 
         self._timer = loop.call_later(delay_s, fired, loop.time() + delay_s)
 
-    def _expire_timers(self, until_ms: int) -> None:
-        """Expire the deadlines up to `until_ms`, the time until which all heartbeats were read."""
-        self._timer = None
-        now = self.now()
-        # The sessions of all members that were loaded together also expire together.
-        for _ in range(_TIMERS_PER_STEP):
-            due_ms = self._shard.next_deadline_ms()
-            if not self.is_active or due_ms is None or due_ms > until_ms:
-                break
-            decision = Decision()
-            self._shard.expire_timers(decision, now)
-            self._apply(decision, now)
+    def _expire_timers(self, until_ms: int) -> Steps[None]:
+        """Expire the deadlines up to `until_ms`, the time until which all heartbeats were read.
+
+        There may be many, because the sessions of all members that were loaded together also expire
+        together, and each paused assignment has a timer.
+        """
+        try:
+            while self.is_active:
+                due_ms = self._shard.next_deadline_ms()
+                if due_ms is None or due_ms > until_ms:
+                    break
+                decision, now = Decision(), self.now()
+                self._shard.expire_timers(decision, now)
+                self._apply(decision, now)
+                yield
+        finally:
+            self._timer = None  # Until now, it has kept a second run from starting.
         if self.is_active:
             self._schedule_timer()
 

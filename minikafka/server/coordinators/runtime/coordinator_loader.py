@@ -31,6 +31,8 @@ _PIECE_RECORDS = 100
 """The maximum number of records to replay in one loading step. Together with the byte limits, it
 keeps a step within a few milliseconds.
 """
+_LARGE_RECORD_BYTES = 1 << 10
+"""The size from which a record, such as a member with many topics, is followed by a pause."""
 
 
 class CoordinatorLoader:
@@ -71,7 +73,7 @@ class CoordinatorLoader:
         return (
             (yield from self._read_piece(_PIECE_BYTES, latest.add))
             and latest.sort_some(_SORTED_PIECE_RECORDS)
-            and self._replay_piece(latest.take_oldest(_PIECE_RECORDS))
+            and (yield from self._replay_piece(latest.take_oldest(_PIECE_RECORDS)))
         )
 
     def _read_piece(
@@ -108,7 +110,7 @@ class CoordinatorLoader:
         self._offset = batches[-1][1].next_offset
         return bool(self._offset >= self._end_offset)
 
-    def _replay_piece(self, entries: list[Entry]) -> bool:
+    def _replay_piece(self, entries: list[Entry]) -> Steps[bool]:
         """Apply records to the coordinator's state, and return whether they were the last ones."""
         for entry in entries:
             if isinstance(entry, PendingRecord):
@@ -117,6 +119,8 @@ class CoordinatorLoader:
                     self._shard.replay_in_transaction(entry.producer_id, decoded)
             else:
                 self._replay(entry)
+                if len(entry.value or b"") >= _LARGE_RECORD_BYTES:
+                    yield
         return len(entries) < _PIECE_RECORDS
 
     def _replay_batch(self, header: BatchHeader, batch: bytes) -> None:

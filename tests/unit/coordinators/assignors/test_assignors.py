@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.coordinators.group.assignors import range as by_range
 from minikafka.server.coordinators.group.assignors import uniform
 from minikafka.server.coordinators.group.assignors.model import (
@@ -25,10 +26,10 @@ def members(*ids: str, before: Assignment | None = None, topics: tuple[UUID, ...
 
 def test_range_assigns_contiguous_partitions() -> None:
     topics = {T: SubscribedTopic(5)}
-    first = by_range.assign(members("C", "A", "B"), topics)
+    first = run_to_completion(by_range.assign(members("C", "A", "B"), topics))
     assert first == {"A": {T: [0, 1]}, "B": {T: [2, 3]}, "C": {T: [4]}}
     # The previous assignment is ignored, so partitions can move unnecessarily.
-    assert by_range.assign(members("A", "C", before=first), topics) == {
+    assert run_to_completion(by_range.assign(members("A", "C", before=first), topics)) == {
         "A": {T: [0, 1, 2]},
         "C": {T: [3, 4]},
     }
@@ -40,7 +41,7 @@ def test_range_sorts_static_members_first_by_instance_id() -> None:
         Subscriber("b", "z", None, (T,), {}),
         Subscriber("c", "y", None, (T,), {}),
     ]
-    assert by_range.assign(group, {T: SubscribedTopic(3)}) == {
+    assert run_to_completion(by_range.assign(group, {T: SubscribedTopic(3)})) == {
         "c": {T: [0]},
         "b": {T: [1]},
         "a": {T: [2]},
@@ -48,8 +49,10 @@ def test_range_sorts_static_members_first_by_instance_id() -> None:
 
 
 def test_range_assigns_equal_topics_identically() -> None:
-    found = by_range.assign(
-        members("A", "B", topics=(T, U)), {T: SubscribedTopic(3), U: SubscribedTopic(3)}
+    found = run_to_completion(
+        by_range.assign(
+            members("A", "B", topics=(T, U)), {T: SubscribedTopic(3), U: SubscribedTopic(3)}
+        )
     )
     assert found == {"A": {T: [0, 1], U: [0, 1]}, "B": {T: [2], U: [2]}}
 
@@ -65,19 +68,19 @@ def moved(before: Assignment, after: Assignment) -> int:
 
 def test_uniform_moves_as_few_partitions_as_possible() -> None:
     topics = {T: SubscribedTopic(7)}
-    one = uniform.assign(members("A"), topics)
-    two = uniform.assign(members("A", "B", before=one), topics)
-    three = uniform.assign(members("A", "B", "C", before=two), topics)
+    one = run_to_completion(uniform.assign(members("A"), topics))
+    two = run_to_completion(uniform.assign(members("A", "B", before=one), topics))
+    three = run_to_completion(uniform.assign(members("A", "B", "C", before=two), topics))
     assert [moved(one, two), moved(two, three)] == [3, 2]
     assert two["A"] == {T: [0, 1, 2, 3]}  # A keeps its lowest partitions.
-    left = uniform.assign(members("B", "C", before=three), topics)
+    left = run_to_completion(uniform.assign(members("B", "C", before=three), topics))
     assert all(set(three[each][T]) <= set(left[each][T]) for each in "BC")
 
 
 def test_uniform_prefers_replicas_in_the_members_rack() -> None:
     racks = [["a"], ["b"], ["a"], ["b"]]
     group = [Subscriber("1", None, "b", (T,), {}), Subscriber("2", None, "a", (T,), {})]
-    found = uniform.assign(group, {T: SubscribedTopic(4, racks)})
+    found = run_to_completion(uniform.assign(group, {T: SubscribedTopic(4, racks)}))
     assert found == {"1": {T: [1, 3]}, "2": {T: [0, 2]}}
 
 
@@ -105,7 +108,7 @@ def groups(draw: st.DrawFn) -> tuple[list[Subscriber], dict[UUID, SubscribedTopi
 @given(groups())
 def test_every_subscribed_partition_has_exactly_one_subscribed_owner(assign, drawn) -> None:
     group, topics = drawn
-    found = assign(group, topics)
+    found = run_to_completion(assign(group, topics))
     assert found.keys() == {each.member_id for each in group}
     owned = [(t, p) for topics_of in found.values() for t, ps in topics_of.items() for p in ps]
     wanted = {topic for each in group for topic in each.topic_ids}
@@ -114,14 +117,14 @@ def test_every_subscribed_partition_has_exactly_one_subscribed_owner(assign, dra
     ]
     for each in group:
         assert found[each.member_id].keys() <= set(each.topic_ids)
-    assert assign(group[::-1], topics) == found
+    assert run_to_completion(assign(group[::-1], topics)) == found
 
 
 @pytest.mark.slow
 @given(groups())
 def test_uniform_is_balanced_and_stable(drawn) -> None:
     group, topics = drawn
-    found = uniform.assign(group, topics)
+    found = run_to_completion(uniform.assign(group, topics))
     loads = {member: sum(map(len, topics_of.values())) for member, topics_of in found.items()}
     wanted = {each.member_id: set(each.topic_ids) for each in group}
     for one, other in combinations(loads, 2):
@@ -129,4 +132,4 @@ def test_uniform_is_balanced_and_stable(drawn) -> None:
             could_move = found[rich].keys() & wanted[poor]
             assert not could_move or loads[rich] - loads[poor] < 2
     again = [each._replace(assigned=found[each.member_id]) for each in group]
-    assert uniform.assign(again, topics) == found
+    assert run_to_completion(uniform.assign(again, topics)) == found

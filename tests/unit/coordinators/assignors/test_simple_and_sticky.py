@@ -8,6 +8,7 @@ from uuid import UUID
 
 import pytest
 
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.coordinators.group.assignors import simple, sticky
 from minikafka.server.coordinators.group.assignors.model import Assignment, Subscriber
 from minikafka.server.coordinators.group.assignors.sticky import StreamThread, Threads
@@ -21,7 +22,9 @@ def share(
     members = [
         Subscriber(m, None, None, ids, before.get(m, {})) for m, ids in subscriptions.items()
     ]
-    return simple.assign(members, {topic_id: range(size) for topic_id, size in sizes.items()})
+    return run_to_completion(
+        simple.assign(members, {topic_id: range(size) for topic_id, size in sizes.items()})
+    )
 
 
 def flat(assignment: Assignment) -> dict[str, list[tuple[UUID, int]]]:
@@ -88,7 +91,7 @@ def test_tasks_are_balanced_and_sticky_with_standbys_in_other_processes(seed: in
             before[f"m{number}"] = StreamThread(random.choice("pqrs"), [], [])
         else:
             del before[random.choice(sorted(before))]
-        after = sticky.assign(before, tasks, stateful, wanted)
+        after = run_to_completion(sticky.assign(before, tasks, stateful, wanted))
         check_threads(after, tasks, stateful, wanted)
         for member_id in threads.keys() & after.keys():
             had, has = set(threads[member_id].active), set(after[member_id].active)
@@ -102,21 +105,25 @@ def test_task_is_assigned_to_the_member_with_its_standby() -> None:
         "a": StreamThread("p", [tasks[0]], [tasks[3]]),
         "b": StreamThread("q", [tasks[1]], [tasks[2]]),
     }
-    after = sticky.assign(before, tasks, tasks, 0)
+    after = run_to_completion(sticky.assign(before, tasks, tasks, 0))
     assert (after["a"].active, after["b"].active) == ([tasks[0], tasks[3]], [tasks[1], tasks[2]])
 
 
 def test_few_tasks_go_to_different_processes() -> None:
     before = {f"{p}{n}": StreamThread(p, [], []) for p in "pqr" for n in range(3)}
-    after = sticky.assign(before, tasks_of("0", 3), [], 0)
+    after = run_to_completion(sticky.assign(before, tasks_of("0", 3), [], 0))
     assert sorted(each.process_id for each in after.values() if each.active) == ["p", "q", "r"]
 
 
 def test_every_subtopology_is_spread() -> None:
     tasks = tasks_of("0", 4) + tasks_of("1", 4)
-    after = sticky.assign({m: StreamThread(m, [], []) for m in "ab"}, tasks, [], 0)
-    grown = sticky.assign(
-        {"a": StreamThread("a", tasks, []), "b": StreamThread("b", [], [])}, tasks, [], 0
+    after = run_to_completion(
+        sticky.assign({m: StreamThread(m, [], []) for m in "ab"}, tasks, [], 0)
+    )
+    grown = run_to_completion(
+        sticky.assign(
+            {"a": StreamThread("a", tasks, []), "b": StreamThread("b", [], [])}, tasks, [], 0
+        )
     )
     for each in (*after.values(), *grown.values()):
         assert Counter(name for _, name in each.active) == {"0": 2, "1": 2}

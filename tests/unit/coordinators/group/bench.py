@@ -52,6 +52,7 @@ class Bench:
         self.log: list[tuple[bytes, bytes | None]] = []
         self.refuses = False
         """Whether appends fail."""
+        self.refusal_count = 0
         self.shard = self.make_shard()
 
     def make_shard(self) -> GroupCoordinatorShard:
@@ -110,6 +111,7 @@ class Bench:
         except KafkaError as raised:
             error = raised
         if self.refuses and decision.records:
+            self.refusal_count += 1
             self.shard.on_refused(decision, now)
             refusal = KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             for waiter, _ in decision.answers:

@@ -7,6 +7,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from heapq import heapify, heappop, heappush
 
+from minikafka.server.coordinators.group.assignors.model import Computation
+
+_HEAP_EFFORT = 3
+
 
 class LeastLoaded:
     """A heap of group members, ordered by how many partitions or tasks they have. Ties go to the
@@ -17,7 +21,7 @@ class LeastLoaded:
         self._heap = [(load, rank, member_id) for rank, (member_id, load) in enumerate(loads)]
         heapify(self._heap)
 
-    def take(self, fits: Callable[[str], bool] = lambda _: True) -> str:
+    def take(self, fits: Callable[[str], bool] = lambda _: True) -> Computation[str]:
         """Return the id of the group member that should receive the next partition or task, and add
         one to that member's load.
 
@@ -30,4 +34,5 @@ class LeastLoaded:
         load, rank, member_id = heappop(self._heap)
         for entry in (*passed, (load + 1, rank, member_id)):
             heappush(self._heap, entry)
+        yield _HEAP_EFFORT * (1 + len(passed))
         return member_id

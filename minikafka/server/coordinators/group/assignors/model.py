@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from collections.abc import Collection, Generator, Mapping, Sequence
+from typing import NamedTuple, TypeAlias, TypeVar
 from uuid import UUID
+
+ResultT = TypeVar("ResultT")
+Computation: TypeAlias = Generator[int, None, ResultT]
+"""A generator that may be paused at each `yield`, and finally returns its result.
+
+It yields its effort since the last `yield`, which is about the number of members, topics or
+partitions that it has visited. No step may take time for a product of two such sizes.
+"""
 
 
 class Subscriber(NamedTuple):

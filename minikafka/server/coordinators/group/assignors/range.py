@@ -11,6 +11,7 @@ from uuid import UUID
 
 from minikafka.server.coordinators.group.assignors.model import (
     Assignment,
+    Computation,
     SubscribedTopic,
     Subscriber,
 )
@@ -18,7 +19,9 @@ from minikafka.server.coordinators.group.assignors.model import (
 NAME = "range"
 
 
-def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, SubscribedTopic]) -> Assignment:
+def assign(
+    subscribers: Sequence[Subscriber], topics: Mapping[UUID, SubscribedTopic]
+) -> Computation[Assignment]:
     """Split each topic's partitions into contiguous ranges, one per subscriber.
 
     Static members come first, sorted by instance id, followed by dynamic members, sorted by member
@@ -29,16 +32,18 @@ def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, SubscribedTo
     for subscriber in sorted(subscribers, key=_order):
         for topic_id in subscriber.topic_ids:
             members_by_topic.setdefault(topic_id, []).append(subscriber.member_id)
+        yield len(subscriber.topic_ids)
     for topic_id, members in members_by_topic.items():
         if topic_id not in topics:
             continue
-        each, members_with_one_more = divmod(topics[topic_id].partition_count, len(members))
+        partition_count = topics[topic_id].partition_count
+        each, members_with_one_more = divmod(partition_count, len(members))
         start = 0
-        for number, member_id in enumerate(members):
+        for number, member_id in enumerate(members[:partition_count]):
             end = start + each + (number < members_with_one_more)
-            if end > start:
-                assignment[member_id][topic_id] = list(range(start, end))
+            assignment[member_id][topic_id] = list(range(start, end))
             start = end
+        yield partition_count
     return assignment
 
 

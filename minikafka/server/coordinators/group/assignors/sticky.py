@@ -11,9 +11,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from heapq import merge
+from itertools import chain
 from typing import NamedTuple, TypeAlias
 
 from minikafka.server.coordinators.group.assignors.least_loaded import LeastLoaded
+from minikafka.server.coordinators.group.assignors.model import Computation
 
 Task: TypeAlias = tuple[int, str]
 """A task, written as a (partition index, subtopology id) pair. The partition index comes first, so
@@ -41,7 +44,7 @@ def assign(
     stateful: Collection[Task],
     standby_count: int,
     restored: Restored | None = None,
-) -> Threads:
+) -> Computation[Threads]:
     """Assign active and standby tasks to the members of a streams group, and return each member's
     new tasks.
 
@@ -50,28 +53,32 @@ def assign(
     before = dict(sorted(members.items()))
     after = {member_id: StreamThread(each.process_id, [], []) for member_id, each in before.items()}
     if after:
-        _assign_active(before, after, sorted(tasks), restored or {})
-        _assign_standbys(before, after, sorted(stateful), standby_count, restored or {})
+        yield from _assign_active(before, after, sorted(tasks), restored or {})
+        yield from _assign_standbys(before, after, sorted(stateful), standby_count, restored or {})
     return after
 
 
 def _assign_active(
     before: Threads, after: Threads, tasks: Sequence[Task], restored: Restored
-) -> None:
+) -> Computation[None]:
     free = dict.fromkeys(tasks)
     quota, odd_count = divmod(len(tasks), len(after))
-    for member_id, task in _with_state(before, restored):
+    yield len(tasks)
+    candidates = yield from _with_state(before, restored)
+    for member_id, task in candidates:
         active = after[member_id].active
         if task in free and len(active) < quota + bool(odd_count):
             odd_count -= len(active) == quota
             active.append(task)
             del free[task]
+        yield 2
     least_loaded = LeastLoaded(_loads(after))
     for task in sorted(free, key=lambda task: task[::-1]):  # Sort by subtopology.
-        after[least_loaded.take()].active.append(task)
+        member_id = yield from least_loaded.take()
+        after[member_id].active.append(task)
 
 
-def _with_state(members: Threads, restored: Restored) -> list[tuple[str, Task]]:
+def _with_state(members: Threads, restored: Restored) -> Computation[Iterable[tuple[str, Task]]]:
     """Return all (member id, task) pairs in which the member has local state for the task, in the
     order of preference for assignment.
 
@@ -82,24 +89,29 @@ def _with_state(members: Threads, restored: Restored) -> list[tuple[str, Task]]:
     def most_restored_first(pair: tuple[str, Task]) -> int:
         return -restored.get(pair[0], {}).get(pair[1], 0)
 
-    active = [(key, task) for key, each in members.items() for task in sorted(each.active)]
-    standby = [(key, task) for key, each in members.items() for task in sorted(each.standby)]
-    reported = [(key, task) for key in members for task in sorted(restored.get(key, ()))]
-    return (
-        active
-        + sorted(standby, key=most_restored_first)
-        + sorted(reported, key=most_restored_first)
+    active: list[tuple[str, Task]] = []
+    standby: list[list[tuple[str, Task]]] = []
+    reported: list[list[tuple[str, Task]]] = []
+    for key, member in members.items():
+        active += [(key, task) for task in sorted(member.active)]
+        for queues, tasks in ((standby, member.standby), (reported, restored.get(key, ()))):
+            queues.append(sorted(((key, task) for task in sorted(tasks)), key=most_restored_first))
+            yield 2 * len(tasks)
+    # Every member may report every task, so sorting all pairs together would be one long step.
+    return chain(
+        active, merge(*standby, key=most_restored_first), merge(*reported, key=most_restored_first)
     )
 
 
 def _assign_standbys(
     before: Threads, after: Threads, tasks: Sequence[Task], wanted: int, restored: Restored
-) -> None:
+) -> Computation[None]:
     count = min(wanted, len({each.process_id for each in after.values()}) - 1)
     processes: dict[Task, list[str]] = {task: [] for task in tasks}
     for member in after.values():
         for task in processes.keys() & member.active:
             processes[task].append(member.process_id)
+        yield len(member.active)
     total = sum(len(member.active) for member in after.values()) + count * len(tasks)
     quota = -(-total // len(after))
     for member_id, member in after.items():
@@ -118,16 +130,18 @@ def _assign_standbys(
             ):
                 member.standby.append(task)
                 holders.append(member.process_id)
+            yield 1
     least_loaded = LeastLoaded(_loads(after))
 
-    def add_standby(task: Task, holders: list[str]) -> None:
-        member = after[least_loaded.take(lambda each: after[each].process_id not in holders)]
+    def add_standby(task: Task, holders: list[str]) -> Computation[None]:
+        member_id = yield from least_loaded.take(lambda each: after[each].process_id not in holders)
+        member = after[member_id]
         member.standby.append(task)
         holders.append(member.process_id)
 
     for task, holders in processes.items():
         while len(holders) <= count:
-            add_standby(task, holders)
+            yield from add_standby(task, holders)
 
 
 def _loads(members: Threads) -> Iterable[tuple[str, int]]:

@@ -6,19 +6,16 @@ from typing import TYPE_CHECKING
 
 from minikafka.server.coordinators.group.assignors import range as range_assignor
 from minikafka.server.coordinators.group.assignors import uniform
-from minikafka.server.coordinators.group.assignors.model import Subscriber
-from minikafka.server.coordinators.group.modern import target_assignment
+from minikafka.server.coordinators.group.modern.subscribers import subscribers_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
-    from uuid import UUID
 
-    from minikafka.server.coordinators.decision import CurrentTime
+    from minikafka.server.coordinators.group.assignors.model import Assignment, Computation
     from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
-    from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
-    from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
+    from minikafka.server.coordinators.group.state import GroupsState
 
-ASSIGNORS: dict[str, Callable[..., dict[str, dict[UUID, list[int]]]]] = {
+ASSIGNORS: dict[str, Callable[..., Computation[Assignment]]] = {
     uniform.NAME: uniform.assign,
     range_assignor.NAME: range_assignor.assign,
 }
@@ -37,27 +34,17 @@ def preferred_assignor(group: ConsumerGroup, offered: Sequence[str]) -> str:
     return max(votes, key=votes.__getitem__)
 
 
-def assign(
-    draft: GroupDraft[ConsumerGroup], topics: TopicsView, assignor: str, now: CurrentTime
-) -> None:
-    """Run the named assignor on a consumer group, and record the result as the target assignment of
-    the current group epoch.
-    """
-    group = draft.group
-    ids = topics.ids(group.all_subscribed_topics())
-    subscribers = [
-        Subscriber(
-            member.member_id,
-            member.instance_id,
-            member.metadata.rack_id,
-            [ids[name] for name in group.subscribed_topics(member) if name in ids],
-            group.targets.get(member.member_id, {}),
-        )
-        for member in group.members.values()
-    ]
+def assign(state: GroupsState, group: ConsumerGroup) -> Computation[Assignment]:
+    """Run the preferred assignor of a consumer group, and return each member's target."""
+    ids = state.topics.ids(group.all_subscribed_topics())
+    subscribers = yield from subscribers_of(group, ids)
     with_racks = any(subscriber.rack_id for subscriber in subscribers)
-    subscribed = {
-        topic_id: topics.subscribed_topic(topic_id, with_racks=with_racks)
-        for topic_id in ids.values()
-    }
-    target_assignment.write(draft, ASSIGNORS[assignor](subscribers, subscribed), now)
+    topics = {}
+    for topic_id in ids.values():
+        if state.topics.name(topic_id) is not None:  # It may have been deleted during a pause.
+            topic = topics[topic_id] = state.topics.subscribed_topic(
+                topic_id, with_racks=with_racks
+            )
+            yield 1 + 2 * len(topic.racks)
+    name = preferred_assignor(group, state.settings.group_consumer_assignors)
+    return (yield from ASSIGNORS[name](subscribers, topics))

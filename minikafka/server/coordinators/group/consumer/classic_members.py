@@ -181,7 +181,7 @@ def _must_join_again(
         return True
     if member.assignment.state is not MemberState.UNRELEASED_PARTITIONS:
         return member.assignment.state is MemberState.UNREVOKED_PARTITIONS
-    target = group.targets.get(member.member_id, {})
+    target = group.target_of(member)
     return all(
         group.is_free_for(member, topic_id, index)
         for topic_id, indexes in target.items()

@@ -13,9 +13,10 @@ from minikafka.protocol.records.group.consumer_group_regular_expression_key impo
 from minikafka.server.coordinators.group.consumer.member import ConsumerMember
 from minikafka.server.coordinators.group.consumer.records import CONSUMER
 from minikafka.server.coordinators.group.modern.group import ModernGroup
+from minikafka.server.coordinators.group.modern.reference_counts import ReferenceCounts
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence, Set
 
     from minikafka.protocol.records.group.consumer_group_regular_expression_value import (
         ConsumerGroupRegularExpressionValue,
@@ -29,7 +30,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     subscriptions.
     """
 
-    __slots__ = ("patterns",)
+    __slots__ = ("_used_patterns", "patterns")
 
     kind = CONSUMER
     member_type = ConsumerMember
@@ -40,6 +41,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         """The topics that match each regular expression that a member subscribes to. An expression
         has no entry until it has been matched against the topic names.
         """
+        self._used_patterns: ReferenceCounts[str] = ReferenceCounts()
 
     # -- subscriptions ----------------------------------------------------------------------------
 
@@ -50,16 +52,30 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         """
         metadata = member.metadata
         names = frozenset(metadata.subscribed_topic_names)
-        resolved = self.patterns.get(metadata.subscribed_topic_regex or "")
-        return names if resolved is None else names.union(resolved.topics)
+        matches = self._matches(metadata.subscribed_topic_regex)
+        return names.union(matches) if matches else names
 
-    def used_patterns(self) -> set[str]:
+    def used_patterns(self) -> Set[str]:
         """Return the regular expressions that the members of the consumer group subscribe to."""
-        return {
-            member.metadata.subscribed_topic_regex
-            for member in self.members.values()
-            if member.metadata.subscribed_topic_regex
-        }
+        return self._used_patterns.current()
+
+    def _subscribe(self, metadata: Any) -> None:
+        super()._subscribe(metadata)
+        if pattern := metadata.subscribed_topic_regex:
+            if pattern not in self.used_patterns():
+                self._topics.add(self._matches(pattern))
+            self._used_patterns.add([pattern])
+
+    def _unsubscribe(self, metadata: Any) -> None:
+        super()._unsubscribe(metadata)
+        if pattern := metadata.subscribed_topic_regex:
+            self._used_patterns.remove([pattern])
+            if pattern not in self.used_patterns():
+                self._topics.remove(self._matches(pattern))
+
+    def _matches(self, pattern: str | None) -> Sequence[str]:
+        resolved = self.patterns.get(pattern or "")
+        return () if resolved is None else resolved.topics
 
     # -- records ----------------------------------------------------------------------------------
 
@@ -68,10 +84,15 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         value: Any = record.value
         if not isinstance(key, ConsumerGroupRegularExpressionKey):
             super().replay(record)
-        elif value is None:
-            self.patterns.pop(key.regular_expression, None)
+            return
+        pattern = key.regular_expression
+        if pattern in self.used_patterns():
+            self._topics.remove(self._matches(pattern))
+            self._topics.add(() if value is None else value.topics)
+        if value is None:
+            self.patterns.pop(pattern, None)
         else:
-            self.patterns[key.regular_expression] = value
+            self.patterns[pattern] = value
 
     def _keys(self) -> Iterator[Message]:
         group_id = self.group_id

@@ -36,7 +36,7 @@ def update_member(
 ) -> ConsumerMember:
     """Update a member's metadata and, if `advance` is true, move it towards its target assignment.
 
-    This starts a new group epoch and computes a new target assignment if necessary. Return the
+    This starts a new group epoch and a new target assignment if necessary. Return the
     updated member.
     """
     offered = state.settings.group_consumer_assignors
@@ -52,8 +52,7 @@ def update_member(
     if resubscribes or has_new_assignor or membership.have_topics_changed(state, draft.group):
         membership.begin_epoch(state, draft)
     if target_assignment.is_due(state, draft.group, now):
-        assignor = assignment.preferred_assignor(draft.group, offered)
-        assignment.assign(draft, state.topics, assignor, now)
+        target_assignment.start(state, draft, assignment.assign, now)
     member = draft.group.members[member_id]
     if not advance:
         return member

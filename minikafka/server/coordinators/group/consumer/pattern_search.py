@@ -23,7 +23,7 @@ class PatternSearch:
     of the cluster's topic list when the search started, and `wall_ms` is the start time.
     """
 
-    __slots__ = ("_pieces", "caller", "found", "names_version", "wall_ms")
+    __slots__ = ("_pieces", "caller", "found", "must_repeat", "names_version", "wall_ms")
 
     def __init__(
         self,
@@ -33,11 +33,13 @@ class PatternSearch:
         names_version: int,
         wall_ms: int,
     ) -> None:
-        self.found: dict[str, list[str]] = {pattern: [] for pattern in patterns}
+        self.found: dict[str, list[str]] = {}
+        """The topics of each finished pattern, until the coordinator takes them to store them."""
+        self.must_repeat = False
         self.caller = caller
         self.names_version = names_version
         self.wall_ms = wall_ms
-        self._pieces = self._match_all(names)
+        self._pieces = self._match_all(patterns, names)
 
     def advance(self) -> bool:
         """Match the next few topic names against the group's regular expressions, and return
@@ -50,11 +52,14 @@ class PatternSearch:
                 return False
         return True
 
-    def _match_all(self, names: Sequence[str]) -> Generator[int, None, None]:
-        for pattern, topics in self.found.items():
-            compiled = Pattern(pattern)
+    def _match_all(
+        self, patterns: Collection[str], names: Sequence[str]
+    ) -> Generator[int, None, None]:
+        for pattern in patterns:
+            compiled, topics = Pattern(pattern), []
             for name in names:
                 is_match = yield from compiled.match_in_pieces(name)
                 if is_match and self.caller.may(Permission.DESCRIBE_TOPIC, name):
                     topics.append(name)
                 yield len(name)
+            self.found[pattern] = topics

@@ -23,12 +23,15 @@ from minikafka.server.coordinators.group.modern.membership import begin_epoch
 from minikafka.server.coordinators.group.state import PATTERNS
 
 if TYPE_CHECKING:
+    from collections.abc import Container
+
     from minikafka.server.coordinators.decision import CurrentTime, Decision
     from minikafka.server.coordinators.group.state import GroupsState
     from minikafka.server.security.authorizer.caller import Caller
 
 REFRESH_INTERVAL_MS = 10_000
-_UNKNOWN_VERSION = -1
+_STORED_NAMES_PER_STEP = 10_000
+"""The number of matches after which a search stores its results so far."""
 
 
 def search_if_due(
@@ -45,7 +48,7 @@ def search_if_due(
     last = state.searches.get(group.group_id)
     if pattern in group.patterns and last is not None:
         has_interval_elapsed = now.wall_ms - last.wall_ms >= REFRESH_INTERVAL_MS
-        has_same_topics = last.names_version == state.topics.names_version
+        has_same_topics = not last.must_repeat and last.names_version == state.topics.names_version
         if not has_interval_elapsed or (
             has_same_topics and last.caller.acl_generation is caller.acl_generation
         ):
@@ -66,18 +69,20 @@ def continue_search(
 ) -> None:
     """Run the next step of a search for the topics that match a group's patterns.
 
-    If the search finishes and the matching topics have changed, start a new group epoch.
+    If the step stores results and the matching topics have changed, start a new group epoch.
     """
     group, search = state.find(ConsumerGroup, group_id), state.searches.get(group_id)
     if group is None or search is None:
         return
     if not search.advance():
         _schedule_next_piece(state, group_id, now)
-        return
+        if sum(map(len, search.found.values())) < _STORED_NAMES_PER_STEP:
+            return
+    found, search.found = search.found, {}
     draft = GroupDraft(group, decision)
     used = group.used_patterns()
     has_other_topics = False
-    for pattern, topics in search.found.items():
+    for pattern, topics in found.items():
         known = group.patterns.get(pattern)
         if pattern in used and (known is None or known.topics != topics):
             has_other_topics |= known is not None or bool(topics)
@@ -87,19 +92,23 @@ def continue_search(
             draft.set(ConsumerGroupRegularExpressionKey, resolved, regular_expression=pattern)
     forget_unused(draft)
     if draft.group is not group:
-        if has_other_topics or _has_unsubscribed_target(state, draft.group):
+        if has_other_topics or _has_unsubscribed_target(state, draft.group, found):
             begin_epoch(state, draft)
         # Force another search, in case the log rejects these records.
-        search.names_version = _UNKNOWN_VERSION
+        search.must_repeat = True
 
 
-def _has_unsubscribed_target(state: GroupsState, group: ConsumerGroup) -> bool:
-    """Return whether a member's target assignment still has a topic of its former pattern."""
+def _has_unsubscribed_target(
+    state: GroupsState, group: ConsumerGroup, patterns: Container[str]
+) -> bool:
+    """Return whether the target assignment of a member that uses one of `patterns` still has a
+    topic of its former pattern.
+    """
     return any(
-        not group.subscribed_topics(member).issuperset(
-            map(state.topics.name, group.targets.get(member_id, ()))
-        )
-        for member_id, member in group.members.items()
+        group.valid_part(group.members[member_id], target, state.topics) != target
+        for member_id, target in group.targets.items()
+        if member_id in group.members
+        and group.members[member_id].metadata.subscribed_topic_regex in patterns
     )
 
 

@@ -18,9 +18,10 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, Self, TypeVar
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.coordinators.group.modern.member import CurrentAssignment, ModernMember
+from minikafka.server.coordinators.group.modern.reference_counts import ReferenceCounts
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterable, Iterator
+    from collections.abc import Hashable, Iterable, Iterator, Set
     from uuid import UUID
 
     from minikafka.protocol.types import Message
@@ -46,6 +47,8 @@ class ModernGroup(Generic[MemberT]):
     """
 
     __slots__ = (
+        "_has_newer_targets",
+        "_topics",
         "assignment_epoch",
         "assignment_wall_ms",
         "checked_version",
@@ -81,12 +84,15 @@ class ModernGroup(Generic[MemberT]):
         """The id of the member that owns each partition or task, keyed by the values that `claims`
         returns. A member still owns a partition that it has been asked to revoke.
         """
+        self._topics: ReferenceCounts[str] = ReferenceCounts()
+        self._has_newer_targets = False
+        """Whether a member's target was recorded after the assignment epoch."""
 
     def copy(self) -> Self:
         """Return a copy of the group that can be changed without affecting the original."""
         made = copy(self)
         for name in (*ModernGroup.__slots__, *self.__slots__):
-            if isinstance(value := getattr(self, name), dict):
+            if isinstance(value := getattr(self, name), (dict, ReferenceCounts)):
                 setattr(made, name, value.copy())
         return made
 
@@ -142,11 +148,18 @@ class ModernGroup(Generic[MemberT]):
         """Return the topics that a member subscribes to, including those that do not exist."""
         return frozenset(member.metadata.subscribed_topic_names)
 
-    def all_subscribed_topics(self) -> frozenset[str]:
-        return frozenset().union(*{self.subscribed_topics(each) for each in self.members.values()})
+    def all_subscribed_topics(self) -> Set[str]:
+        """Return the topics that any member subscribes to. The result may change with the group."""
+        return self._topics.current()
 
     def is_subscribed_to(self, topic: str) -> bool:
-        return any(topic in self.subscribed_topics(member) for member in self.members.values())
+        return topic in self.all_subscribed_topics()
+
+    def _subscribe(self, metadata: Any) -> None:
+        self._topics.add(metadata.subscribed_topic_names)
+
+    def _unsubscribe(self, metadata: Any) -> None:
+        self._topics.remove(metadata.subscribed_topic_names)
 
     def hash_topics(self, topics: TopicsView) -> int:
         """Compute the hash of the current metadata of the group's topics."""
@@ -159,6 +172,26 @@ class ModernGroup(Generic[MemberT]):
         """
         return topic_id
 
+    # -- targets ----------------------------------------------------------------------------------
+
+    def target_of(self, member: MemberT) -> Target:
+        """Return the partitions that a member should move towards now.
+
+        A large target assignment is recorded in several steps, and a failover can interrupt them.
+        Until it is complete, members keep what they have. Otherwise a partition could change its
+        owner within one epoch.
+        """
+        if self._has_newer_targets and self.epoch > self.assignment_epoch:
+            return {source: list(held) for source, held in member.assignment.partitions.items()}
+        return self.targets.get(member.member_id, {})
+
+    def valid_part(self, member: MemberT, target: Target, topics: TopicsView) -> Target:
+        """Return `target` without the topics that were deleted or that the member has left."""
+        subscribed = self.subscribed_topics(member)
+        return {
+            source: each for source, each in target.items() if topics.name(source) in subscribed
+        }
+
     # -- ownership --------------------------------------------------------------------------------
 
     def claims(self, member: MemberT, source: Source, index: int) -> Iterable[Hashable]:
@@ -168,7 +201,7 @@ class ModernGroup(Generic[MemberT]):
         The coordinator does not give a member a partition while another member holds one of these
         resources. By default, the only resource is the partition itself.
         """
-        return ((source, index),)
+        return ((source.int, index),)  # An integer is much faster to hash than a UUID.
 
     def is_free_for(self, member: MemberT, source: Source, index: int) -> bool:
         """Return whether a group member can receive the given partition now, because no other
@@ -198,21 +231,28 @@ class ModernGroup(Generic[MemberT]):
         elif type(key) is types.current_key:
             self._set_assignment(key.member_id, value)
         elif type(key) is types.target_key:
-            if value is None:
-                self.targets.pop(key.member_id, None)
-            else:
-                self.targets[key.member_id] = types.read_target(value)
+            self._set_target(key.member_id, None if value is None else types.read_target(value))
         elif type(key) is types.epoch_key and value is not None:
             self.epoch, self.metadata_hash = value.epoch, value.metadata_hash
         elif type(key) is types.target_epoch_key:
             self.assignment_epoch = FIRST_EPOCH if value is None else value.assignment_epoch
             self.assignment_wall_ms = 0 if value is None else value.assignment_timestamp
+            self._has_newer_targets = False
+
+    def _set_target(self, member_id: str, target: Target | None) -> None:
+        if target is None:
+            self.targets.pop(member_id, None)
+        else:
+            self.targets[member_id] = target
+            self._has_newer_targets = True
 
     def _set_metadata(self, member_id: str, value: Message | None) -> None:
         member = self.members.pop(member_id, None)
         if member is not None:
             self._release(member)
+            self._unsubscribe(member.metadata)
         if value is not None:
+            self._subscribe(value)
             assignment = CurrentAssignment() if member is None else member.assignment
             self._admit(self.member_type(member_id, value, assignment))
 

@@ -1,8 +1,8 @@
 """Membership changes in consumer, share and streams groups, and the resulting assignments.
 
 A change of subscriptions or topics starts a new group epoch. Once a new target assignment is due,
-the next heartbeat from any member computes it. Each member then moves towards its target with its
-own heartbeats.
+the next heartbeat from any member starts to compute it. Each member then moves towards its target
+with its own heartbeats.
 """
 
 from __future__ import annotations
@@ -86,16 +86,16 @@ def next_assignment_of_subscriber(
     The target assignment may be older than the member's subscription, so topics that the member no
     longer subscribes to are ignored.
     """
-    target = group.targets.get(member.member_id, {})
-    if not resubscribes:
-        if member.has_reached(group.assignment_epoch):
-            return member.assignment  # This is the common case.
-        if group.epoch <= group.assignment_epoch:
-            return next_assignment(group, member, target, owned)
-    subscribed = set(state.topics.ids(group.subscribed_topics(member)).values())
-    target = {topic_id: each for topic_id, each in target.items() if topic_id in subscribed}
+    if not resubscribes and member.has_reached(group.assignment_epoch):
+        return member.assignment  # This is the common case.
+    target = group.target_of(member)
+    if resubscribes or group.epoch > group.assignment_epoch:
+        target = group.valid_part(member, target, state.topics)
     reached = next_assignment(group, member, target, owned)
-    return drop_topics(reached, subscribed, owned) if resubscribes else reached
+    if not resubscribes:
+        return reached
+    subscribed = set(state.topics.ids(group.subscribed_topics(member)).values())
+    return drop_topics(reached, subscribed, owned)
 
 
 def set_assignment(

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 _RETRY_MS = 1000
 """The delay before a member's removal is retried if its records could not be appended."""
+_REMOVED_TOPICS_MAX = 10_000
+"""The total number of subscribed topics after which no more members are removed in one step."""
 
 
 def watch_members(state: GroupsState, group: ModernGroup[Any], now_ms: int) -> None:
@@ -37,10 +39,14 @@ def overdue_members(
     """Return the members of `group` whose session timeout or rebalance timeout has expired.
 
     `expired` is the key of the timer that has just fired. The caller removes all these members
-    together, so that the group epoch increases only once.
+    together, so that the group epoch increases only once. If they have very many topics, some
+    members are left to their own timers.
     """
     overdue: dict[str, None] = {}
+    topic_count = 0
     for member_id, member in group.members.items():
+        if topic_count >= _REMOVED_TOPICS_MAX and member_id != expired[-1]:
+            continue
         must_rebalance = (
             member.is_classic or member.assignment.state is MemberState.UNREVOKED_PARTITIONS
         )
@@ -51,4 +57,5 @@ def overdue_members(
                 line = SESSION_TIMED_OUT if kind == SESSION else REBALANCE_TIMED_OUT
                 decision.log(line, group.group_id, member_id, member.metadata.client_host)
                 state.timer.schedule(key, now_ms + _RETRY_MS)
+                topic_count += len(group.subscribed_topics(member))
     return overdue

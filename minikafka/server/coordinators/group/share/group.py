@@ -23,6 +23,7 @@ from minikafka.protocol.records.group.share_group_state_partition_metadata_value
 from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.coordinators.group.modern.group import EMPTY, NOT_CHECKED, STABLE, ModernGroup
 from minikafka.server.coordinators.group.modern.member import ModernMember
+from minikafka.server.coordinators.group.modern.reference_counts import ReferenceCounts
 from minikafka.server.coordinators.group.share.records import SHARE
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from uuid import UUID
 
     from minikafka.protocol.types import Message
+    from minikafka.server.coordinators.group.modern.member import Target
     from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
 
 PartitionSets: TypeAlias = "Mapping[UUID, frozenset[int]]"
@@ -88,7 +90,7 @@ class ShareGroup(ModernGroup[ModernMember]):
     on the share coordinator.
     """
 
-    __slots__ = ("partitions",)
+    __slots__ = ("_targeted", "partitions")
 
     kind = SHARE
     member_type = ModernMember
@@ -96,6 +98,8 @@ class ShareGroup(ModernGroup[ModernMember]):
     def __init__(self, group_id: str) -> None:
         super().__init__(group_id)
         self.partitions = PartitionStates({}, {}, ())
+        self._targeted: ReferenceCounts[tuple[int, int]] = ReferenceCounts()
+        """The partitions that are in any member's target."""
 
     @property
     def state(self) -> str:
@@ -110,6 +114,19 @@ class ShareGroup(ModernGroup[ModernMember]):
         initialized = self.partitions.initialized
         subscribed = sorted(topics.ids(self.all_subscribed_topics()).values())
         return {each: sorted(initialized[each]) for each in subscribed if each in initialized}
+
+    def has_unassigned_partitions(self, topics: TopicsView) -> bool:
+        """Return whether the current epoch's target assignment lacks a partition that has been
+        initialized since. The result is False while that assignment has yet to be computed.
+        """
+        if self.epoch > self.assignment_epoch:
+            return False
+        return not self._targeted.current() >= set(_partitions(self.assignable(topics)))
+
+    def _set_target(self, member_id: str, target: Target | None) -> None:
+        self._targeted.remove(_partitions(self.targets.get(member_id, {})))
+        self._targeted.add(_partitions(target or {}))
+        super()._set_target(member_id, target)
 
     def claims(self, member: ModernMember, source: UUID, index: int) -> Iterable[Hashable]:
         """Return no exclusive resources, because several members of a share group may read the same
@@ -140,3 +157,8 @@ class ShareGroup(ModernGroup[ModernMember]):
         types = SHARE.records
         key_types = (types.target_epoch_key, ShareGroupStatePartitionMetadataKey, types.epoch_key)
         return [key_type(group_id=self.group_id) for key_type in key_types]
+
+
+def _partitions(target: Target) -> list[tuple[int, int]]:
+    """List a target's partitions, with the topic ids as integers, which are faster to hash."""
+    return [(topic_id.int, index) for topic_id, indexes in target.items() for index in indexes]

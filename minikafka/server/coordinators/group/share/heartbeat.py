@@ -18,7 +18,6 @@ from minikafka.protocol.records.group.share_group_member_metadata_value import (
     ShareGroupMemberMetadataValue,
 )
 from minikafka.server.coordinators.group.assignors import simple
-from minikafka.server.coordinators.group.assignors.model import Subscriber
 from minikafka.server.coordinators.group.modern import membership, target_assignment
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.server.coordinators.group.modern.heartbeat_validation import (
@@ -28,6 +27,7 @@ from minikafka.server.coordinators.group.modern.heartbeat_validation import (
     check_names,
     require,
 )
+from minikafka.server.coordinators.group.modern.subscribers import subscribers_of
 from minikafka.server.coordinators.group.share import partition_states
 from minikafka.server.coordinators.group.share.group import ShareGroup
 
@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from uuid import UUID
 
     from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
+    from minikafka.server.coordinators.group.assignors import model
     from minikafka.server.coordinators.group.classic.member import Client
     from minikafka.server.coordinators.group.modern.member import ModernMember
     from minikafka.server.coordinators.group.state import GroupsState
@@ -135,13 +136,13 @@ def _update_member(
     is_unchecked = draft.group.checked_version != state.topics.version
     begins_epoch = (
         resubscribes
-        or (is_unchecked and _has_unassigned_partitions(state, draft.group))
+        or (is_unchecked and draft.group.has_unassigned_partitions(state.topics))
         or membership.have_topics_changed(state, draft.group)
     )
     if begins_epoch:
         membership.begin_epoch(state, draft)
     if target_assignment.is_due(state, draft.group, now):
-        _assign(state, draft, now)
+        target_assignment.start(state, draft, _assign, now)
     member = draft.group.members[member_id]
     # A deleted topic is withdrawn at once, like one that the member no longer subscribes to.
     reached = membership.next_assignment_of_subscriber(
@@ -153,29 +154,7 @@ def _update_member(
     return draft.group.members[member_id]
 
 
-def _has_unassigned_partitions(state: GroupsState, group: ShareGroup) -> bool:
-    """Return whether the current epoch's target assignment lacks a partition that has been
-    initialized since. The result is False while that assignment has yet to be computed.
-    """
-    if group.epoch > group.assignment_epoch:
-        return False
-    missing = {each: set(indexes) for each, indexes in group.assignable(state.topics).items()}
-    for target in group.targets.values():
-        for topic_id in target.keys() & missing.keys():
-            missing[topic_id].difference_update(target[topic_id])
-    return any(missing.values())
-
-
-def _assign(state: GroupsState, draft: GroupDraft[ShareGroup], now: CurrentTime) -> None:
-    group = draft.group
-    subscribers = [
-        Subscriber(
-            member_id,
-            None,
-            None,
-            state.topics.ids(group.subscribed_topics(member)).values(),
-            group.targets.get(member_id, {}),
-        )
-        for member_id, member in group.members.items()
-    ]
-    target_assignment.write(draft, simple.assign(subscribers, group.assignable(state.topics)), now)
+def _assign(state: GroupsState, group: ShareGroup) -> model.Computation[model.Assignment]:
+    assignable = group.assignable(state.topics)
+    subscribers = yield from subscribers_of(group, state.topics.ids(group.all_subscribed_topics()))
+    return (yield from simple.assign(subscribers, assignable))

@@ -16,6 +16,7 @@ from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY
 
 if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CurrentTime
+    from minikafka.server.coordinators.group.assignors.model import Computation
     from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
     from minikafka.server.coordinators.group.modern.member import Target
     from minikafka.server.coordinators.group.state import GroupsState
@@ -61,21 +62,23 @@ def begin_initial_delay(state: GroupsState, group_id: str, now: CurrentTime) -> 
 def assign_if_due(
     state: GroupsState, draft: GroupDraft[StreamsGroup], now: CurrentTime
 ) -> str | None:
-    """Compute the streams group's target assignment if a new one is due.
+    """Start the streams group's target assignment if a new one is due.
 
-    Return the reason if the assignment is being delayed, and None otherwise.
+    Return an explanation for the members if the assignment is delayed, and None otherwise.
     """
-    group = draft.group
-    if state.timer.due((INITIAL_DELAY, group.group_id)) is not None:
-        return "initial rebalance delay"
-    if target_assignment.is_due(state, group, now):
-        target_assignment.write(draft, _targets(state, group), now)
-    elif group.epoch > group.assignment_epoch:
-        return "assignment interval"
-    return None
+    group_id = draft.group.group_id
+    if state.timer.due((INITIAL_DELAY, group_id)) is not None:
+        return "Assignment delayed due to the configured initial rebalance delay."
+    if target_assignment.is_due(state, draft.group, now):
+        target_assignment.start(state, draft, _targets, now)
+    if draft.group.epoch <= draft.group.assignment_epoch:
+        return None
+    if target_assignment.is_in_progress(state, group_id):
+        return "Assignment calculation is in progress."
+    return "Assignment delayed due to the configured assignment interval."
 
 
-def _targets(state: GroupsState, group: StreamsGroup) -> dict[str, Target]:
+def _targets(state: GroupsState, group: StreamsGroup) -> Computation[dict[str, Target]]:
     """Run the sticky assignor and return each member's target assignment.
 
     No tasks are assigned while the group's topics are missing or have incompatible partition
@@ -86,21 +89,21 @@ def _targets(state: GroupsState, group: StreamsGroup) -> dict[str, Target]:
     counts = group.configured(state.topics).task_counts
     tasks = [(index, name) for name, count in counts.items() for index in range(count)]
     stateful = [task for task in tasks if subtopologies[task[1]].state_changelog_topics]
-    threads = {
-        member_id: _thread(member.metadata.process_id, group.targets.get(member_id, {}))
-        for member_id, member in group.members.items()
-    }
     offsets = state.task_offsets[group.group_id]
-    restored = {
-        member_id: {
-            (each.partition, each.subtopology_id): each.offset
-            for each in offsets.of(member_id).offsets
-        }
-        for member_id in group.members
-    }
+    threads, restored = {}, {}
+    for member_id, member in group.members.items():
+        thread = _thread(member.metadata.process_id, group.targets.get(member_id, {}))
+        reported = offsets.of(member_id).offsets
+        threads[member_id] = thread
+        restored[member_id] = {(t.partition, t.subtopology_id): t.offset for t in reported}
+        yield 1 + len(thread.active) + len(thread.standby) + len(reported)
     standby_count = group.assignment_configs.standby_count
-    assigned = sticky.assign(threads, tasks, stateful, standby_count, restored)
-    return {member_id: _target(thread) for member_id, thread in assigned.items()}
+    assigned = yield from sticky.assign(threads, tasks, stateful, standby_count, restored)
+    targets = {}
+    for member_id, thread in assigned.items():
+        targets[member_id] = _target(thread)
+        yield len(thread.active) + len(thread.standby)
+    return targets
 
 
 def _thread(process_id: str, target: Target) -> sticky.StreamThread:

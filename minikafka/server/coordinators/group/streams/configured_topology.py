@@ -9,6 +9,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import TYPE_CHECKING, NamedTuple
 
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig
 from minikafka.server.coordinators.group.streams.topology import format_names, inputs
 
@@ -18,6 +19,10 @@ if TYPE_CHECKING:
     from minikafka.protocol.records.group.streams_group_topology_value import TopicInfo
     from minikafka.server.coordinators.group.streams.topology import Topology
 
+MAX_TASKS = 20_000
+"""The maximum number of tasks in a topology. One member may have to run all of them, and the
+coordinator handles that member's heartbeat without a pause.
+"""
 _DEFAULT_REPLICATION_FACTOR = -1
 
 
@@ -46,6 +51,7 @@ class ConfiguredTopology(NamedTuple):
     """The number of partitions of each internal topic."""
     obstacle: tuple[StatusCode, str] | None = None
     missing_topics: Sequence[CreatableTopic] = ()
+    has_too_many_tasks: bool = False
 
 
 class _PartitionCountMismatch(Exception):
@@ -73,6 +79,13 @@ def configure(topology: Topology, partition_count: Callable[[str], int]) -> Conf
         task_counts = {
             each.subtopology_id: max(map(size_of, inputs(each))) for each in subtopologies
         }
+        if (count := sum(task_counts.values())) > MAX_TASKS:
+            text = (
+                f"The topology has {count} tasks, but at most {MAX_TASKS} are allowed. Use fewer "
+                "subtopologies or partitions, or split the application."
+            )
+            obstacle = StatusCode.INCORRECTLY_PARTITIONED_TOPICS, text
+            return ConfiguredTopology({}, {}, obstacle, has_too_many_tasks=True)
         for each in subtopologies:
             # A table can use its source topic as its changelog.
             for topic in (t for t in each.state_changelog_topics if t.name not in sources):
@@ -87,6 +100,13 @@ def configure(topology: Topology, partition_count: Callable[[str], int]) -> Conf
         text = f"Internal topics are missing: {format_names([topic.name for topic in missing])}"
         return ConfiguredTopology({}, {}, (StatusCode.MISSING_INTERNAL_TOPICS, text), missing)
     return ConfiguredTopology(task_counts, sizes)
+
+
+def check_task_count(topology: Topology, partition_count: Callable[[str], int]) -> None:
+    """Raise STREAMS_INVALID_TOPOLOGY if a topology has too many tasks on the existing topics."""
+    configured = configure(topology, partition_count)
+    if configured.obstacle is not None and configured.has_too_many_tasks:
+        raise KafkaError(ErrorCode.STREAMS_INVALID_TOPOLOGY, configured.obstacle[1])
 
 
 def _copartition(topology: Topology, sizes: dict[str, int], size_of: Callable[[str], int]) -> None:

@@ -24,12 +24,12 @@ from minikafka.server.coordinators.group.streams.topology import Topology
 from minikafka.server.settings.kinds import parse_list
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterable
+    from collections.abc import Hashable, Iterable, Set
     from uuid import UUID
 
     from minikafka.protocol.types import Message
     from minikafka.server.coordinators.decision import CoordinatorRecord
-    from minikafka.server.coordinators.group.modern.member import Source
+    from minikafka.server.coordinators.group.modern.member import Source, Target
     from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
 
 NOT_READY: Final = "NotReady"
@@ -105,6 +105,23 @@ class StreamsGroup(ModernGroup[ModernMember]):
     def subscribed_topics(self, member: ModernMember) -> frozenset[str]:
         """Return the topology's input topics, which are the same for all members."""
         return frozenset() if self.topology is None else self.topology.input_topics
+
+    def all_subscribed_topics(self) -> Set[str]:
+        return self.topology.input_topics if self.topology and self.members else frozenset()
+
+    def _subscribe(self, metadata: Any) -> None:
+        """Do nothing, because the members have no subscriptions of their own."""
+
+    _unsubscribe = _subscribe
+
+    def valid_part(self, member: ModernMember, target: Target, topics: TopicsView) -> Target:
+        """Return `target` without the tasks that no longer exist."""
+        counts = self.configured(topics).task_counts
+        return {
+            (role, name): existing
+            for (role, name), indexes in target.items()
+            if (existing := [index for index in indexes if index < counts.get(name, 0)])
+        }
 
     def hash_topics(self, topics: TopicsView) -> int:
         """Hash the metadata of all topics in the topology, including changelogs."""

@@ -35,7 +35,10 @@ from minikafka.server.coordinators.group.streams.announcements import (
     Announcements,
     partitions_by_endpoint,
 )
-from minikafka.server.coordinators.group.streams.configured_topology import StatusCode
+from minikafka.server.coordinators.group.streams.configured_topology import (
+    StatusCode,
+    check_task_count,
+)
 from minikafka.server.coordinators.group.streams.group import StreamsGroup
 from minikafka.server.coordinators.group.streams.heartbeat_validation import (
     check_request,
@@ -107,14 +110,14 @@ def heartbeat(
         draft.set(StreamsGroupTopologyKey, new_topology.value)
     _note_task_offsets(state, draft.group, request)
     assignment.begin_epoch_if_changed(state, draft, has_member_changed=has_changed)
-    delayed_by = assignment.assign_if_due(state, draft, now)
+    delay = assignment.assign_if_due(state, draft, now)
     member = draft.group.members[member_id]
     # A heartbeat with the previous epoch may be a delayed duplicate, whose tasks are out of date.
     if request.member_epoch in (JOIN_EPOCH, member.assignment.epoch):
         reached = role_changes.next_assignment(draft.group, member, owned)
         membership.set_assignment(state, draft, member, reached, now)
     state.extend_modern_session(draft.group, member, now.monotonic_ms)
-    response = _response(state, draft.group, request, before, delayed_by, owned)
+    response = _response(state, draft.group, request, before, delay, owned)
     if state.connections.note_heartbeat(request.group_id, member_id, client):
         _add_tasks(response, draft.group.members[member_id].assignment.partitions)
     if client.version >= _MISSING_TAGS_SINCE:
@@ -140,6 +143,7 @@ def _admit(
     requested = topology.from_request(request.topology)
     if group.topology is None:
         requested.check()
+        check_task_count(requested, state.topics.partition_count)
     elif requested.epoch >= group.topology.epoch:
         require(requested.is_same(group.topology), "Topology updates are not supported yet.")
     if is_new and classic is not None:
@@ -253,7 +257,7 @@ def _response(
     group: StreamsGroup,
     request: StreamsGroupHeartbeatRequest,
     before: ModernMember | None,
-    delayed_by: str | None,
+    delay: str | None,
     owned: Target | None,
 ) -> StreamsGroupHeartbeatResponse:
     member = group.members[request.member_id]
@@ -268,7 +272,7 @@ def _response(
         heartbeat_interval_ms=config(group.kind.heartbeat_interval_key),
         task_offset_interval_ms=config("streams.task.offset.interval.ms"),
         acceptable_recovery_lag=config("streams.acceptable.recovery.lag"),
-        status=_statuses(state, group, member, delayed_by, announcements.shutdown_requester),
+        status=_statuses(state, group, member, delay, announcements.shutdown_requester),
         endpoint_information_epoch=announcements.endpoint_epoch,
     )
     if (
@@ -304,7 +308,7 @@ def _statuses(
     state: GroupsState,
     group: StreamsGroup,
     member: ModernMember,
-    delayed_by: str | None,
+    delay: str | None,
     shutdown_requester: str | None,
 ) -> list[Status]:
     """Return the status entries for a member's StreamsGroupHeartbeat response, such as missing
@@ -319,9 +323,8 @@ def _statuses(
             f"{group.topology.epoch}."
         )
         found.append((StatusCode.STALE_TOPOLOGY, text))
-    if delayed_by is not None:
-        text = f"Assignment delayed due to the configured {delayed_by}."
-        found.append((StatusCode.ASSIGNMENT_DELAYED, text))
+    if delay is not None:
+        found.append((StatusCode.ASSIGNMENT_DELAYED, delay))
     if (obstacle := group.configured(state.topics).obstacle) is not None:
         found.append(obstacle)
     if shutdown_requester is not None:
