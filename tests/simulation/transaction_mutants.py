@@ -20,6 +20,7 @@ from minikafka.server.broker_services.transactions.marker_channel_manager import
 )
 from minikafka.server.controller_core import partitions
 from minikafka.server.coordinators.group.modern import membership as modern_membership
+from minikafka.server.coordinators.group.modern import target_assignment
 from minikafka.server.coordinators.group.modern import timers as modern_timers
 from minikafka.server.coordinators.group.offsets import transactional_commits
 from minikafka.server.coordinators.group.offsets.pending import PendingOffsets
@@ -33,6 +34,7 @@ from minikafka.server.log.producers.unstable_transactions import UnstableTransac
 from minikafka.server.log.producers.verification_state import VerificationState
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.sim.cluster.cluster import AVAILABLE, NO_EXCEPTION
+from minikafka.sim.cluster.paused_assignments import MEMBERS_ONLY
 from minikafka.sim.transactions import group_checker
 from minikafka.sim.transactions.group_checker import EXACTLY_ONCE, OFFSETS, ONE_OWNER
 from minikafka.sim.transactions.parameters import FAULTS
@@ -124,7 +126,9 @@ def keep_aborted_offsets(original: Any, offsets: Any, producer_id: int, *, commi
 
 @wrap(CoordinatorLoader, "_replay_piece")
 def load_no_pending_offsets(original: Any, loader: Any, remaining: list[Any]) -> Any:
-    original(loader, [entry for entry in remaining if not isinstance(entry, PendingRecord)])
+    yield from original(
+        loader, [entry for entry in remaining if not isinstance(entry, PendingRecord)]
+    )
     return not remaining
 
 
@@ -136,6 +140,11 @@ def assign_what_others_own(original: Any, *args: Any) -> Any:
 @wrap(modern_membership, "reconcile")
 def raise_in_a_handler(original: Any, *args: Any) -> Any:
     raise LookupError("planted")
+
+
+@wrap(target_assignment, "_successor")
+def assign_to_former_members(original: Any, group: Any, former: Any) -> Any:
+    return original(group, former) or former
 
 
 def allow_more_partitions(topic: str) -> Plant:
@@ -196,6 +205,7 @@ MUTANTS: dict[str, Mutant] = {
         replace(transactional_commits, "check_commit"), group_checker.FENCED, faults=()
     ),
     "partition assigned before it is revoked": mutant(assign_what_others_own, ONE_OWNER),
+    "stale assignment installed": mutant(assign_to_former_members, MEMBERS_ONLY),
     "a handler raises": mutant(raise_in_a_handler, NO_EXCEPTION),
     "no sessions after loading": mutant(
         replace(modern_timers, "watch_members"), AVAILABLE, faults=("kill",)

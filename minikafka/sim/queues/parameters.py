@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from minikafka.sim.cluster import parameters as clusters
+from minikafka.sim.cluster import paused_assignments
 from minikafka.sim.cluster.parameters import ClusterParameters, Random, between
 from minikafka.sim.transactions.parameters import short_timeout_cluster
 
@@ -56,6 +57,7 @@ _WEIGHTS: Final = {
 FAULTS: Final = tuple(_WEIGHTS)
 
 BRANCHES: Final = (
+    *paused_assignments.BRANCHES,
     "record accepted",
     "record released",
     "record rejected",

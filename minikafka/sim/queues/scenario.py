@@ -6,6 +6,7 @@ from typing import Final
 
 from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster, watch_log_messages
+from minikafka.sim.cluster.paused_assignments import pause_assignments
 from minikafka.sim.cluster.schedule import draw_schedule
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.queues.context import ClientMain, QueueContext, keep_running
@@ -59,6 +60,7 @@ class Queues(Part):
     def patches(self) -> Patches:
         yield from probe_leaders(self._context.queue, self._cluster.findings)
         yield from inject_dead_letter_outages(self._context)
+        yield from pause_assignments(self._cluster)
         yield watch_log_messages(self._dead_letters.check_message)
 
     async def set_up(self) -> None:

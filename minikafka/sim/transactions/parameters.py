@@ -8,6 +8,7 @@ in a large set of runs.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from minikafka.sim.cluster import paused_assignments
 from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters, Random, between
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 
@@ -70,6 +71,7 @@ cheaper to simulate than restarts, so they are drawn more often.
 FAULTS: Final = tuple(_WEIGHTS)
 
 BRANCHES: Final = (
+    *paused_assignments.BRANCHES,
     "v1 transaction committed",
     "v1 transaction aborted",
     "v2 transaction committed",

@@ -20,6 +20,7 @@ from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.cluster.parameters import Random, between
+from minikafka.sim.cluster.paused_assignments import pause_assignments
 from minikafka.sim.cluster.schedule import draw_schedule
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.runner import Options, Part, Patches, Plan, simulate
@@ -83,6 +84,7 @@ class Transactions(Part):
         return [
             wrap(initialization, "_next_epoch", aged),
             wrap(ProducerSnapshots, "restore", self._restore),
+            *pause_assignments(self._cluster),
         ]
 
     def _restore(self, restore: Any, snapshots: Any, states: Any, *args: Any, **named: Any) -> Any:

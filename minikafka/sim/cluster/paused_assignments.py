@@ -1,0 +1,61 @@
+"""Makes the assignments of the small simulated groups pause as those of large groups do."""
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager
+from typing import Any, Final
+from unittest.mock import patch
+
+from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.group.modern import target_assignment
+from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.sim.cluster.branch_probes import wrap
+from minikafka.sim.cluster.cluster import SimCluster
+from minikafka.sim.cluster.parameters import pick
+
+BRANCHES: Final = (
+    "assignment paused",
+    "group changed during a paused assignment",
+    "coordinator replaced during a paused assignment",
+)
+MEMBERS_ONLY: Final = "only members get a target assignment"
+_PAUSING_SHARE: Final = 0.5
+
+
+def pause_assignments(cluster: SimCluster) -> Iterator[AbstractContextManager[object]]:
+    """Yield the patches that split assignments into tiny steps. Some seeds get none."""
+    random, findings = cluster.loop.stream("paused assignments").random, cluster.findings
+    if random() >= _PAUSING_SHARE:
+        return
+    paused: set[str] = set()
+
+    def advance(original: Any, pending: Any, state: Any, draft: Any, *args: Any) -> bool:
+        group = draft.group
+        if group.epoch > pending.epoch:
+            findings.reach("group changed during a paused assignment")
+        is_done: bool = original(pending, state, draft, *args)
+        if is_done:
+            paused.discard(group.group_id)
+        elif group.group_id not in paused:
+            paused.add(group.group_id)
+            findings.reach("assignment paused")
+        return is_done
+
+    def on_loaded(original: Any, shard: GroupCoordinatorShard, now: Any) -> None:
+        original(shard, now)
+        for group_id in paused & shard.state.modern_groups.keys():
+            paused.remove(group_id)
+            findings.reach("coordinator replaced during a paused assignment")
+
+    def set_target(original: Any, draft: Any, member_id: str, target: Any) -> None:
+        findings.require(member_id in draft.group.members, MEMBERS_ONLY, f"{member_id} has left")
+        original(draft, member_id, target)
+
+    yield patch.multiple(
+        target_assignment,
+        HEARTBEAT_EFFORT=pick(random, (1, 100)),
+        STEP_EFFORT=pick(random, (10, 50)),
+        STEP_INTERVAL_MS=pick(random, (1, 10, 30)),
+    )
+    yield wrap(target_assignment.PendingAssignment, "advance", advance)
+    yield wrap(GroupCoordinatorShard, "on_loaded", on_loaded)
+    yield wrap(GroupDraft, "set_target", set_target)
