@@ -124,7 +124,7 @@ def users_and_credentials(stage: Stage) -> None:
 def quotas_and_entities(stage: Stage) -> None:
     keys = ("producer_byte_rate", "consumer_byte_rate")
     entries = [
-        alter_client_quotas.EntryData(
+        alter_client_quotas.AlterClientQuotasRequestEntryData(
             entity=[alter_client_quotas.EntityData(entity_type="user", entity_name=f"user-{n}")],
             ops=[alter_client_quotas.OpData(key=key, value=1e6) for key in keys],
         )
