@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from harness.work import calls_of
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_partition_reassignments import (
@@ -220,3 +221,13 @@ def test_invalid_reassignment_is_rejected(
 def test_empty_request_gets_an_empty_response(bench: Any) -> None:
     response = bench.decide(AlterPartitionReassignmentsRequest(), 1).response
     assert (response.error_code, response.responses) == (ErrorCode.NONE, [])
+
+
+def test_topic_defaults_are_resolved_once_for_all_partitions(bench: Any) -> None:
+    moves = [ReassignablePartition(partition_index=0, replicas=[2, 3])] * 100
+    request = AlterPartitionReassignmentsRequest(
+        topics=[ReassignableTopic(name="orders", partitions=moves)]
+    )
+    bench.decide(request)
+    resolving = calls_of(bench.controller.state.topic_defaults)
+    assert calls_of(lambda: bench.decide(request)) < len(moves) * resolving

@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from minikafka.server.controller_core.state import ControllerState
     from minikafka.server.metadata.image import BrokerImage
     from minikafka.server.metadata.record_types import MetadataRecord
+    from minikafka.server.settings.topic import TopicSettings
 
 
 def assign_replicas_to_dirs(
@@ -59,7 +60,7 @@ def assign_replicas_to_dirs(
         )
     broker = check_broker_epoch(state, request.broker_id, request.broker_epoch)
     records: dict[tuple[UUID, int], MetadataRecord] = {}
-    directories = []
+    directories, defaults = [], state.topic_defaults()
     for requested in request.directories:
         directory = LOST if requested.id == UNASSIGNED else requested.id
         topics = []
@@ -68,7 +69,7 @@ def assign_replicas_to_dirs(
             for index in (partition.partition_index for partition in topic.partitions):
                 result = AssignReplicasToDirsResponsePartitionData(partition_index=index)
                 try:
-                    record = _assigned(state, broker, topic.topic_id, index, directory)
+                    record = _assigned(state, defaults, broker, topic.topic_id, index, directory)
                 except KafkaError as error:
                     result.error_code = error.code
                 else:
@@ -86,7 +87,12 @@ def assign_replicas_to_dirs(
 
 
 def _assigned(
-    state: ControllerState, broker: BrokerImage, topic_id: UUID, index: int, directory: UUID
+    state: ControllerState,
+    defaults: TopicSettings,
+    broker: BrokerImage,
+    topic_id: UUID,
+    index: int,
+    directory: UUID,
 ) -> PartitionChangeRecord | None:
     """Return the metadata record that assigns a broker's replica to a log directory, or None if
     nothing changes.
@@ -103,7 +109,7 @@ def _assigned(
     broker_id = broker.broker_id
     if broker_id not in partition.replicas:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    rules = state.partition_rules(topic, state.topic_defaults())
+    rules = state.partition_rules(topic, defaults)
     if directory == NO_SPACE and not partition.can_spare(broker_id, rules.min_isr):
         raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)
     if directory == DAMAGED and not better_replicas(state.image, partition, broker_id):

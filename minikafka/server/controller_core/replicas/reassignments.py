@@ -35,6 +35,7 @@ from minikafka.server.controller_core.partitions import (
 from minikafka.server.controller_core.replicas.leadership import may_lead
 from minikafka.server.controller_core.replicas.partition_change import (
     Election,
+    PartitionRules,
     PartitionTarget,
     change_partition,
 )
@@ -53,6 +54,7 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.metadata.topic_image import PartitionImage, TopicImage
+    from minikafka.server.settings.topic import TopicSettings
 
 
 def alter_partition_reassignments(
@@ -64,7 +66,7 @@ def alter_partition_reassignments(
 
     A null replica list cancels the partition's reassignment.
     """
-    may_resize = request.allow_replication_factor_change
+    may_resize, defaults = request.allow_replication_factor_change, state.topic_defaults()
     records: dict[tuple[str, int], MetadataRecord] = {}
     responses = []
     for topic in request.topics:
@@ -74,7 +76,7 @@ def alter_partition_reassignments(
                 partition_index=requested.partition_index, error_message=None
             )
             try:
-                record = _reassign(state, topic.name, requested, may_resize=may_resize)
+                record = _reassign(state, defaults, topic.name, requested, may_resize=may_resize)
             except KafkaError as error:
                 result.error_code = error.code
                 if error.code is not ErrorCode.NO_REASSIGNMENT_IN_PROGRESS:
@@ -95,7 +97,12 @@ def alter_partition_reassignments(
 
 
 def _reassign(
-    state: ControllerState, name: str, requested: ReassignablePartition, *, may_resize: bool
+    state: ControllerState,
+    defaults: TopicSettings,
+    name: str,
+    requested: ReassignablePartition,
+    *,
+    may_resize: bool,
 ) -> PartitionChangeRecord | None:
     """Return the record that starts or cancels a reassignment, or None if nothing changes."""
     index = requested.partition_index
@@ -105,8 +112,9 @@ def _reassign(
     partition = topic.partitions.get(index)
     if partition is None:
         raise _unknown(f"Unable to find partition {name}:{index}.")
+    rules = state.partition_rules(topic, defaults)
     if requested.replicas is None:
-        return _cancel(state, topic, index, partition)
+        return _cancel(state, rules, topic, index, partition)
     check_assignment(state, requested.replicas, None)
     size = target_replication_factor(partition)
     if not may_resize and len(requested.replicas) != size:
@@ -116,11 +124,15 @@ def _reassign(
         )
     target = PartitionTarget(partition)
     target.replicas, target.adding, target.removing = plan(partition, requested.replicas)
-    return _change(state, topic, index, target, Election.ONLINE)
+    return _change(state, rules, topic, index, target, Election.ONLINE)
 
 
 def _cancel(
-    state: ControllerState, topic: TopicImage, index: int, partition: PartitionImage
+    state: ControllerState,
+    rules: PartitionRules,
+    topic: TopicImage,
+    index: int,
+    partition: PartitionImage,
 ) -> PartitionChangeRecord | None:
     """Return the record that restores the replicas that a partition had before its reassignment.
 
@@ -138,7 +150,6 @@ def _cancel(
             "Invalid replica assignment: addingReplicas contains all replicas."
         )
     if not target.isr:
-        rules = state.partition_rules(topic, state.topic_defaults())
         if not rules.unclean:
             raise invalid_assignment(
                 f"Unable to revert partition assignment for {topic.name}:{index} because it would "
@@ -146,11 +157,12 @@ def _cancel(
             )
         if not rules.elr:
             target.isr = target.replicas[:1]  # Without ELR, an ISR must never be empty.
-    return _change(state, topic, index, target, None)
+    return _change(state, rules, topic, index, target, None)
 
 
 def _change(
     state: ControllerState,
+    rules: PartitionRules,
     topic: TopicImage,
     index: int,
     target: PartitionTarget,
@@ -169,7 +181,7 @@ def _change(
         index,
         target,
         may_lead=lambda replica: may_lead(state, partition, replica),
-        rules=state.partition_rules(topic, state.topic_defaults()),
+        rules=rules,
         election=election,
     )
 
