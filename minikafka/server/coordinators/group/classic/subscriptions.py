@@ -21,26 +21,24 @@ from minikafka.protocol.messages.consumer_protocol_subscription import (
 
 _VERSION = Struct(">h")
 _HIGHEST_KNOWN = 3
+_LENGTH_BYTES = 4
 _MAX_ELEMENTS = 200_000
 """A subscription or an assignment with more topics and partitions is treated as malformed."""
 
 
-def read_subscription(
-    metadata: bytes, version: int | None = None
-) -> ConsumerProtocolSubscription | None:
+def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription | None:
     """Decode the consumer subscription in a member's JoinGroup metadata. Return None if it is
-    malformed. `version` overrides the version that the subscription declares.
+    malformed.
     """
     try:
-        known = _version(metadata) if version is None else version
-        if known < 0:
-            return None
-        subscription, _ = limited_decoder(ConsumerProtocolSubscription, known, _MAX_ELEMENTS)(
-            metadata, 2
-        )
+        known = _version(metadata)
+        return None if known < 0 else _decode_subscription(metadata, known)[0]
     except (error, ProtocolError):
         return None
-    return subscription
+
+
+def _decode_subscription(metadata: bytes, version: int) -> tuple[ConsumerProtocolSubscription, int]:
+    return limited_decoder(ConsumerProtocolSubscription, version, _MAX_ELEMENTS)(metadata, 2)
 
 
 def _version(data: bytes) -> int:
@@ -50,17 +48,25 @@ def _version(data: bytes) -> int:
 
 def subscribed_topics(metadatas: Iterable[bytes]) -> frozenset[str] | None:
     """Return all topics that the given encoded consumer subscriptions name, or None if any
-    subscription is malformed.
+    subscription is malformed or if their differing lists together have too many topics.
 
     Like Kafka, this reads only the fields of version 0, whichever version a subscription declares.
     Some clients, such as @platformatic/kafka, omit the later fields.
     """
     topics: set[str] = set()
+    decoded_count, last_list = 0, b""
     for metadata in metadatas:
-        subscription = read_subscription(metadata, version=0)
-        if subscription is None:
+        if last_list and metadata.startswith(last_list, 2):
+            continue  # Members usually differ only in what follows their list of topics.
+        try:
+            subscription, end = _decode_subscription(metadata, 0)
+        except ProtocolError:
+            return None
+        decoded_count += len(subscription.topics)
+        if decoded_count > _MAX_ELEMENTS:
             return None
         topics.update(subscription.topics)
+        last_list = metadata[2 : end - len(subscription.user_data or b"") - _LENGTH_BYTES]
     return frozenset(topics)
 
 
