@@ -1,6 +1,7 @@
 """Host names that resolve slowly, hang, or lead to another node for a while."""
 
 import asyncio
+from contextlib import closing
 from math import inf
 
 import pytest
@@ -12,6 +13,12 @@ from minikafka.channel.identity import ExpectedNode, IdentityCheck
 from minikafka.doctor.observations import Address
 from minikafka.doctor.observing.controllers import observe_controller_addresses
 from minikafka.doctor.observing.probes import as_client
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.create_topics import (
+    CreatableTopic,
+    CreateTopicsRequest,
+    CreateTopicsResponse,
+)
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka.server.api.connection import api_versions
 from minikafka.server.raft_runtime.cluster_id import derived_cluster_id, find_cluster_id
@@ -29,12 +36,13 @@ class Names:
     """Replaces the answers of the name server, by the machine that asks and the name."""
 
     def __init__(self):
-        self.targets, self.delays_s = {}, {}
+        self.targets, self.delays_s, self.lookups = {}, {}, []
         self._loop = asyncio.get_running_loop()
         self._loop.getaddrinfo = self._getaddrinfo
 
     async def _getaddrinfo(self, host, port, **_):
         key = self._loop.current.machine.name, host
+        self.lookups.append(key)
         if (delay_s := self.delays_s.get(host, 0)) == inf:
             await self._loop.create_future()
         await asyncio.sleep(delay_s)
@@ -100,6 +108,48 @@ async def test_brokers_abandon_a_name_that_no_longer_leads_to_the_controller(wor
     names.targets = dict.fromkeys(others, "b1") if refuses else {}
     async with Admin(world.bootstrap) as admin, asyncio.timeout(5):
         await admin.create_topic(NewTopic("new", 1, 1))
+
+
+async def restart_with_alias(broker, names):
+    """Give broker 1 another name for the only voter than the voter advertises."""
+    names.targets["b1", "alias"] = "c1"
+    broker.crash(power=False)
+    broker.configure({"controller.quorum.voters": "11@alias:9093"})
+    broker.start()
+    await until_serving([broker])
+
+
+async def create_through(host, topic):
+    new = CreatableTopic(name=topic, num_partitions=1, replication_factor=1)
+    request = CreateTopicsRequest(topics=[new], timeout_ms=5000)
+    with closing(await connector.open_channel(host, 9092, client_id=None, timeout_s=1)) as channel:
+        return (await channel.call(request, CreateTopicsResponse, 10)).topics[0].error_code
+
+
+@simulated("1+3")
+async def test_broker_settles_on_one_address_after_a_configured_name_is_repointed(world):
+    """The fetch responses on a connection that has outlived the name say nothing about the name."""
+    names = Names()
+    await restart_with_alias(world.nodes[1], names)
+    names.targets["b1", "alias"] = "b2"
+    for number in range(6):
+        if number == 3:
+            names.lookups.clear()
+        assert await create_through("b1", f"t{number}") == ErrorCode.NONE
+        await asyncio.sleep(1)
+    assert [host for asker, host in names.lookups if asker == "b1"] == []
+
+
+@simulated("1+3")
+async def test_broker_follows_the_metadata_log_while_no_name_leads_to_the_controller(world):
+    """The failure of a new connection is no reason to give up the one that still works."""
+    names = Names()
+    await restart_with_alias(world.nodes[1], names)
+    names.targets = {("b1", "alias"): "b2", ("b1", "c1"): "b2"}
+    assert await create_through("b1", "lost") == ErrorCode.REQUEST_TIMED_OUT
+    assert await create_through("b2", "new") == ErrorCode.NONE
+    await asyncio.sleep(1)
+    assert "new" in world.nodes[1].broker.quorum.image.topics
 
 
 @pytest.mark.parametrize("replicas", [(1, 2), (1, 2, 3)], ids=["no replica", "a follower"])

@@ -103,6 +103,10 @@ class AddressBook:
         configured = {*static, *self._bootstrap_servers.values()} - {None}
         return address in configured or not configured
 
+    def has_failed(self, node_id: int, address: Address | None) -> bool:
+        """Return whether a known address of the node has failed since it last worked."""
+        return address in self._of(node_id).failures
+
     def is_missing(self, node_id: int) -> bool:
         """Return whether every known address of the node has failed."""
         failures = self._of(node_id).failures

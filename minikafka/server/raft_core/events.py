@@ -70,7 +70,7 @@ class RequestReceived:
 
 class ResponseReceived:
     """Notifies the Raft state machine that node `node_id` has responded to a request that this
-    node sent to `address`.
+    node sent to `address`. That is None if the address may no longer lead to the responding node.
     """
 
     __slots__ = ("address", "node_id", "request", "response")

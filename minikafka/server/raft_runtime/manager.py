@@ -182,7 +182,8 @@ class RaftManager:
         The Raft requests may never notice that a host name has changed its meaning, because their
         connection stays open.
         """
-        self._node.addresses.failed(node_id, address)
+        assert self._driver is not None, "the quorum must be started first"
+        self._driver.address_failed(node_id, address)
 
     @property
     def log_end_offset(self) -> int:

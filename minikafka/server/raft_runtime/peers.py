@@ -84,11 +84,12 @@ class QuorumPeers:
         """Send a Raft request to another node, connecting first if necessary. The response or
         failure is later passed to the `on_outcome` callback.
         """
-        address = self._address_of(node_id)
+        peers = self._peers.setdefault(node_id, {})
+        kept = (peer.address for peer in peers.values() if peer.is_kept and peer.is_open)
+        address = next(kept, None) or self._address_of(node_id)
         if address is None:
             self._fail_soon(node_id, message)
             return
-        peers = self._peers.setdefault(node_id, {})
         peer = peers.get(address) or _Peer(node_id, address)
         if len(peers) > 1 or address not in peers:
             for other in list(peers.values()):
@@ -108,6 +109,15 @@ class QuorumPeers:
         if not peer.is_connecting:
             peer.is_connecting = True
             self._scope.spawn(self._connect(peer), f"connect to node {node_id}")
+
+    def keep(self, node_id: int, address: tuple[str, int]) -> None:
+        """Keep using an open connection to an address at which new connections fail.
+
+        No other address may work either, so the connection stays until a request on it fails. Its
+        responses no longer count in favor of the address.
+        """
+        if (peer := self._peers.get(node_id, {}).get(address)) is not None:
+            peer.is_kept = True
 
     def _stop_waiting(self, peer: _Peer) -> None:
         peer.has_slow_lookup = True
@@ -182,7 +192,7 @@ class QuorumPeers:
             for message in waiting:
                 self._report(RequestFailed(peer.node_id, message))
             return
-        peer.channel = channel
+        peer.channel, peer.is_kept = channel, False
         for message in waiting:
             self._submit(peer, channel, message)
 
@@ -210,7 +220,9 @@ class QuorumPeers:
                 self._traffic.responses += 1
                 self._traffic.response_bytes += len(frame) - position
                 response = read(frame, position)[0]
-                self._report(ResponseReceived(peer.node_id, message, response, peer.address))
+                peer.is_kept = peer.is_kept and not error_of(response)
+                address = None if peer.is_kept else peer.address
+                self._report(ResponseReceived(peer.node_id, message, response, address))
                 channel.check_identity(response)
                 if channel.closed is not None:
                     self.failures[peer.node_id] = str(channel.closed)
@@ -233,6 +245,7 @@ class _Peer:
         "has_slow_lookup",
         "is_closed",
         "is_connecting",
+        "is_kept",
         "node_id",
         "timer",
         "waiting",
@@ -244,7 +257,7 @@ class _Peer:
         self.channel: Channel | None = None
         self.waiting: list[Message] = []
         self.timer: asyncio.TimerHandle | None = None
-        self.is_connecting = self.has_slow_lookup = self.is_closed = False
+        self.is_connecting = self.has_slow_lookup = self.is_closed = self.is_kept = False
 
     @property
     def is_open(self) -> bool:
