@@ -152,6 +152,28 @@ async def test_broker_follows_the_metadata_log_while_no_name_leads_to_the_contro
     assert "new" in world.nodes[1].broker.quorum.image.topics
 
 
+@simulated("3+3")
+async def test_port_that_a_controller_has_given_to_another_listener_is_not_used(world):
+    """A follower in a static quorum makes its endpoints known only by its registration."""
+    follower = next(node for node in world.nodes[:3] if not node.broker.quorum.is_leader)
+    host, node_id = follower.host, follower.settings.node_id
+    listeners = f"CONTROLLER://{host}:9099,OTHER://{host}:9093"
+    protocols = "CONTROLLER:PLAINTEXT,OTHER:PLAINTEXT,PLAINTEXT:PLAINTEXT"
+    follower.crash(power=False)
+    follower.configure(
+        {
+            "listeners": listeners,
+            "advertised.listeners": listeners,
+            "controller.listener.names": "CONTROLLER,OTHER",
+            "listener.security.protocol.map": protocols,
+        }
+    )
+    follower.start()
+    await asyncio.sleep(5)
+    others = [node.broker.quorum.node for node in world.nodes if node is not follower]
+    assert {node.address_of(node_id) for node in others} == {(host, 9099)}
+
+
 @pytest.mark.parametrize("replicas", [(1, 2), (1, 2, 3)], ids=["no replica", "a follower"])
 @simulated(3, SHORT_LAG)
 async def test_follower_at_the_wrong_broker_returns_to_the_isr(world, ids, caplog, replicas):

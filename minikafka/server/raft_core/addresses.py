@@ -4,6 +4,9 @@ Every source of addresses can be out of date, and the record that corrects the v
 fetched from the leader. No source therefore outranks another for long: an address that fails moves
 behind all the others. Addresses only say where to connect. Votes and commits count by the
 identities in the voter set.
+
+An address that is known to belong to another listener is not used, because that listener would
+receive the credentials of this one.
 """
 
 from __future__ import annotations
@@ -39,18 +42,32 @@ class _Learned:
 
     Attributes:
         announced: The endpoints in the node's latest BeginQuorumEpoch request.
+        stored: The node's endpoints in the voter set, as of the last time that they were read.
+        newest: The endpoints that were announced, registered or stored last.
         reported: The address that the latest response to name this node as the leader gave for it.
         found: A bootstrap server that has proved to be this node.
         failures: The addresses that have failed, each with the number of its latest failure.
     """
 
-    __slots__ = ("announced", "failures", "found", "reported")
+    __slots__ = ("announced", "failures", "found", "newest", "reported", "stored")
 
     def __init__(self) -> None:
         self.announced: Sequence[VoterEndpoint] = ()
+        self.stored: Sequence[VoterEndpoint] = ()
+        self.newest: Sequence[VoterEndpoint] = ()
         self.reported: Address | None = None
         self.found: Address | None = None
         self.failures: dict[Address, int] = {}
+
+    def gives_to_another(self, address: Address | None, listener_name: str) -> bool:
+        """Return whether the newest endpoints that contain `address` give it to another listener.
+
+        That also catches minikafka 0.5.0, which reports a leader's first endpoint on any listener.
+        """
+        for endpoints in (self.newest, self.stored, self.announced):
+            if names := [name for name, host, port in endpoints if (host, port) == address]:
+                return listener_name not in names
+        return False
 
 
 class AddressBook:
@@ -66,6 +83,8 @@ class AddressBook:
         self._bootstrap_servers = {
             -2 - index: address for index, address in enumerate(configured.bootstrap_servers)
         }
+        static = (address_on(voter.endpoints, self.listener_name) for voter in configured.voters)
+        self._configured = {*static, *configured.bootstrap_servers} - {None}
         self._learned: dict[int, _Learned] = {}
         self._failure_numbers = count(1)
 
@@ -81,27 +100,41 @@ class AddressBook:
         return min(candidates, key=lambda address: failures.get(address, 0), default=None)
 
     def _candidates(self, node_id: int, listener_name: str) -> list[Address]:
-        learned, stored = self._of(node_id), self._history.voters.endpoints_of(node_id)
-        found = [address_on(stored, listener_name), address_on(learned.announced, listener_name)]
+        learned = self._of(node_id)
+        found = [address_on(each, listener_name) for each in (learned.stored, learned.announced)]
         if listener_name == self.listener_name:
-            # A response does not name the listener, and minikafka 0.5.0 reports the leader's first
-            # endpoint on every listener. That endpoint must not get this listener's credentials.
-            if all(learned.reported != each[1:] for each in (*stored, *learned.announced)):
-                found.append(learned.reported)
             static = self._static_voters.endpoints_of(node_id)
-            found += [address_on(static, listener_name), learned.found]
-        return [address for address in found if address is not None]
+            found += [learned.reported, address_on(static, listener_name), learned.found]
+        if any(learned.gives_to_another(address, listener_name) for address in found):
+            found.insert(0, address_on(learned.newest, listener_name))
+        known = (address for address in found if address is not None)
+        return [each for each in known if not self._is_barred(node_id, each, listener_name)]
+
+    def _is_barred(self, node_id: int, address: Address, listener_name: str) -> bool:
+        """Return whether `address` is known to belong to another listener of the node.
+
+        The settings may be newer than all that is known of the node. An address that they name
+        therefore gets its turn if the node cannot be reached at its newest address.
+        """
+        learned = self._of(node_id)
+        if not learned.gives_to_another(address, listener_name):
+            return False
+        if listener_name != self.listener_name or address not in self._configured:
+            return True
+        newest = address_on(learned.newest, listener_name)
+        return newest is not None and newest not in learned.failures
 
     def _of(self, node_id: int) -> _Learned:
         if node_id not in self._learned:
             self._learned[node_id] = _Learned()
-        return self._learned[node_id]
+        learned, stored = self._learned[node_id], self._history.voters.endpoints_of(node_id)
+        if set(stored) != set(learned.stored):
+            learned.stored = learned.newest = stored
+        return learned
 
     def is_configured(self, address: Address | None) -> bool:
         """Return whether the settings name `address`, or name no controller at all."""
-        static = (address_on(voter.endpoints, self.listener_name) for voter in self._static_voters)
-        configured = {*static, *self._bootstrap_servers.values()} - {None}
-        return address in configured or not configured
+        return address in self._configured or not self._configured
 
     def has_failed(self, node_id: int, address: Address | None) -> bool:
         """Return whether a known address of the node has failed since it last worked."""
@@ -115,8 +148,14 @@ class AddressBook:
     def unidentified_servers(self, voter_ids: Sequence[int]) -> list[int]:
         """Return the ids of the bootstrap servers that are not the working address of a voter."""
         working = (n for n in voter_ids if not self.is_missing(n))
-        taken = {self.find(node_id, self.listener_name) for node_id in working}
-        return [n for n, address in self._bootstrap_servers.items() if address not in taken]
+        name = self.listener_name
+        taken = {self.find(node_id, name) for node_id in working}
+        return [
+            server_id
+            for server_id, address in self._bootstrap_servers.items()
+            if address not in taken
+            and not any(self._is_barred(n, address, name) for n in voter_ids)
+        ]
 
     def contact_ids(self, own_id: int) -> list[int]:
         """Return the other voters and the bootstrap servers, which a node asks for the leader."""
@@ -137,6 +176,12 @@ class AddressBook:
     def announced(self, node_id: int, endpoints: Sequence[VoterEndpoint]) -> None:
         """Remember the endpoints that a leader has announced for itself."""
         self._of(node_id).announced = endpoints
+        self.registered(node_id, endpoints)
+
+    def registered(self, node_id: int, endpoints: Sequence[VoterEndpoint]) -> None:
+        """Remember which listener has which address in a controller's running process."""
+        learned = self._of(node_id)
+        learned.newest = endpoints or learned.newest
 
     def reported(self, node_id: int, address: Address) -> None:
         """Remember the address that a response has given for the leader."""

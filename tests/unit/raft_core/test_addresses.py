@@ -224,6 +224,49 @@ def test_reported_address_of_another_listener_is_never_used() -> None:
     assert book.find(1, "SECURE") is None
 
 
+OLD, NEW = ("h", 1), ("h", 2)
+BEFORE_SWAP = [("SECURE", *OLD), ("OTHER", *NEW)]
+AFTER_SWAP = [("SECURE", *NEW), ("OTHER", *OLD)]
+
+
+def turns(book: AddressBook) -> list[Any]:
+    """Return the addresses of node 1 that four failing attempts use."""
+    addresses = []
+    for _ in range(4):
+        addresses.append(address := book.find(1, "SECURE"))
+        if address is not None:
+            book.failed(1, address)
+    return addresses
+
+
+@pytest.mark.parametrize("learn", [AddressBook.announced, AddressBook.registered])
+def test_stored_address_that_now_belongs_to_another_listener_is_not_used(learn: Any) -> None:
+    book = book_with(*BEFORE_SWAP)
+    book.reported(1, OLD)
+    learn(book, 1, AFTER_SWAP)
+    assert turns(book) == [NEW] * 4
+    assert book.find(1, "OTHER") == OLD
+    learn(book, 1, [("OTHER", *OLD)])
+    assert OLD not in turns(book)
+
+
+def test_newer_voter_set_outdates_an_announcement() -> None:
+    history = VoterSetHistory(VoterSet([Voter(1, endpoints=BEFORE_SWAP)]), 1)
+    book = AddressBook(QuorumAddresses("SECURE"), history)
+    book.announced(1, BEFORE_SWAP)
+    history.add(5, VoterSet([Voter(1, endpoints=AFTER_SWAP)]), None)
+    assert turns(book) == [NEW] * 4
+
+
+def test_configured_address_of_another_listener_is_only_the_last_resort() -> None:
+    """The ports may have been swapped back, which only the settings can show."""
+    history = VoterSetHistory(VoterSet([Voter(1, endpoints=BEFORE_SWAP)]), 1)
+    book = AddressBook(QuorumAddresses("SECURE", bootstrap_servers=[OLD]), history)
+    book.announced(1, AFTER_SWAP)
+    assert [book.find(n, "SECURE") for n in book.contact_ids(0)] == [NEW]
+    assert turns(book) == [NEW, OLD, NEW, OLD]
+
+
 def test_name_for_several_nodes_does_not_replace_a_working_address() -> None:
     book, own, shared = book_with(("SECURE", "own", 1)), ("own", 1), ("shared", 1)
     book.failed(1, own)
