@@ -133,7 +133,7 @@ class RaftDriver:
         self._request_timeout_s = request_timeout_s
         self._connected_peers: QuorumPeers | None = None
         self.request_handler = RaftRequestHandler(cluster_id, node, log, self.enqueue)
-        self._history = HistoryCheck(node, log, lambda to, request: self._peers.send(to, request))
+        self._history = HistoryCheck(node, log, lambda to, request: self.peers.send(to, request))
         read_ahead = ReadAhead(
             node=node,
             log=log,
@@ -141,7 +141,7 @@ class RaftDriver:
             history=self._history,
             cluster_id=cluster_id,
             timeout_s=request_timeout_s,
-            connect=lambda node_id: self._peers.open(node_id),  # `_peers` is lazy.
+            connect=lambda node_id: self.peers.open(node_id),  # `peers` is lazy.
             require_supported=self._require_supported,
             failing_on_conflict=self._failing_on_conflict,
             publish=on_load,
@@ -214,15 +214,8 @@ class RaftDriver:
         address = self._node.address_of(node_id)
         if address is None:
             return f"{name} has no known address"
-        failure = self._peers.failures.get(node_id, "no response yet") or "responding"
+        failure = self.peers.failures.get(node_id, "no response yet") or "responding"
         return f"{name} at {address[0]}:{address[1]} ({failure})"
-
-    def address_failed(self, node_id: int, address: tuple[str, int]) -> None:
-        """Record that a new connection to a controller has failed outside the Raft client."""
-        self._node.addresses.failed(node_id, address)
-        # A bootstrap server is forgotten instead, and only Raft requests can find the next one.
-        if self._node.addresses.has_failed(node_id, address):
-            self._peers.keep(node_id, address)
 
     # -- events -----------------------------------------------------------------------------------
 
@@ -316,7 +309,7 @@ class RaftDriver:
         self._execute(self._node.step(event, int(self._loop.time() * 1000)))
 
     @property
-    def _peers(self) -> QuorumPeers:
+    def peers(self) -> QuorumPeers:
         """The connections to the other nodes. They are created on first use, because a sole voter
         needs none.
         """
@@ -350,7 +343,7 @@ class RaftDriver:
             if isinstance(send, Request):
                 self._history.send(send.node_id, send.message)
             elif isinstance(send, ProbeVoter):
-                self._peers.probe(send)
+                self.peers.probe(send)
             else:
                 self.request_handler.complete(send)
         self._schedule_timer(effects.timer_at_ms)

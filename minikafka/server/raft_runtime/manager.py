@@ -35,6 +35,7 @@ from minikafka.server.raft_runtime.description import describe_quorum
 from minikafka.server.raft_runtime.driver import RaftDriver
 from minikafka.server.raft_runtime.loading import load_node
 from minikafka.server.raft_runtime.log import RaftLog
+from minikafka.server.raft_runtime.registrations import RegistrationWatcher
 from minikafka.server.raft_runtime.replay import MetadataReplay
 from minikafka.server.raft_runtime.snapshots import MetadataSnapshots
 from minikafka.server.raft_runtime.traffic import QuorumTraffic
@@ -50,7 +51,6 @@ if TYPE_CHECKING:
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.tasks import Scope
     from minikafka.server.controller_core.controller import ClusterController
-    from minikafka.server.metadata.broker_image import ControllerImage
     from minikafka.server.metadata.delta import MetadataDelta
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.metadata.record_types import MetadataRecord
@@ -130,7 +130,6 @@ class RaftManager:
         self.on_leader_change: Callable[[LeaderChange], None] = self._leader_changed.append
         self.traffic = QuorumTraffic()
         self._leader: tuple[int, int, Address | None] = (-1, -1, None)
-        self._registrations: dict[int, ControllerImage] = {}
         self._has_seen_commit = False
         self.has_joined = asyncio.Event()
         self._waiting: CommitQueue[asyncio.Future[None]] = CommitQueue()
@@ -185,7 +184,10 @@ class RaftManager:
         connection stays open.
         """
         assert self._driver is not None, "the quorum must be started first"
-        self._driver.address_failed(node_id, address)
+        self._node.addresses.failed(node_id, address)
+        # A bootstrap server is forgotten instead, and only Raft requests can find the next one.
+        if self._node.addresses.has_failed(node_id, address):
+            self._driver.peers.keep(node_id, address)
 
     @property
     def log_end_offset(self) -> int:
@@ -253,6 +255,7 @@ class RaftManager:
             on_end=self._ended,
         )
         self._wait = LeaderWaitLogger(self._node, driver.describe_peer)
+        self.on_publish(RegistrationWatcher(self._node.addresses, self.has_caught_up).publish)
         driver.start()
         snapshots = self._snapshots = MetadataSnapshots(
             settings=self._settings,
@@ -407,8 +410,6 @@ class RaftManager:
         if not self._has_seen_commit:
             self._has_seen_commit = True
             self._log.committed.forget_conflict()
-        if self.image.controllers != self._registrations:
-            self._note_registrations()
         if METADATA_VERSION in self.image.features and self.has_caught_up():
             self.has_joined.set()
         for callback in self._published:
@@ -416,17 +417,6 @@ class RaftManager:
         for waiter in self._waiting.take_committed(self.image.offset + 1):
             if not waiter.done():
                 waiter.set_result(None)
-
-    def _note_registrations(self) -> None:
-        """Pass new controller registrations to the address book.
-
-        Those from before this node's start may be older than its settings, so they are left out.
-        """
-        known, self._registrations = self._registrations, dict(self.image.controllers)
-        for node_id, registration in self._registrations.items():
-            if self.has_joined.is_set() and registration != known.get(node_id):
-                endpoints = [(each.name, each.host, each.port) for each in registration.endpoints]
-                self._node.addresses.registered(node_id, endpoints)
 
     def _ended(self) -> None:
         self._wait.close()
