@@ -96,14 +96,18 @@ def with_later_checkpoints(node: BrokerNode, files: Files) -> Files:
 
 
 def delete_below(world: World, node: BrokerNode, name: str, offset: int) -> int:
-    """Delete the segments that end at or before `offset`. Return the new first offset, or 0."""
+    """Delete the segments that end at or before `offset`. Return the new first offset, or 0.
+
+    The inventory often goes too, as with `find -mtime`.
+    """
     directory, mount = node.partition_dir(name), node.disk.mount()
     bases = [base for base, _ in segments(node.disk, directory) if base <= offset]
     if len(bases) < 2:
         return 0
     world.log_event(f"{node.machine.name} loses the files below offset {bases[-1]} in {directory}")
+    hidden = ".segments-" if world.loop.stream("inventory").random() < 0.5 else ()
     for file in mount.listdir(directory):
-        if file[:20].isdigit() and int(file[:20]) < bases[-1]:
+        if file.startswith(hidden) or (file[:20].isdigit() and int(file[:20]) < bases[-1]):
             mount.unlink(f"{directory}/{file}")
     mount.fsync_dir_now(directory)
     return bases[-1]

@@ -157,18 +157,85 @@ async def test_second_inventory_does_not_turn_retention_into_a_loss(node):
     assert [name for name in node.disk.listdir("/d/t-0") if name[0] == "."] == [".segments-1-2"]
 
 
-async def test_retention_without_space_is_not_taken_for_a_loss_after_a_crash(node):
+async def two_segments():
+    node = Node()
     node.replicate(0)
     node.log.roll(NOW_MS)
     node.replicate(1)
     await node.checkpoint()
-    node.device.faults += [Fault(each, "/", ENOSPC, 0, None) for each in ("create", "rename")]
+    return node
+
+
+async def crashed_after_retention(*refused):
+    node = await two_segments()
+    node.device.faults += [Fault(each, "/", ENOSPC, 0, None) for each in refused]
     node.log.advance_log_start(1)
     assert node.log.delete_old_segments(NOW_MS, 2) == 1
     node.device.heal()
     await node.stop(clean=False)
+    return node
+
+
+@pytest.mark.parametrize("refused", ["create", "rename"])
+async def test_retention_without_space_is_not_taken_for_a_loss_after_a_crash(refused):
+    node = await crashed_after_retention(refused, "append")
     node.start()
     assert (node.log.log_start_offset, node.log.damage) == (1, "")
+
+
+@pytest.mark.parametrize("is_only_copy", [True, False])
+async def test_retention_that_can_only_unlink_leaves_the_same_files_as_an_operator(is_only_copy):
+    def files(node):
+        paths = [f"/d/{name}" for name in node.disk.listdir("/d") if name != "t-0"]
+        paths += [f"/d/t-0/{name}" for name in node.names("")]
+        return {path: node.disk.read_bytes(path) for path in paths}
+
+    node, other = await crashed_after_retention("create", "rename", "append"), await two_segments()
+    await other.stop(clean=False)
+    other.remove_segment(0)
+    other.disk.unlink("/d/t-0/.segments-0-2")
+    assert files(node) == files(other)
+    node.start(is_only_copy=is_only_copy)
+    assert (node.log.log_start_offset, node.names("lost")) == (int(is_only_copy), [])
+    node.log.advance_log_start(1)  # A follower adopts the start offset of its leader.
+    assert not node.log.damage
+
+
+@pytest.mark.parametrize("clean", [True, False])
+@pytest.mark.parametrize("removed", [[0], [0, 1]])
+async def test_start_offset_stays_if_the_inventory_is_deleted_with_the_segments(removed, clean):
+    node = await two_segments()
+    await node.stop(clean=clean)
+    for base_offset in removed:
+        node.remove_segment(base_offset)
+    node.disk.unlink("/d/t-0/.segments-0-2")
+    for _ in range(2):
+        node.start()
+        assert node.log.damage.endswith(f"offsets 0 to {removed[-1]} are missing")
+        assert (node.log.log_start_offset, node.log.log_end_offset) == (0, 2)
+        await node.stop(clean=clean)
+
+
+@pytest.mark.parametrize("writer", ["this release", "Kafka"])
+async def test_retention_is_no_loss_if_only_the_inventory_is_missing(writer):
+    node = await crashed_after_retention()
+    if writer == "Kafka":  # It was killed before it had checkpointed the new start offset.
+        node.disk.replace(f"/d/{RECOVERY_POINTS}", b"0\n1\nt 0 2\n")
+    else:
+        node.start()
+        await node.stop(clean=True)
+    node.disk.unlink("/d/t-0/.segments-1-1")
+    node.start()
+    assert (node.log.log_start_offset, node.log.damage) == (1, "")
+
+
+async def test_empty_log_that_has_restarted_at_a_higher_offset_has_lost_nothing():
+    node = await two_segments()
+    await node.directory.truncate_log_fully("t", 0, 9)
+    await node.checkpoint()
+    await node.stop(clean=False)
+    node.start()
+    assert (node.log.log_start_offset, node.log.damage) == (9, "")
 
 
 async def test_torn_write_after_a_truncation_inside_a_gap_is_not_damage(node):

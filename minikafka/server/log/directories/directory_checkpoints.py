@@ -92,8 +92,9 @@ class DirectoryCheckpoints:
         """Return what a log that is about to be opened must contain, or None if that is unknown."""
         if not self.is_trusted(key):
             return None
-        flushed_end = self.offsets_of(key).recovery_point
-        return Expectations(flushed_end, is_only_copy, has_verified_start=not self.has_lost_starts)
+        saved = self.offsets_of(key)
+        start_offset = None if self.has_lost_starts else saved.log_start_offset
+        return Expectations(saved.recovery_point, is_only_copy, start_offset=start_offset)
 
     @property
     def high_watermarks(self) -> Mapping[TopicPartition, int]:

@@ -99,10 +99,14 @@ def _settle_files(
         gaps = _gaps(disk, directory, names, options)
         yield from set_aside_stale_segments(disk, directory, names, gaps, options.wall_ms)
     if expected is not None:
+        if not options.clean and (expected.is_only_copy or records_gaps):
+            # The start offset can predate a deletion by retention. It is still worth a false alarm
+            # if there is no inventory at all and other replicas could lose their copies.
+            expected = expected._replace(start_offset=None)
         expected = with_known_damage(names, expected._replace(records_gaps=records_gaps))
         if expected.is_only_copy:
-            start, clean = options.log_start_offset, options.clean
-            yield from skip_lost_start(disk, directory, names, expected, start, clean=clean)
+            yield from skip_lost_start(disk, directory, names, expected, options.log_start_offset)
+            expected = expected._replace(start_offset=None)  # The start may have moved.
             expected = yield from expect_lost_end(disk, directory, names, expected)
         restore_missing_segments(disk, directory, names, expected, options.wall_ms)
         options = options._replace(expected=expected, recovery_point=expected.flushed_end)

@@ -27,15 +27,15 @@ class Expectations(NamedTuple):
     All records below `flushed_end` were flushed. `is_only_copy` is true if the partition has no
     other replica. If `may_end_early` is true, recovery treats a last file that ends early like a
     torn tail, and `only_copy` then restores the offsets. `records_gaps` is true if the log has an
-    inventory, because a broker that writes one also records its gaps. `has_verified_start` is true
-    if the checksum of the start offsets is correct too.
+    inventory, because a broker that writes one also records its gaps. `start_offset` is the
+    checkpointed log start offset, or None if that checkpoint cannot be relied on.
     """
 
     flushed_end: int
     is_only_copy: bool = False
     may_end_early: bool = False
     records_gaps: bool = False
-    has_verified_start: bool = False
+    start_offset: int | None = None
 
 
 def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> list[str]:
@@ -43,10 +43,19 @@ def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> li
     logs = set(offsets_of(names, LOG_SUFFIX))
     limit = max([expected.flushed_end, *logs])
     missing = {at for at in offsets_of(names, INDEX_SUFFIX) if at < limit} - logs
-    listed = find_listed(names)
-    if listed is not None and listed.first_offset < min(logs | missing, default=limit):
-        missing.add(listed.first_offset)
+    first_offset = _first_offset(names, expected)
+    if first_offset is not None and first_offset < min(logs | missing, default=limit):
+        missing.add(first_offset)
     return [f"{base_offset:020d}{LOG_SUFFIX}" for base_offset in sorted(missing)]
+
+
+def _first_offset(names: dict[str, FileStatus], expected: Expectations) -> int | None:
+    """Return the offset that the first segment must contain, if that is known."""
+    if (listed := find_listed(names)) is not None:
+        return listed.first_offset
+    # The inventory may have been deleted with the segments. Only an empty log needs none.
+    start = expected.start_offset
+    return start if start is not None and start < expected.flushed_end else None
 
 
 def with_known_damage(names: dict[str, FileStatus], expected: Expectations) -> Expectations:

@@ -31,23 +31,13 @@ _LOG = logging.getLogger("minikafka.log")
 
 
 def skip_lost_start(
-    disk: Disk,
-    directory: str,
-    names: dict[str, FileStatus],
-    expected: Expectations,
-    start: int,
-    *,
-    clean: bool,
+    disk: Disk, directory: str, names: dict[str, FileStatus], expected: Expectations, start: int
 ) -> Steps[None]:
     """Remove the oldest segments if they are missing or emptied. `start` is the log start offset.
 
     Version 0.5.0 has recreated such segments as empty files, so that damage is healed too.
     """
-    sizes = _segment_sizes(names, expected)
-    # The inventory may be gone too. After a crash, `start` can predate a deletion by retention.
-    relies_on_start = clean and expected.has_verified_start and find_listed(names) is None
-    if not sizes or (relies_on_start and start < min(sizes)):
-        sizes = {start: 0} | sizes
+    sizes = _segment_sizes(names, expected) or {start: 0}
     gaps, lost = offsets_of(names, GAP_SUFFIX), range(0)
     for base, end in pairwise([*sizes, max([expected.flushed_end, *sizes])]):
         if end <= start:

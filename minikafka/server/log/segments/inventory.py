@@ -3,7 +3,7 @@
     .segments-1200-7    the first segment starts at offset 1200, and there are 7 segments
 
 The file is empty, and is renamed before the segments change. It is therefore as durable as their
-names, and needs no space and no flush. A log without the file makes no claim.
+names, and needs no space and no flush. Without it, the start relies on the checkpoints.
 """
 
 import re

@@ -303,12 +303,15 @@ class LogSegments:
         self._use([Segment(self._disk, self._directory, base_offset, 0, self.wall_ms)])
         self.pending.add(remove_derived_files)
         self.pending.add(partial(self._create_file, self.active))
+        self.pending.add(self.record_inventory)
 
     def delete_oldest(self, count: int) -> None:
         """Delete the `count` oldest segments, which must not include the active segment."""
         dropped, kept = self.all[:count], self.all[count:]
         self.pending.add(self.record_inventory)
         self._delete(dropped)
+        # If a shortage has removed the inventory, the deletion may have made room for a new one.
+        self.pending.add(self.record_inventory)
         self._use(kept)
 
     def replace(self, old: Sequence[Segment], cleaned: Segment) -> Segment:
