@@ -62,18 +62,26 @@ class LogRepair:
     handle. Without `expected`, missing data looks like a legitimate gap, as it does to the broker.
 
     `replacements` lists the stale segments, which `find_losses` leaves out. Finding them raises
-    `OSError` if a read fails.
+    `OSError` if a read fails. `find_losses` takes a batch that reaches into doubtful segments for
+    corrupt, so the caller must ask the operator first. With `is_restored`, they count as stale.
     """
 
     def __init__(
-        self, disk: Disk, directory: str, log_end_offset: int | None, expected: Expectations | None
+        self,
+        disk: Disk,
+        directory: str,
+        log_end_offset: int | None,
+        expected: Expectations | None,
+        *,
+        is_restored: bool = False,
     ) -> None:
         self._disk = disk
         self._directory = directory
         self._log_end_offset = log_end_offset
         self._names = names = list_files(disk, directory)
         self._gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
-        self.replacements = run_to_completion(find_replacements(disk, directory, names, self._gaps))
+        finding = find_replacements(disk, directory, names, self._gaps, is_restored)
+        self.replacements = run_to_completion(finding)
         # An interrupted compaction leaves a gap, which the next start fills with a `.swap` file.
         self._flushed_end, self._missing = 0, list[str]()
         if expected and not any(name.endswith(LOG_SUFFIX + SWAP_SUFFIX) for name in names):

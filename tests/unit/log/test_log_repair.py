@@ -14,6 +14,7 @@ import pytest
 from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
 
 from minikafka.cli.main import main
+from minikafka.records.batch import read_header
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import (
@@ -21,6 +22,7 @@ from minikafka.server.log.formats.checkpoints import (
     META_PROPERTIES,
     RECOVERY_POINTS,
 )
+from minikafka.server.log.formats.placeholders import placeholder
 
 SIZE = len(batch(3))
 FIRST, SECOND = f"{0:020d}.log", f"{12:020d}.log"
@@ -75,6 +77,45 @@ DAMAGE: dict[str, tuple[str, int, bytes, range]] = {
     "a whole segment": (FIRST, 0, b"\x02" * 4 * SIZE, range(12)),
     "the end of the log": (SECOND, 4 * SIZE - 3, b"!", range(21, 24)),
 }
+
+
+def overlapping_log(log_directory: Path, last: str) -> Path:
+    """Merge two of three segments as Kafka does, up to offset 6, and keep the stale second one."""
+    made = [batch(timestamp=NOW_MS + at * (last != "repeated")) for at in range(9)]
+    log = open_log(folder := log_directory / "t-0")
+    for offset, each in enumerate(made):
+        if offset in (4, 8):
+            log.roll(NOW_MS)
+        append(log, each)
+    log.close()
+    (log_directory / META_PROPERTIES).touch()
+    ending = placeholder(range(6, 7), read_header(made[6]).partition_leader_epoch)
+    (folder / FIRST).write_bytes(bytes(made[1]) + (ending if last == "empty" else bytes(made[6])))
+    if last == "newer than the stale copy":
+        (folder / f"{4:020d}.log").write_bytes(made[4])
+    for path in folder.glob("*index"):
+        path.unlink()
+    return folder
+
+
+@pytest.mark.parametrize("overlap", ["stale", "corrupt"])
+@pytest.mark.parametrize("last", ["empty", "repeated", "newer than the stale copy"])
+def test_ambiguous_overlap_is_left_to_the_operator(
+    tmp_path: Path, capfd: Capture, last: str, overlap: str
+) -> None:
+    folder = overlapping_log(tmp_path, last)
+    before = {path.name: path.read_bytes() for path in folder.iterdir()}
+    (found,) = repair(capfd, folder, "--yes", status=1)["ambiguousOverlaps"]
+    assert (found["file"], found["overlapped"]) == (f"{folder}/{FIRST}", f"{folder}/{4:020d}.log")
+    assert main(["storage", "repair", str(folder)]) == 1
+    assert "--overlap stale" in (output := capfd.readouterr().out)
+    assert "No damage" not in output
+    assert {path.name: path.read_bytes() for path in folder.iterdir()} == before
+    assert repair(capfd, folder, "--overlap", overlap)["repaired"]
+    kept = FIRST if overlap == "stale" else f"{4:020d}.log"
+    assert (folder / kept).read_bytes() == before[kept]
+    assert len(list(folder.glob("*.cut"))) == 1
+    assert not repair(capfd, folder)["repaired"]
 
 
 @pytest.mark.parametrize("what", DAMAGE)

@@ -103,6 +103,7 @@ async def test_one_wrong_offset_makes_no_segment_stale(wrong_offset):
     node.start()
     assert (node.log.segments.base_offsets, node.can_read(3)) == ([0, 4, 8, 12], False)
     await node.stop(clean=True)
+    assert not LogRepair(node.disk, "/d/t-0", 16, None).replacements  # Nothing is in doubt.
     assert repair(node) == [(3, 4)]
 
 

@@ -71,5 +71,11 @@ def _add_repair(repairing: ArgumentParser) -> None:
         action="store_true",
         help="report damage without repairing it, and exit with status 1 if there is any",
     )
+    repairing.add_argument(
+        "--overlap",
+        choices=("stale", "corrupt"),
+        help="decide what an ambiguous overlap of segments means: the later segments are stale, or "
+        "the overlapping batch is corrupt (default: leave the partition unchanged)",
+    )
     repairing.add_argument("-y", "--yes", action="store_true", help="do not ask for confirmation")
     repairing.add_argument("--json", action="store_true", help="print one JSON document")

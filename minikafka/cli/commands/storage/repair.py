@@ -32,30 +32,38 @@ from minikafka.server.log.repair import LogRepair, Loss
 _Found = tuple[FoundPartition, LogRepair, list[Loss]]
 
 _STALE_LINE = "{topic}-{partition}: {file} is stale, because it was merged into {coveredBy}\n"
+_AMBIGUOUS_LINES = """\
+{topic}-{partition}: left unchanged, because the last batch of {file} reaches into {overlapped}
+  If a backup was copied over an older one, the batch is intact. Pass --overlap stale to keep it
+  and set the overlapped segments aside. Otherwise, its offset is wrong. Pass --overlap corrupt to
+  skip it and keep those segments.
+"""
 
 
 def repair(paths: Sequence[str], options: Namespace) -> int:
     """Find the corrupt batches in the given log directories or partition directories, and change
     the logs so that readers skip those batches. Set stale segments aside. Nothing is changed with
-    `--dry-run`, or if the user declines.
+    `--dry-run`, or if the user declines. A log with an ambiguous overlap needs `--overlap`.
 
     Return exit status 1 if any damage remains. Raises ToolError, LogDirectoryError or OSError if a
     directory cannot be used.
     """
     with ExitStack() as stack:
         disk = stack.enter_context(closing(LocalDisk()))
-        found: list[_Found] = []
+        examined: list[_Found] = []
         for log_directory, names in _by_log_directory(paths).items():
             try:
                 stack.callback(disk.lock(f"{log_directory}/{LOCK_FILE}").release)
             except BlockingIOError:
                 raise ToolError(f"{log_directory} is in use; stop the node first") from None
-            found += _examine(disk, log_directory, names)
+            examined += _examine(disk, log_directory, names, options.overlap == "stale")
+        found, ambiguous = (examined, []) if options.overlap else _without_ambiguous(examined)
         losses = [_describe(partition, loss) for partition, _, own in found for loss in own]
         stale = [each for partition, log, _ in found for each in _describe_stale(partition, log)]
         output = sys.stderr if options.json else sys.stdout
         output.writelines(_STALE_LINE.format_map(each) for each in stale)
         output.writelines(f"{line}\n" for loss in losses for line in _lines(loss))
+        output.writelines(_AMBIGUOUS_LINES.format_map(each) for each in ambiguous)
         output.flush()
         has_faults = bool(losses or stale)
         is_repaired = has_faults and not options.dry_run and (not losses or _is_wanted(options))
@@ -63,16 +71,34 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
         if is_repaired or not (has_faults or options.dry_run):
             cleared_count = _apply(found, losses, stale)
     if options.json:
-        counts = {"partitions": len(found), "losses": losses, "repaired": is_repaired}
-        print_json(counts | ({"staleSegments": stale} if stale else {}))
+        counts = {"partitions": len(examined), "losses": losses, "repaired": is_repaired}
+        optional = {"staleSegments": stale, "ambiguousOverlaps": ambiguous}
+        print_json(counts | {name: each for name, each in optional.items() if each})
     elif is_repaired:
         sys.stdout.writelines(_summary(losses, stale))
-    else:
+    elif has_faults or not ambiguous:
         nothing = f"No damage was found. Partitions checked: {len(found)}."
         if cleared_count:
             nothing += f" Outdated .damaged files removed: {cleared_count}."
         sys.stdout.write("Nothing was changed.\n" if has_faults else f"{nothing}\n")
-    return OK if is_repaired or not has_faults else FAILED
+    return OK if (is_repaired or not has_faults) and not ambiguous else FAILED
+
+
+def _without_ambiguous(examined: list[_Found]) -> tuple[list[_Found], list[dict[str, Any]]]:
+    """Return the logs that need no decision, and a description of each overlap that needs one."""
+    ambiguous = [
+        {
+            "topic": partition.topic,
+            "partition": partition.partition,
+            "file": each.segment.files.path(LOG_SUFFIX),
+            "overlapped": each.doubtful[-1].files.path(LOG_SUFFIX),
+        }
+        for partition, log, _ in examined
+        for each in log.replacements
+        if each.doubtful
+    ]
+    clear = [each for each in examined if not any(r.doubtful for r in each[1].replacements)]
+    return clear, ambiguous
 
 
 def _apply(found: list[_Found], losses: list[dict[str, Any]], stale: list[dict[str, Any]]) -> int:
@@ -132,7 +158,9 @@ def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
     return wanted
 
 
-def _examine(disk: Disk, log_directory: str, names: set[str]) -> Iterator[_Found]:
+def _examine(
+    disk: Disk, log_directory: str, names: set[str], is_restored: bool
+) -> Iterator[_Found]:
     was_clean = disk.exists(f"{log_directory}/{CLEAN_SHUTDOWN}")
     checkpoints = DirectoryCheckpoints(disk, log_directory, {})
     # After a clean shutdown, each intact recovery point is the end offset of its log.
@@ -146,7 +174,7 @@ def _examine(disk: Disk, log_directory: str, names: set[str]) -> Iterator[_Found
         if names & {"", name}:
             key = partition.topic, partition.partition
             expected = checkpoints.expectations(key, is_only_copy=False)
-            log = LogRepair(disk, partition.path, ends.get(key), expected)
+            log = LogRepair(disk, partition.path, ends.get(key), expected, is_restored=is_restored)
             yield partition, log, log.find_losses()
 
 

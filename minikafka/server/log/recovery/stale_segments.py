@@ -3,6 +3,7 @@
 A backup that is copied over an older one keeps such segments beside their replacement, which
 reaches past their base offsets. A segment also seems to do that if the base offset of its last
 batch is wrong, which the CRC does not show. So that one offset alone never makes a segment stale.
+If the later segment neither confirms nor contradicts the offset, only the operator can decide.
 """
 
 import logging
@@ -30,12 +31,14 @@ _LOG = logging.getLogger("minikafka.log")
 
 class Replacement(NamedTuple):
     """A compacted segment and the stale ones that it covers. `is_intact` is false if the compacted
-    segment has corrupt batches or has lost its end.
+    segment has corrupt batches or has lost its end. The `doubtful` segments are stale too, unless
+    the base offset of the last batch is wrong.
     """
 
     segment: Segment
     stale: Sequence[Segment]
     is_intact: bool
+    doubtful: Sequence[Segment]
 
 
 class _Ending(NamedTuple):
@@ -52,9 +55,12 @@ class _Ending(NamedTuple):
 
 
 def find_replacements(
-    disk: Disk, directory: str, names: dict[str, FileStatus], gaps: Gaps
+    disk: Disk, directory: str, names: dict[str, FileStatus], gaps: Gaps, is_restored: bool = False
 ) -> Steps[list[Replacement]]:
-    """Return the segments that cover later ones. This reads the end of each sealed segment."""
+    """Return the segments that cover later ones. This reads the end of each sealed segment.
+
+    If `is_restored` is true, doubtful segments count as stale.
+    """
     segments, found, at = attach_segments(disk, directory, names), [], 0
     has_surplus = has_unlisted_segments(names, len(segments))
     while at + 1 < len(segments):
@@ -63,6 +69,9 @@ def find_replacements(
             if (yield from _may_reach_past(segment, segments[at].base_offset)) and (
                 replacement := (yield from _examine(segment, segments[at:], gaps, has_surplus))
             ):
+                if is_restored:
+                    stale = [*replacement.stale, *replacement.doubtful]
+                    replacement = replacement._replace(stale=stale, doubtful=())
                 found.append(replacement)
                 at += len(replacement.stale)
         finally:
@@ -127,14 +136,19 @@ def _examine(
         return None
     end, certain_end = ending.last.header.next_offset, ending.certain_end
     stale = [each for each in later if each.base_offset < end]
+    doubtful: list[Segment] = []
     if stale and stale[-1].base_offset >= certain_end:
+        is_sealed = stale[-1] is not later[-1]
         if any(each.base_offset == end for each in later):
             is_confirmed = yield from _confirms(stale[-1], segment, ending, has_surplus)
         else:  # Kafka's compaction drops the batches at the end of a segment too.
-            is_sealed = stale[-1] is not later[-1]
             is_confirmed = is_sealed and (yield from _has_original(stale[-1], segment, ending))
         if not is_confirmed:
+            if is_sealed and not (yield from _contradicts(stale[-1], segment, ending.last)):
+                doubtful = [each for each in stale if each.base_offset >= certain_end]
             stale = [each for each in stale if each.base_offset < certain_end]
+    if doubtful:
+        return Replacement(segment, stale, False, doubtful)
     if not stale:
         return None
     rest = later[len(stale) :]  # Compaction never replaces the active segment.
@@ -145,7 +159,7 @@ def _examine(
             if (yield from _may_reach_past(overlapped, end)):
                 stale.pop()
     is_intact = ending.is_intact and is_complete and end <= rest[0].base_offset
-    return Replacement(segment, stale, is_intact) if stale else None
+    return Replacement(segment, stale, is_intact, ()) if stale else None
 
 
 def _read_ending(segment: Segment) -> Steps[_Ending]:
@@ -196,12 +210,42 @@ def _has_original(stale: Segment, segment: Segment, ending: _Ending) -> Steps[bo
     if ending.is_repeated or not last.header.record_count:
         return False
     with closing(stale), suppress(CorruptRecordError, MissingExtraError):
-        for part in scan_with_pauses(stale.open_file().pread, 0, stale.size, stale.base_offset):
-            if isinstance(part, WholeBatch) and part.header.last_offset == last.header.last_offset:
-                is_same_sender = _sender(part) == _sender(last)
-                return is_same_sender and _records(segment, last) <= _records(stale, part)
-            yield
+        original = yield from _batch_reaching(stale, last.header.last_offset)
+        return original is not None and _may_come_from(segment, last, stale, original)
     return False
+
+
+def _contradicts(stale: Segment, segment: Segment, last: WholeBatch) -> Steps[bool]:
+    """Return whether `stale` shows that the batch `last` of `segment` never had its offsets."""
+    with closing(stale), suppress(CorruptRecordError, MissingExtraError):
+        original = yield from _batch_reaching(stale, last.header.last_offset)
+        return original is not None and not _may_come_from(segment, last, stale, original)
+    return False
+
+
+def _batch_reaching(segment: Segment, offset: int) -> Steps[WholeBatch | None]:
+    """Return the first batch that ends at or after `offset`, unless damage may hide that batch."""
+    follows_damage = False
+    for part in scan_with_pauses(segment.open_file().pread, 0, segment.size, segment.base_offset):
+        if isinstance(part, WholeBatch):
+            if part.header.last_offset >= offset:
+                return None if follows_damage and part.header.base_offset > offset else part
+            follows_damage = False
+        follows_damage |= isinstance(part, Damage)
+        yield
+    return None
+
+
+def _may_come_from(
+    segment: Segment, batch: WholeBatch, stale: Segment, original: WholeBatch
+) -> bool:
+    """Return whether compaction can have made `batch` from `original`."""
+    if batch.header.last_offset != original.header.last_offset:
+        return False
+    return not batch.header.record_count or (
+        _sender(batch) == _sender(original)
+        and _records(segment, batch) <= _records(stale, original)
+    )
 
 
 def _sender(batch: WholeBatch) -> tuple[int, int]:
