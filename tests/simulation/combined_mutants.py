@@ -18,7 +18,7 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.log_reader import LogReader
-from minikafka.server.log.recovery import log_loader
+from minikafka.server.log.recovery import log_loader, losses
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.log_segments import LogSegments
@@ -232,6 +232,14 @@ def keep_lost_start(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(log_loader, "skip_lost_start", lambda *_, **__: iter(()))
 
 
+def rely_on_the_inventory(patch: pytest.MonkeyPatch) -> None:
+    def listed_only(names: Any, expected: Any) -> Any:
+        return original(names, expected._replace(start_offset=None))
+
+    original = losses._first_offset
+    patch.setattr(losses, "_first_offset", listed_only)
+
+
 def keep_stale_segments(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(log_loader, "set_aside_stale_segments", lambda *_: iter(()))
 
@@ -319,6 +327,9 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "lost start of an only replica is damage": mutant(
         keep_lost_start, "delete old segments", NO_FALSE_ALARM
+    ),
+    "start moves up without the inventory": mutant(
+        rely_on_the_inventory, "delete old segments", NOT_DELETED, topology="1+3"
     ),
     "stale segments are damage": mutant(
         keep_stale_segments, "compaction, many keys, backup over backup", NO_FALSE_ALARM
