@@ -7,6 +7,8 @@ import pytest
 from unit.log.making import NOW_MS, append, batch, marker, settings
 from unit.log.stored_node import SIZE, Node, segment
 
+from minikafka.protocol.errors import KafkaError
+from minikafka.records.batch import read_header
 from minikafka.server.log.formats.loss_notes import describe_losses
 from minikafka.sim.device import Fault
 
@@ -68,8 +70,9 @@ LOSSES = {
 
 def assert_healed(node, lost, remaining):
     log = node.log
-    assert (log.log_start_offset, log.log_end_offset) == (0 if lost.start else lost.stop, END)
-    assert (log.damage, log.last_stable_offset(END), node.records()) == ("", END, remaining)
+    end = END + (lost.start == 9)  # Each of the two open transactions takes two offsets.
+    assert (log.log_start_offset, log.log_end_offset) == (0 if lost.start else lost.stop, end)
+    assert (log.damage, log.last_stable_offset(end), node.records()) == ("", end, remaining)
     assert node.names("lost") == [f"lost-offsets-{lost.start}-{lost.stop - 1}"]
 
 
@@ -81,12 +84,13 @@ async def test_remaining_records_are_served(kind, clean, caplog):
     node.start(is_only_copy=True)
     assert_healed(node, lost, remaining)
     assert f"offsets {lost.start} to {lost.stop - 1} are lost" in caplog.text
+    end = node.log.log_end_offset
     append(node.log, batch(producer=(8, 1, 0), transactional=True))
     append(node.log, marker(8, 1, committed=True))
     await node.stop(clean=clean)
     caplog.clear()
     node.start()  # The partition may have got followers.
-    assert (node.records(), node.log.damage, caplog.text) == ([*remaining, END], "", "")
+    assert (node.records(), node.log.damage, caplog.text) == ([*remaining, end], "", "")
 
 
 @pytest.mark.parametrize("power", [True, False])
@@ -166,7 +170,7 @@ async def test_more_open_transactions_than_lost_offsets_are_all_aborted(caplog):
     await node.stop(clean=True)
     shorten(0, 3 * SIZE)(node)
     node.start(is_only_copy=True)
-    assert (node.log.last_stable_offset(6), node.log.log_end_offset, node.records()) == (6, 6, [])
+    assert (node.log.last_stable_offset(9), node.log.log_end_offset, node.records()) == (9, 9, [])
     assert caplog.text.count("aborting the transaction") == 3
 
 
@@ -182,7 +186,9 @@ async def test_follower_copies_the_filled_end():
     for each in node.log.segments.all:
         data = node.disk.read_bytes(segment(each.base_offset))
         follower.log.append_replicated(data, NOW_MS, may_have_gaps=False)
-    assert (follower.log.log_end_offset, follower.records()) == (END, COMMITTED[:6])
+    assert (follower.log.log_end_offset, follower.records()) == (END + 1, COMMITTED[:6])
+    with pytest.raises(KafkaError, match="its last sequence number was"):
+        follower.log.producers.check(read_header(batch(producer=(7, 0, 1), transactional=True)))
 
 
 @pytest.mark.parametrize("clean", [True, False])

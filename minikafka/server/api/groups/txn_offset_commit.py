@@ -122,6 +122,7 @@ def _verify_and_stage(
     def stage(groups: GroupCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
         # Offsets written after the transaction's marker would start a hanging transaction.
         partition.log.producers.check_guard(*producer, guard)
+        partition.log.producers.check_unbroken(*producer)
         groups.commit_in_transaction(request, context.version, pending, decision, now)
 
     def on_verified(errors: dict[TopicPartition, KafkaError]) -> None:

@@ -186,15 +186,18 @@ class TransactionMarkerChannelManager:
             if code in (ErrorCode.NONE, ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT):
                 pending.missing.discard(partition)
             elif code in _FENCING:
-                # A newer coordinator or an operator has taken over this transaction.
                 logger.warning(
                     "transaction %s: the leader of %s-%d rejected the marker: %s",
                     pending.markers_to_write.transactional_id,
                     *partition,
                     error_code(code).name,
                 )
-                self._drop(pending)
-                return
+                if code == ErrorCode.TRANSACTION_COORDINATOR_FENCED:
+                    self._drop(pending)  # A newer coordinator or an operator has taken over.
+                    return
+                # The producer has moved on, so the partition will never accept this marker. Either
+                # this coordinator is outdated and cannot write, or its log has lost records.
+                pending.missing.discard(partition)
             else:
                 again.append(partition)
         if again:

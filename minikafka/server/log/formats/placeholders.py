@@ -6,6 +6,7 @@ from minikafka.records.batch import (
     NO_PRODUCER_ID,
     NO_SEQUENCE,
     NO_TIMESTAMP,
+    TRANSACTIONAL_BIT,
     BatchHeader,
     encode_batch,
 )
@@ -13,7 +14,24 @@ from minikafka.records.batch import (
 
 def placeholder(offsets: range, leader_epoch: int, timestamp: int = NO_TIMESTAMP) -> bytes:
     """Return an empty batch that spans `offsets`, like those that compaction leaves."""
-    header = BatchHeader(
+    return encode_batch(_empty_header(offsets, leader_epoch, timestamp), b"")
+
+
+def transactional_placeholder(
+    offset: int, leader_epoch: int, timestamp: int, producer_id: int, epoch: int, sequence: int
+) -> bytes:
+    """Return an empty batch in a producer's transaction, which sets its last sequence number."""
+    header = _empty_header(range(offset, offset + 1), leader_epoch, timestamp)._replace(
+        attributes=TRANSACTIONAL_BIT,
+        producer_id=producer_id,
+        producer_epoch=epoch,
+        base_sequence=sequence,
+    )
+    return encode_batch(header, b"")
+
+
+def _empty_header(offsets: range, leader_epoch: int, timestamp: int) -> BatchHeader:
+    return BatchHeader(
         base_offset=offsets.start,
         batch_length=0,
         partition_leader_epoch=leader_epoch,
@@ -28,4 +46,3 @@ def placeholder(offsets: range, leader_epoch: int, timestamp: int = NO_TIMESTAMP
         base_sequence=NO_SEQUENCE,
         record_count=0,
     )
-    return encode_batch(header, b"")

@@ -185,6 +185,12 @@ class ProducerSnapshots:
         """Return the offset of the newest snapshot at or below `limit`, or -1 if there is none."""
         return max((offset for offset in self.offsets if offset <= limit), default=-1)
 
+    def read_newest(self) -> bytes:
+        """Return the contents of the newest snapshot file, which are empty if there is none."""
+        with suppress(FileNotFoundError):
+            return self._disk.read_bytes(self.path(self.offsets[-1])) if self.offsets else b""
+        return b""
+
     def restore(self, producers: ProducerStates, limit: int, wall_ms: int) -> Steps[int | None]:
         """Load the newest valid producer state snapshot at or below the offset `limit` into
         `producers`, and return its offset.

@@ -36,6 +36,9 @@ partition.
 
 _MAX_SEQUENCE = 2**31 - 1
 
+SEQUENCE_BREAK = 10**9
+"""The sequence numbers that a log skips to refuse a producer's writes until its next epoch."""
+
 PRODUCERS_PER_STEP = 1000
 
 
@@ -145,6 +148,15 @@ class ProducerStates:
             raise KafkaError(
                 ErrorCode.INVALID_TXN_STATE, "Record was not part of an ongoing transaction"
             )
+
+    def check_unbroken(self, producer_id: int, epoch: int) -> None:
+        """Raise `INVALID_PRODUCER_EPOCH` if the log has broken the sequence of this epoch.
+
+        This is for offset commits, whose batches always start at sequence number 0.
+        """
+        entry = self.entries.get(producer_id)
+        if entry is not None and entry.epoch == epoch and entry.last_sequence >= SEQUENCE_BREAK:
+            raise KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH)
 
     def check_transaction(self, header: BatchHeader, verified: VerificationState | None) -> None:
         """Check that a transactional batch belongs to an ongoing transaction.

@@ -41,8 +41,9 @@ class LoadedLog:
 
     `replayed_count` is the number of batches that it had to read. `written_paths` lists the files
     that it has changed without flushing them. `has_lost_end` is true if recovery has sealed the log
-    before its flushed end, which `Expectations.may_end_early` allows. `lost_offsets` lists the
-    losses that have a note (see `loss_notes`).
+    before its flushed end, which `Expectations.may_end_early` allows. `last_snapshot` then holds
+    the newest producer snapshot from before the recovery. `lost_offsets` lists the losses that have
+    a note (see `loss_notes`).
     """
 
     def __init__(
@@ -64,6 +65,7 @@ class LoadedLog:
         self.log_end_offset = log_end_offset
         self.replayed_count = 0
         self.has_lost_end = False
+        self.last_snapshot = b""
         self.lost_offsets: Sequence[range] = ()
         self.written_paths: list[str] = []
 

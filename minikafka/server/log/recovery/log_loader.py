@@ -145,6 +145,8 @@ def _load_files(
     if options.clean:
         options = yield from _find_end(loaded, options)
     if not options.clean:
+        if options.expected is not None and options.expected.may_end_early:
+            loaded.last_snapshot = loaded.snapshots.read_newest()
         yield from recover(loaded, options, CutFiles(disk, directory, wall_ms))
     yield from _mark_damaged_segments(loaded, names, log_start_offset)
     yield from _replace_lost_transaction_indexes(loaded, names)

@@ -9,16 +9,22 @@ again. Only the batches that fill a lost end need free space.
 
 import logging
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import pairwise
 
+from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
+from minikafka.records.batch import next_sequence
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import tolerating_shortage
 from minikafka.server.log.formats.loss_notes import loss_note_name
-from minikafka.server.log.formats.placeholders import placeholder
+from minikafka.server.log.formats.placeholders import placeholder, transactional_placeholder
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX
+from minikafka.server.log.producers.entry import ProducerState
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
+from minikafka.server.log.producers.snapshots import decode_snapshot
+from minikafka.server.log.producers.state import SEQUENCE_BREAK
 from minikafka.server.log.recovery.loaded_log import LoadedLog
 from minikafka.server.log.recovery.losses import Expectations, missing_segments
 from minikafka.server.log.segments.discovery import offsets_of, refresh_files, remove_file
@@ -106,7 +112,7 @@ def fill_lost_end(
     start = loaded.log_end_offset
     _report(disk, directory, range(start, flushed_end), "Consumers skip these offsets")
     epoch = max(loaded.leader_epochs.latest, 0)
-    batches = list(_abort_markers(directory, loaded, epoch, wall_ms))
+    batches = list(_abort_transactions(directory, loaded, epoch, wall_ms))
     if rest := range(start + len(batches), min(flushed_end, start + MAX_RELATIVE_OFFSET)):
         batches.append(placeholder(rest, epoch))
     # The next recovery starts in the new segment, and relies on everything before it.
@@ -118,17 +124,26 @@ def fill_lost_end(
     disk.replace_atomically_now(f"{directory}/{start:020d}{LOG_SUFFIX}", b"".join(batches))
 
 
-def _abort_markers(directory: str, loaded: LoadedLog, epoch: int, wall_ms: int) -> Iterator[bytes]:
-    """Yield a marker for each open transaction. A higher epoch would fence the coordinator's."""
-    transactions = loaded.producers.transactions.open.items()
-    for offset, (first_offset, producer_id) in enumerate(transactions, loaded.log_end_offset):
-        producer = loaded.producers.entries[producer_id]
+def _abort_transactions(
+    directory: str, loaded: LoadedLog, epoch: int, wall_ms: int
+) -> Iterator[bytes]:
+    """Yield an empty batch and an abort marker for each open transaction.
+
+    A producer that is still running must not commit the rest of its transaction. The empty batch
+    makes its further writes fail with `OUT_OF_ORDER_SEQUENCE_NUMBER`, so that it has to abort.
+    """
+    offset = loaded.log_end_offset
+    for producer_id, producer in _open_at_hole(loaded).items():
         _LOG.error(
             "%s: aborting the transaction that producer %d began at offset %d, because its end "
             "may be among the lost records",
             directory,
             producer_id,
-            first_offset,
+            producer.transaction_first_offset,
+        )
+        sequence = next_sequence(producer.last_sequence + 1, SEQUENCE_BREAK)
+        yield transactional_placeholder(
+            offset, epoch, wall_ms, producer_id, producer.epoch, sequence
         )
         yield end_transaction_batch(
             EndTransactionMarker(
@@ -137,9 +152,24 @@ def _abort_markers(directory: str, loaded: LoadedLog, epoch: int, wall_ms: int) 
             producer_id=producer_id,
             producer_epoch=producer.epoch,
             timestamp_ms=wall_ms,
-            base_offset=offset,
+            base_offset=offset + 1,
             leader_epoch=epoch,
         )
+        offset += 2
+
+
+def _open_at_hole(loaded: LoadedLog) -> dict[int, ProducerState]:
+    """Return the producers whose transactions are open before the lost records, by producer id.
+
+    A snapshot that has outlasted those records also knows the transactions that began in them.
+    """
+    producers = loaded.producers
+    found = {each: producers.entries[each] for each in producers.transactions.open.values()}
+    with suppress(ValueError):
+        for entry in decode_snapshot(loaded.last_snapshot):
+            if entry.transaction_first_offset >= loaded.log_end_offset:
+                found[entry.producer_id] = entry
+    return found
 
 
 def _segment_sizes(names: dict[str, FileStatus], expected: Expectations) -> dict[int, int]:
@@ -160,6 +190,12 @@ def _remove_segment(
 
 
 def _report(disk: Disk, directory: str, lost: range, consequence: str) -> None:
+    if directory.rpartition("/")[2].rpartition("-")[0] == TRANSACTION_STATE_TOPIC:
+        consequence += (
+            ". The coordinator may have forgotten open transactions, which block consumers with "
+            "read_committed. List them with `minikafka transactions find-hanging`, and abort each "
+            "with `minikafka transactions abort`"
+        )
     _LOG.error(
         "%s: offsets %d to %d are lost, because their files are missing or end early, and the "
         "partition has no other replica. %s",
