@@ -10,6 +10,7 @@ from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import command, named, partition_names, some
 from minikafka.doctor.observations import ClusterState, Host
 from minikafka.operations.topics import partition_name
+from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka.server.log.formats.loss_notes import LOSS_NOTE_PREFIX
 
 if TYPE_CHECKING:
@@ -125,6 +126,13 @@ def _segments_lost(node: str, lost_offsets: Mapping[tuple[str, str], str]) -> It
         return
     names = tuple(name for _, name in lost_offsets)
     notes = dict.fromkeys(f"{quote(path)}/*/{LOSS_NOTE_PREFIX}*" for path, _ in lost_offsets)
+    hanging = ""
+    if any(name.rpartition("-")[0] == TRANSACTION_STATE_TOPIC for name in names):
+        hanging = (
+            " A coordinator may have forgotten open transactions, which block consumers with "
+            f"read_committed. List them with {command('transactions', 'find-hanging')}, and abort "
+            f"each with {command('transactions', 'abort')}."
+        )
     yield Finding(
         "segments-lost",
         f"{node} has lost records of {named('partition', names)}, because segment files were "
@@ -132,7 +140,7 @@ def _segments_lost(node: str, lost_offsets: Mapping[tuple[str, str], str]) -> It
         f"{next(iter(lost_offsets.values()))}. Consumers can read the remaining records.",
         "If you need the lost records, restore a backup. Otherwise, dismiss this finding with "
         f"`rm {' '.join(notes)}` on that node's machine. To free disk space, lower the retention "
-        "instead of deleting files.",
+        f"instead of deleting files.{hanging}",
         names,
     )
 

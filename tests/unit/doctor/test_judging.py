@@ -1,17 +1,20 @@
 """Tests the thresholds that separate the doctor's faults from notes and from healthy states."""
 
 import re
+from types import SimpleNamespace
 
 import pytest
 from harness.broker import PROJECT
 
 from minikafka.doctor import Report
 from minikafka.doctor.judging.connection import judge_connection, skipped_connection_checks
+from minikafka.doctor.judging.damage import judge_known_damage
 from minikafka.doctor.judging.groups import is_worth_watching, judge_activity
 from minikafka.doctor.observations import (
     Activity,
     Address,
     ConnectionPath,
+    Directory,
     Obstacle,
     OpenTransaction,
     Probe,
@@ -72,6 +75,13 @@ def test_recent_transaction_is_a_fault_only_if_it_blocks_a_group() -> None:
         ["open-transaction"],
         [],
     )
+
+
+@pytest.mark.parametrize("name", ["__transaction_state-7", "orders-0"])
+def test_lost_transaction_state_advice_names_the_cure(name: str) -> None:
+    host = SimpleNamespace(directories=[Directory("/data", lost_offsets={name: "4 to 7"})])
+    (finding,) = judge_known_damage(host)
+    assert ("`minikafka transactions find-hanging`" in finding.remedy) == (name != "orders-0")
 
 
 def test_hanging_transaction_advice_contains_the_abort_command() -> None:

@@ -187,7 +187,7 @@ async def test_follower_copies_the_filled_end():
         data = node.disk.read_bytes(segment(each.base_offset))
         follower.log.append_replicated(data, NOW_MS, may_have_gaps=False)
     assert (follower.log.log_end_offset, follower.records()) == (END + 1, COMMITTED[:6])
-    with pytest.raises(KafkaError, match="its last sequence number was"):
+    with pytest.raises(KafkaError, match="the partition has lost records"):
         follower.log.producers.check(read_header(batch(producer=(7, 0, 1), transactional=True)))
 
 

@@ -36,8 +36,11 @@ partition.
 
 _MAX_SEQUENCE = 2**31 - 1
 
-SEQUENCE_BREAK = 10**9
-"""The sequence numbers that a log skips to refuse a producer's writes until its next epoch."""
+BROKEN_SEQUENCE = 2_000_000_000
+"""The last sequence number that a log gives a producer whose transaction it has aborted at a hole.
+
+The producer's next batch does not follow it, so the producer needs a new epoch (see `only_copy`).
+"""
 
 PRODUCERS_PER_STEP = 1000
 
@@ -155,7 +158,7 @@ class ProducerStates:
         This is for offset commits, whose batches always start at sequence number 0.
         """
         entry = self.entries.get(producer_id)
-        if entry is not None and entry.epoch == epoch and entry.last_sequence >= SEQUENCE_BREAK:
+        if entry is not None and entry.epoch == epoch and entry.last_sequence == BROKEN_SEQUENCE:
             raise KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH)
 
     def check_transaction(self, header: BatchHeader, verified: VerificationState | None) -> None:
@@ -185,9 +188,9 @@ class ProducerStates:
         None if the batch should be appended.
 
         Raises `INVALID_PRODUCER_EPOCH` for an old epoch, `OUT_OF_ORDER_SEQUENCE_NUMBER` for an
-        unexpected sequence number, and `INVALID_TXN_STATE` for a non-transactional batch during a
-        transaction. An unknown producer may start with any sequence number, because its earlier
-        records may have been deleted.
+        unexpected sequence number, `UNKNOWN_PRODUCER_ID` after `BROKEN_SEQUENCE`, and
+        `INVALID_TXN_STATE` for a non-transactional batch during a transaction. An unknown producer
+        may start with any sequence number, because its earlier records may have been deleted.
         """
         entry = self.entries.get(header.producer_id)
         if entry is None:
@@ -196,6 +199,13 @@ class ProducerStates:
         first_sequence = header.base_sequence
         if epoch == entry.epoch:
             if not follows(entry.last_sequence, first_sequence):
+                if entry.last_sequence == BROKEN_SEQUENCE and header.is_transactional:
+                    # Only this error makes librdkafka abort and then get a new epoch (KIP-360).
+                    raise KafkaError(
+                        ErrorCode.UNKNOWN_PRODUCER_ID,
+                        f"the transaction of producer {entry.producer_id} was aborted, because the "
+                        "partition has lost records",
+                    )
                 duplicate = _find_duplicate(entry.batches, first_sequence, header.last_sequence)
                 if duplicate is None and entry.may_have_earlier_batches:
                     entry.may_have_earlier_batches = False

@@ -13,7 +13,6 @@ from contextlib import suppress
 from itertools import pairwise
 
 from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
-from minikafka.records.batch import next_sequence
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps
@@ -24,7 +23,7 @@ from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, INDEX_SUFF
 from minikafka.server.log.producers.entry import ProducerState
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.log.producers.snapshots import decode_snapshot
-from minikafka.server.log.producers.state import SEQUENCE_BREAK
+from minikafka.server.log.producers.state import BROKEN_SEQUENCE
 from minikafka.server.log.recovery.loaded_log import LoadedLog
 from minikafka.server.log.recovery.losses import Expectations, missing_segments
 from minikafka.server.log.segments.discovery import offsets_of, refresh_files, remove_file
@@ -130,7 +129,7 @@ def _abort_transactions(
     """Yield an empty batch and an abort marker for each open transaction.
 
     A producer that is still running must not commit the rest of its transaction. The empty batch
-    makes its further writes fail with `OUT_OF_ORDER_SEQUENCE_NUMBER`, so that it has to abort.
+    makes its further writes fail with `UNKNOWN_PRODUCER_ID`, so that it has to abort.
     """
     offset = loaded.log_end_offset
     for producer_id, producer in _open_at_hole(loaded).items():
@@ -141,9 +140,8 @@ def _abort_transactions(
             producer_id,
             producer.transaction_first_offset,
         )
-        sequence = next_sequence(producer.last_sequence + 1, SEQUENCE_BREAK)
         yield transactional_placeholder(
-            offset, epoch, wall_ms, producer_id, producer.epoch, sequence
+            offset, epoch, wall_ms, producer_id, producer.epoch, BROKEN_SEQUENCE
         )
         yield end_transaction_batch(
             EndTransactionMarker(
