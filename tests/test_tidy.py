@@ -80,7 +80,6 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/clock.py", rules.waiting, "sleep(0)", "after a jump the loop settles"),
     ("minikafka/runtime/tasks.py", rules.waiting, "sleep(0)", "one turn, for very short slices"),
     ("minikafka/runtime/local_disk.py", rules.imports, "ThreadPoolExecutor", _OPTIONAL),
-    ("minikafka/regex/pattern.py", rules.pausing, "Stop", "pure code cannot use runtime"),
     ("minikafka/runtime/name_lookups.py", rules.module_state, "_RUNNING", "loops do not share it"),
     ("minikafka/runtime/jobs.py", rules.exceptions, "Exception", "`Job.result` raises it"),
     ("minikafka/runtime/watchdog.py", rules.exceptions, "Exception", _PERIODIC),

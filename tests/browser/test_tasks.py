@@ -170,6 +170,7 @@ def test_brokers_dead_letters_are_resent_from_their_originals(page, url, cluster
     click(page, "Resend all matches")
     click(page, "Preview the resend")
     expect(page.get_by_text("Skipping 1 dead letter whose original record")).to_be_visible()
+    expect(page.get_by_text("The original records are read from videos.")).to_be_visible()
     click(page, "Resend")
     expect(page.get_by_role("heading", name="Resent 2 dead letters")).to_be_visible()
     resent = client.everything("videos", order="oldest", offset=3, filter="header.codec = av1")

@@ -1,6 +1,7 @@
 """Tests the console's routes for schemas, with the built-in registry."""
 
 import asyncio
+import json
 from collections.abc import Iterator
 from functools import partial
 
@@ -28,11 +29,16 @@ async def register(url: str) -> None:
 
 
 @pytest.fixture(scope="module")
-def console() -> Iterator[ConsoleClient]:
+def cluster() -> Iterator[Cluster]:
     with Cluster(1, registry=True, config={"broker.session.timeout.ms": 60_000}) as cluster:
         asyncio.run(register(cluster.start_registry()))
-        with open_console(cluster) as running:
-            yield ConsoleClient(running.url)
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def console(cluster: Cluster) -> Iterator[ConsoleClient]:
+    with open_console(cluster) as running:
+        yield ConsoleClient(running.url)
 
 
 def test_subject_with_any_name_is_compared_across_a_deleted_version(console):
@@ -67,6 +73,32 @@ def test_record_is_written_through_the_registry_and_found_by_a_field(console, na
     with pytest.raises(Refused, match="does not match schema"):
         write(value=f'{{"{field}": "five"}}', valueAs="registry")
     assert len(console.everything(name, filter=f"{field} = 5")) == 1
+
+
+def test_explosive_schemas_do_not_freeze_the_console(cluster, console):
+    kind = "null"
+    for level in range(30):
+        fields = [
+            {"name": "a", "type": kind},
+            {"name": "b", "type": f"T{level - 1}" if level else kind},
+        ]
+        kind = {"type": "record", "name": f"T{level}", "fields": fields}
+    words = {"propertyNames": {"pattern": r"^(\w+\s?)*$"}}
+
+    async def add(subject: str, schema: Schema) -> None:
+        async with SchemaRegistry(cluster.start_registry()) as registry:
+            await registry.register(subject, schema)
+
+    for name, schema, reason in (
+        ("wide", Schema(json.dumps(kind)), "expands to more than"),
+        ("words", Schema(json.dumps(words), "JSON"), "does not match"),
+    ):
+        asyncio.run(add(f"{name}-value", schema))
+        console.post("topic/create", name=name, partitions=1)
+        console.until(bool, "topic", name=name)
+        value = json.dumps({"a" * 60 + "!": 1})
+        with pytest.raises(Refused, match=reason):
+            console.post("record/write", name=name, keyAs="null", value=value, valueAs="registry")
 
 
 def test_dead_letter_is_not_sent_to_the_topic_of_the_registry(console):
