@@ -46,6 +46,7 @@ def use_first_endpoint(patch: pytest.MonkeyPatch) -> None:
         return next((endpoint[1:] for endpoint in endpoints), None)
 
     patch.setattr(addresses, "address_on", first)
+    patch.setattr(AddressBook, "_is_barred", lambda *_: False)
 
 
 def keep_wrong_voter(patch: pytest.MonkeyPatch) -> None:
