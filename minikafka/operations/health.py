@@ -129,8 +129,11 @@ def is_nearly_full(total_bytes: int, usable_bytes: int) -> bool:
 
 
 def is_full(directory: LogDirDescription) -> bool:
-    """Return whether a log directory has no space for records (ADR 77)."""
-    return directory.total_bytes > 0 and directory.usable_bytes == 0
+    """Return whether a log directory has no space for records (ADR 77).
+
+    For a file system without a size, Kafka always reports 0 of 0 bytes. minikafka's total is -1.
+    """
+    return directory.total_bytes != 0 and directory.usable_bytes == 0
 
 
 def lagging_voters(quorum: QuorumDescription) -> list[int]:

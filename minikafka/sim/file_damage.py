@@ -10,12 +10,22 @@ Damage = Callable[[SimDisk, str, int], None]
 """Damages the file at a path. The last argument is the position of a byte in that file."""
 
 
+def touch(disk: SimDisk, path: str) -> None:
+    """Mark a file as modified after the node went down, although no virtual time may have passed.
+
+    Only the daily background check finds damage that leaves this time unchanged.
+    """
+    disk.names.file(path).modified_ms = disk.wall_ms() + 1
+
+
 def flip_bit(disk: SimDisk, path: str, position: int) -> None:
     disk.flip(path, position)
+    touch(disk, path)
 
 
 def zero_page(disk: SimDisk, path: str, position: int) -> None:
     disk.names.file(path).overwrite(position - position % PAGE, bytes(PAGE))
+    touch(disk, path)
 
 
 def shorten(disk: SimDisk, path: str, position: int) -> None:
@@ -23,6 +33,7 @@ def shorten(disk: SimDisk, path: str, position: int) -> None:
     with closing(mount.open(path)) as file:
         file.truncate(position)
     mount.sync_paths_now([path])
+    touch(disk, path)
 
 
 def remove(disk: SimDisk, path: str, position: int) -> None:

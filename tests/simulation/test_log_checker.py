@@ -7,6 +7,7 @@ import pytest
 from simulation.damage_world import NO_CHECK, run
 
 from minikafka.server.replication.repair import log_checker
+from minikafka.sim import file_damage
 from minikafka.sim.device import Fault
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -84,8 +85,50 @@ def test_check_reads_an_intact_log_once_a_day(monkeypatch):
         await asyncio.sleep(20)
         assert checker.checked_bytes == 2 * size
 
-    monkeypatch.setattr(log_checker, "_RECHECK_S", 25)  # A whole day takes too long to simulate.
+    monkeypatch.setattr(
+        log_checker, "_RECHECK_MS", 25_000
+    )  # A whole day takes too long to simulate.
     run(scenario, {"log.initial.task.delay.ms": "6000"}, topology="1")
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_restart_reads_a_log_again_only_if_it_was_modified(is_killed):
+    async def scenario(world, only):
+        async def go_down():
+            if is_killed:
+                world.nodes[only].crash(power=False)
+            else:
+                await world.stop(only)
+
+        await asyncio.sleep(10)
+        assert world.replicas(only).log_checker.checked_bytes
+        if not is_killed:
+            await world.write([b"The broker's own writes do not count."])
+        await go_down()
+        await world.start(only)
+        await asyncio.sleep(10)
+        assert world.replicas(only).log_checker.checked_bytes == 0
+        await go_down()
+        file_damage.flip_bit(world.nodes[only].disk, world.segment(only, 1), 1000)
+        await world.start(only)
+        await asyncio.sleep(1)
+        await go_down()  # The check has not begun yet.
+        await world.start(only)
+        await world.until(lambda: world.log(only).damage, 10)
+
+    run(scenario, {"log.initial.task.delay.ms": "6000"}, topology="1")
+
+
+def test_resumed_check_goes_back_to_a_modified_segment():
+    async def scenario(world, only):
+        await world.until(lambda: world.replicas(only).log_checker.checked_bytes)
+        await asyncio.sleep(7)
+        await world.stop(only)
+        file_damage.flip_bit(world.nodes[only].disk, world.segment(only, 0), 1000)
+        await world.start(only)
+        await world.until(lambda: world.log(only).damage, 20)
+
+    run(scenario, SLOW_CHECK, topology="1")
 
 
 def test_check_clears_the_damage_of_a_segment_that_was_restored():

@@ -18,7 +18,7 @@ def judge_brokers_disks(state: ClusterState) -> Iterator[Finding]:
     """Yield a finding for each log directory for which its broker reports little free space."""
     for broker_id, directories in sorted(state.log_dirs.items()):
         for each in directories:
-            if not is_nearly_full(each.total_bytes, each.usable_bytes):
+            if not (is_full(each) or is_nearly_full(each.total_bytes, each.usable_bytes)):
                 continue
             sizes = Counter[str]()
             for topic_partition, replica in each.replicas.items():
@@ -28,10 +28,11 @@ def judge_brokers_disks(state: ClusterState) -> Iterator[Finding]:
                 if is_full(each)
                 else f"has only {size(each.usable_bytes)} free"
             )
+            of_total = f" of its {size(each.total_bytes)}" if each.total_bytes > 0 else ""
             yield Finding(
                 "disk-full",
                 f"The disk of {each.path} on broker {broker_id} {condition}. Partitions use "
-                f"{size(sizes.total())} of its {size(each.total_bytes)}.",
+                f"{size(sizes.total())}{of_total}.",
                 f"{_ways_to_delete(state, sizes)}To keep all records, enlarge the disk or remove "
                 "other files. `minikafka doctor server.properties` on that machine lists the "
                 "directories that end in -stray, which are never deleted.",

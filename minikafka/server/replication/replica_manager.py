@@ -109,7 +109,7 @@ class ReplicaManager:
         # This component handles the partitions that this broker follows.
         self.fetcher_manager = ReplicaFetcherManager(settings)
         self.repairs = ReplicaRepairs(self, image)
-        self.log_checker = LogChecker(settings, self, self.log_manager)
+        self.log_checker = LogChecker(settings, self, self.log_manager, wall_clock)
         # The log cleaner records here why it has given up on a log.
         self.uncleanable: dict[PartitionLog, str] = {}
         for directory in directories:

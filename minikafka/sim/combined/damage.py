@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator
 from itertools import zip_longest
 from typing import Any, Final
+from unittest.mock import patch
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records.batch import BATCH_LENGTH_AT, MAGIC_AT
@@ -17,7 +18,7 @@ from minikafka.server.log.formats import checkpoints
 from minikafka.server.log.recovery.loaded_log import LoadedLog
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps
-from minikafka.server.replication.repair.log_checker import CHECKPOINT
+from minikafka.server.replication.repair import log_checker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.sim import file_damage
 from minikafka.sim.cluster.branch_probes import Probe, count_branches, wrap
@@ -65,7 +66,8 @@ _CHECKPOINTS: Final = (
     checkpoints.CLEANER_OFFSETS,
     checkpoints.CLEAN_SHUTDOWN,
     checkpoints.LEADER_EPOCHS,
-    CHECKPOINT,
+    log_checker.CHECKPOINT,
+    log_checker.CHECK_TIMES,
 )
 _OFFSET: Final = re.compile(rb"^[^#\n]+ (\d+)$", re.MULTILINE)
 _STRIKES: Final = (storage_faults.crash, storage_faults.full_disk, storage_faults.disk_error)
@@ -213,6 +215,8 @@ class Repairs(Part):
         return [
             count_branches(self._world.findings.reach, _PROBES),
             wrap(LogDirectory, "_note_damage", self._note_damage),
+            # A clock that jumps can hide a modification, which the next daily check then finds.
+            patch.object(log_checker, "_RECHECK_MS", 1000 * RECOVERY_TIMEOUT_S),
         ]
 
     async def finish(self) -> None:

@@ -130,6 +130,16 @@ def test_cluster_faults_are_reported(code: str, state: ClusterState) -> None:
     assert judged(state) == [code]
 
 
+@pytest.mark.parametrize(
+    ("total", "usable", "is_found"), [(-1, 0, True), (-1, -1, False), (0, 0, False)]
+)
+def test_disk_without_a_size_is_full_only_if_its_broker_says_so(
+    total: int, usable: int, is_found: bool
+) -> None:
+    disk = LogDirDescription("/fuse", ErrorCode.NONE, total, usable, {})
+    assert judged(cluster(log_dirs={1: [disk]})) == ["disk-full"] * is_found
+
+
 def damaged(
     states: dict[int, str], isr: tuple[int, ...] = (1, 2, 3), starts: tuple[int, ...] = (-1, -1, -1)
 ) -> list[Finding]:

@@ -304,3 +304,15 @@ async def test_hidden_shortage_ends_on_a_disk_with_little_space(
     space.check_hidden_shortage()
     space.refresh()
     assert space.level is SpaceLevel.LOW
+
+
+async def test_directory_without_a_size_reports_when_it_is_full(
+    simulated: Any, space: WatchedSpace, sim_disk: SimDisk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    directory = simulated.replicas.log_manager.online_directories[0]
+    monkeypatch.setattr(type(directory.disk), "space", lambda *_: DiskSpace(0, 0))
+    space.refresh()
+    assert directory.space() == (-1, -1)
+    sim_disk.faults.append(Fault("create", PATH, errno.ENOSPC, 0, None))
+    space.write_failed(OSError(errno.ENOSPC, "No space left on device"))
+    assert directory.space() == (-1, 0)

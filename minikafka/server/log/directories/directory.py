@@ -65,10 +65,11 @@ _NEW_LOG_BYTES = 128 << 10
 class LogDirectory:
     """A locked log directory and the partition logs that are open in it.
 
-    `was_clean` is true if the previous run shut down cleanly, and `previous_broker_epoch` is the
-    broker epoch of that run (-1 if unknown). `checkpoints` holds the offsets that survive a
-    restart. `future_paths` lists the unfinished copies of logs that the previous run was moving
-    into this directory. `on_damage` is called when a log is found to be damaged.
+    `was_clean` is true if the previous run shut down cleanly, and `stopped_ms` is then the time of
+    that shutdown. `previous_broker_epoch` is the broker epoch of that run (-1 if unknown).
+    `checkpoints` holds the offsets that survive a restart. `future_paths` lists the unfinished
+    copies of logs that the previous run was moving into this directory. `on_damage` is called when
+    a log is found to be damaged.
 
     Treat `logs` as read-only. It is modified by `open_log`, `create_log`, `schedule_delete` and
     `set_aside`.
@@ -85,6 +86,7 @@ class LogDirectory:
         self.on_damage: Callable[[TopicPartition], None] = lambda key: None
         self._may_have_deleted_files = False
         self.was_clean = False
+        self.stopped_ms = 0
         self._has_marker = False
         self.previous_broker_epoch = NO_BROKER_EPOCH
         # Maps the path of each deleted partition directory to its `grace_period`.
@@ -160,7 +162,7 @@ class LogDirectory:
             raise
         marker = f"{path}/{CLEAN_SHUTDOWN}"
         if disk.exists(marker):
-            directory.was_clean = True
+            directory.was_clean, directory.stopped_ms = True, disk.stat(marker).modified_ms
             directory.previous_broker_epoch = decode_clean_shutdown(disk.read_bytes(marker))
             directory._has_marker = True
         return directory
@@ -203,10 +205,11 @@ class LogDirectory:
         """Return the total and usable bytes of the volume that contains this directory.
 
         Once space is low, the reserve does not count as usable. Both numbers are -1 if the volume
-        reports no size. Raises `OSError` if the disk fails.
+        reports no size, except that a full one has 0 usable bytes. Raises `OSError` if the disk
+        fails.
         """
         if not (total_bytes := self.disk.space(self.path).total_bytes):
-            return -1, -1
+            return -1, -1 if self.space_state.usable_bytes(1) else 0
         return total_bytes, self.space_state.usable_bytes(self.disk.free_space(self.path))
 
     def holds(self, log: PartitionLog) -> bool:

@@ -1,9 +1,12 @@
 """Slowly reads all logs of a broker once a day, to find damage before a reader does.
 
 A round visits the replicas in the order of their names, and the next one begins
-`log.retention.check.interval.ms` later. It skips the intact logs that this run of the broker has
-read within a day. The position in a round survives a restart in the file `log-check-checkpoint` of
-one log directory. The reads bypass the page cache, so they test the disk itself and evict nothing.
+`log.retention.check.interval.ms` later. It skips the intact logs that were read within a day. The
+reads bypass the page cache, so they test the disk itself and evict nothing.
+
+Two files in one log directory survive a restart: `log-check-checkpoint` has the position in the
+round, and `log-check-times` has the time at which each log was last found intact. Neither counts
+for a segment that may have been modified while the broker was down.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import KafkaError
+from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.reading.checking import check_segment, clear_damage
@@ -21,7 +25,9 @@ from minikafka.server.log.reading.checking import check_segment, clear_damage
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from minikafka.runtime.clock import WallClock
     from minikafka.runtime.tasks import Scope
+    from minikafka.server.log.directories.directory import LogDirectory
     from minikafka.server.log.partition_log import PartitionLog
     from minikafka.server.replication.partition import Partition
     from minikafka.server.replication.storage.log_manager import LogManager
@@ -30,8 +36,9 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.replicas")
 
 CHECKPOINT = "log-check-checkpoint"
+CHECK_TIMES = "log-check-times"
 _SAVE_INTERVAL_S = 60
-_RECHECK_S = 86_400
+_RECHECK_MS = 86_400_000
 _BATCH_COST_BYTES = 2 << 10
 _READ_COST_BYTES = 64 << 10
 """Small batches and small reads count as this much, which limits the CPU time as well."""
@@ -44,16 +51,21 @@ class LogChecker:
     """The background check of one broker's logs. `checked_bytes` counts what it has verified."""
 
     def __init__(
-        self, settings: BrokerSettings, replicas: Iterable[Partition], logs: LogManager
+        self,
+        settings: BrokerSettings,
+        replicas: Iterable[Partition],
+        logs: LogManager,
+        wall_clock: WallClock,
     ) -> None:
         self._logs = logs
         self._settings = settings
         self._replicas = replicas
         self._task: asyncio.Task[None] | None = None
-        self._checkpoint: OffsetCheckpoint | None = None
+        self._wall_clock = wall_clock
+        self._files: tuple[OffsetCheckpoint, OffsetCheckpoint] | None = None
         self._position: _Position | None = None
         self._save_at_s = 0.0
-        self._due_s: dict[Partition, float] = {}
+        self._intact_ms: dict[PartitionLog, int] = {}
         self.checked_bytes = 0
 
     def start(self, scope: Scope) -> None:
@@ -61,7 +73,7 @@ class LogChecker:
             self._task = scope.spawn(self._run(), "check the logs")
 
     async def stop(self) -> None:
-        """Stop checking, and save the position."""
+        """Stop checking, and save the progress."""
         task, self._task = self._task, None
         if task is not None:
             task.cancel()
@@ -69,38 +81,60 @@ class LogChecker:
             await self._save()
 
     async def _run(self) -> None:
-        await asyncio.sleep(self._settings.log_initial_task_delay_ms / 1000)
         with suppress(OSError):  # The round then starts from the beginning.
             for directory in self._logs.online_directories[:1]:
-                self._checkpoint = OffsetCheckpoint(directory.disk, directory.path, CHECKPOINT)
-                self._position = next(iter(self._checkpoint.offsets.items()), None)
+                await in_slices(self._restore(directory))
+        await self._save()  # A later start could not notice the modifications again.
+        await asyncio.sleep(self._settings.log_initial_task_delay_ms / 1000)
         self._save_at_s = asyncio.get_running_loop().time() + _SAVE_INTERVAL_S
         while True:
             first_key, first_offset = self._position or (("", 0), 0)
             for partition in sorted(self._replicas, key=_key):
-                if _key(partition) >= first_key and self._is_due(partition):
+                if _key(partition) >= first_key and self._is_due(partition.log):
                     await self._check(
                         partition, first_offset if _key(partition) == first_key else 0
                     )
             self._position = None
-            self._due_s = {each: at_s for each, at_s in self._due_s.items() if not each.retired}
+            logs = {each.log for each in self._replicas}
+            self._intact_ms = {log: at_ms for log, at_ms in self._intact_ms.items() if log in logs}
             await self._save()
             await asyncio.sleep(self._settings.log_retention_check_interval_ms / 1000)
 
-    def _is_due(self, partition: Partition) -> bool:
+    def _restore(self, home: LogDirectory) -> Steps[None]:
+        """Take over the previous run's progress, except for the segments modified since then."""
+        times = OffsetCheckpoint(home.disk, home.path, CHECK_TIMES)
+        position = OffsetCheckpoint(home.disk, home.path, CHECKPOINT)
+        times_ms, position_ms = (
+            home.disk.stat(each.path).modified_ms if each.offsets else 0
+            for each in (times, position)
+        )
+        for directory in self._logs.online_directories:
+            for key, log in list(directory.logs.items()):
+                # After a crash, the broker's own later writes count as modifications too.
+                if key in times.offsets:
+                    since_ms = directory.stopped_ms or times_ms
+                    if (yield from _first_modified(log, since_ms)) is None:
+                        self._intact_ms[log] = times.offsets[key]
+                if (offset := position.offsets.get(key)) is not None:
+                    modified = yield from _first_modified(log, directory.stopped_ms or position_ms)
+                    self._position = key, offset if modified is None else min(offset, modified)
+        self._files = times, position
+
+    def _is_due(self, log: PartitionLog) -> bool:
         """Return whether to read a log. An operator may have restored a damaged one's files."""
-        now_s = asyncio.get_running_loop().time()
-        return self._due_s.get(partition, now_s) <= now_s or bool(partition.log.damage)
+        if log not in self._intact_ms or log.damage:
+            return True
+        return not 0 <= self._wall_clock.now_ms() - self._intact_ms[log] < _RECHECK_MS
 
     async def _check(self, partition: Partition, offset: int) -> None:
         """Check a replica from `offset` up to its current end."""
-        is_whole, end_offset = not offset, partition.log.log_end_offset
+        end_offset = partition.log.log_end_offset
         await self._pace(0)
         while not partition.retired:
             offset = max(offset, partition.log.log_start_offset)
             if offset >= min(end_offset, partition.log.log_end_offset):
-                if is_whole and partition.log.segments.size_bytes:
-                    self._due_s[partition] = asyncio.get_running_loop().time() + _RECHECK_S
+                if partition.log.segments.size_bytes:
+                    self._intact_ms[partition.log] = self._wall_clock.now_ms()
                 return
             try:
                 offset = await self._check_segment(partition.log, offset)
@@ -140,13 +174,26 @@ class LogChecker:
             await self._save()
 
     async def _save(self) -> None:
-        checkpoint, offsets = self._checkpoint, dict([self._position] if self._position else [])
-        if checkpoint is not None and offsets != checkpoint.durable:
-            checkpoint.offsets = offsets
-            try:
-                await checkpoint.write()
-            except OSError as error:  # The next start then repeats a part of the round.
-                _LOG.debug("cannot save the position of the background check: %s", error)
+        if self._files is None:
+            return
+        times, position = self._files
+        times.offsets = {(log.topic, log.partition): at for log, at in self._intact_ms.items()}
+        position.offsets = dict([self._position] if self._position else [])
+        try:
+            for each in self._files:
+                if each.offsets != each.durable:
+                    await each.write()
+        except OSError as error:  # The next start then repeats a part of the round.
+            _LOG.debug("cannot save the progress of the background check: %s", error)
+
+
+def _first_modified(log: PartitionLog, since_ms: int) -> Steps[int | None]:
+    """Return the base offset of the first segment whose file was modified after `since_ms`."""
+    for segment in list(log.segments.all):
+        if segment.created_ms > since_ms:  # For a loaded segment, this is its file's time.
+            return segment.base_offset
+        yield
+    return None
 
 
 def _key(partition: Partition) -> tuple[str, int]:
