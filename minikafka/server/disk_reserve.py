@@ -52,6 +52,8 @@ class DirectorySpace:
     """
 
     level = SpaceLevel.OK
+    reported_bytes = 0
+    """The free space that the file system last reported, even if that hides a shortage."""
 
     @property
     def is_near_reserve(self) -> bool:

@@ -3,8 +3,10 @@
 import asyncio
 import errno
 
+import pytest
 from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.repair.damaged_replica import (
     DamagedReplica,
@@ -14,20 +16,21 @@ from minikafka.server.replication.repair.damaged_replica import (
 from minikafka.server.replication.repair.peer_reports import pause_after_report_s
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, leave_free
 from minikafka.sim.device import Fault
-from minikafka_client import Admin, TopicPartition
+from minikafka_client import Admin, ResourceType, TopicPartition
+from minikafka_client.errors import BrokerError
 
 RESERVE_BYTES = 10 << 20
 SETTINGS = NO_CHECK | {"minikafka.disk.reserve.bytes": str(RESERVE_BYTES)}
 
 
-async def delete_oldest_segments(world, node_id, count):
+async def delete_oldest_segments(world, node_id, count, topic="t"):
     """Delete segments of a node that has no room for a copy. Return the first remaining offset."""
-    offset = world.log(node_id).segments.base_offsets[count]
+    offset = world.replicas(node_id).partition(topic, 0).log.segments.base_offsets[count]
     await world.stop(node_id)
     mount = world.nodes[node_id].disk.mount()
-    for name in mount.listdir("/data/t-0"):
+    for name in mount.listdir(f"/data/{topic}-0"):
         if name[:20].isdigit() and int(name[:20]) < offset:
-            mount.unlink(f"/data/t-0/{name}")
+            mount.unlink(f"/data/{topic}-0/{name}")
     leave_free(world.nodes[node_id], RESERVE_BYTES * 6 // 5)
     await world.start(node_id)
     await asyncio.sleep(3)
@@ -85,6 +88,39 @@ def test_copy_that_ran_out_of_room_is_tried_again_once_the_leaders_log_fits():
     run(scenario, SETTINGS)
 
 
+def test_pause_after_a_shortage_ends_when_space_is_freed():
+    async def scenario(world, first, second, third):
+        await delete_oldest_segments(world, second, 1)
+        disk = world.nodes[second].disk
+        disk.faults.append(Fault("mkdir", "/data", errno.EDQUOT, 0, None))
+        leave_free(world.nodes[second], 4 * RESERVE_BYTES)
+        await asyncio.sleep(3)
+        for _ in range(12):  # The pause grows to an hour.
+            damaged(world, second)[0].ran_out_of_room(loop_time_ms())
+        disk.heal()
+        await asyncio.sleep(3)
+        assert damaged(world, second)
+        leave_free(world.nodes[second], 5 * RESERVE_BYTES)
+        await world.until(lambda: not damaged(world, second), 5)
+
+    run(scenario, SETTINGS)
+
+
+def test_damaged_preferred_leader_that_the_isr_needs_is_elected_only_after_its_repair():
+    async def scenario(world, first, second, third):
+        await delete_oldest_segments(world, first, 1)
+        await world.stop(third)
+        await assert_steady(world, [first, second])
+        async with Admin(world.cluster.bootstrap) as admin:
+            failed = await admin.elect_leaders([("t", 0)])
+        assert failed == {("t", 0): ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE}
+        assert (world.partition.leader, await world.read()) == (second, VALUES)
+        leave_free(world.nodes[first], PLENTY_BYTES)
+        await world.until(lambda: world.partition.leader == first and not damaged(world, first))
+
+    run(scenario, SETTINGS | {"leader.imbalance.check.interval.seconds": "2"})
+
+
 def test_leadership_stays_with_the_only_intact_replica():
     async def scenario(world, first, second, third):
         for node_id in (first, second):
@@ -121,6 +157,45 @@ def test_replicas_that_all_lack_their_start_accept_writes_and_name_the_cure(capl
         assert await world.read(offsets[1], COUNT) == VALUES[offsets[1] :]
 
     run(scenario, SETTINGS)
+
+
+@pytest.mark.parametrize(
+    ("topic", "code"),
+    [("t", ErrorCode.POLICY_VIOLATION), ("__consumer_offsets", ErrorCode.INVALID_TOPIC_EXCEPTION)],
+)
+def test_compacted_and_internal_topics_give_up_only_what_all_replicas_have_lost(topic, code):
+    async def scenario(world, *brokers):
+        async def assert_refused(offset):
+            with pytest.raises(BrokerError) as raised:
+                await admin.delete_records({where: offset})
+            assert raised.value.code is code
+
+        where, committed = TopicPartition(topic, 0), TopicPartition("t", 0)
+        async with Admin(world.cluster.bootstrap) as admin:
+            if topic != "t":
+                await admin.alter_group_offsets("g", {committed: 0})
+                await admin.alter_configs(ResourceType.TOPIC, topic, {"segment.ms": "100"})
+                for offset in range(1, 6):
+                    await asyncio.sleep(0.2)
+                    await admin.alter_group_offsets("g", {committed: offset})
+            offsets = []
+            for node_id, count in zip(brokers, (2, 1, 3), strict=True):
+                await assert_refused(1)
+                offsets.append(await delete_oldest_segments(world, node_id, count, topic))
+            for node_id in brokers:
+                leave_free(world.nodes[node_id], PLENTY_BYTES)
+            for offset in (offsets[1] + 1, -1):
+                await assert_refused(offset)
+            assert await admin.delete_records({where: offsets[1]}) == {where: offsets[1]}
+            await world.until(lambda: not any(damaged(world, each) for each in brokers))
+            await assert_refused(offsets[1] + 1)
+            if topic == "t":
+                assert await world.read(offsets[1], COUNT) == VALUES[offsets[1] :]
+            else:
+                assert await admin.list_group_offsets("g") == {committed: 5}
+
+    settings = {"offsets.topic.num.partitions": "1", "log.cleaner.backoff.ms": "600000"}
+    run(scenario, SETTINGS | settings, {"cleanup.policy": "compact"})
 
 
 def test_leader_that_reports_no_damage_is_tried_again_once_the_records_are_deleted():

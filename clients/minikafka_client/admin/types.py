@@ -169,9 +169,8 @@ class ReplicaSize(_ReplicaSizeFields):
             This is not an element of the tuple.
         lost_offsets: The offsets that a minikafka broker has lost while it had the only replica,
             such as `0 to 99, 250 to 259`, or empty. This is not an element of the tuple.
-        first_remaining_offset: If a damaged replica lacks its oldest segments and the topic allows
-            `delete_records`, the offset that follows them, and otherwise -1. This is not an element
-            of the tuple.
+        first_remaining_offset: If a damaged replica lacks its oldest segments, the offset that
+            follows them, and otherwise -1. This is not an element of the tuple.
     """
 
     repair_state: str = ""

@@ -21,8 +21,8 @@ _REMEDIES: Final = {
     "reserve. The broker then copies the partition again.",
     "": "The broker copies the partition again as soon as an intact replica leads it, so start any "
     "broker that is down. If the damaged replica remains the leader, restart its broker. Check the "
-    "disk with `dmesg`, because it may be failing. If every replica is damaged, see 'Repairing a "
-    "partition' in the manual.",
+    "disk with `dmesg`, because it may be failing. If every replica is damaged, run the doctor "
+    "again in half a minute, when it can name the remedy.",
 }
 
 

@@ -6,7 +6,24 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from minikafka.protocol.types import FRESH, Bool, Int16, Int32, Int64, Message, Uuid, tag
+from minikafka.protocol.types import (
+    FRESH,
+    ZERO_UUID,
+    Bool,
+    Int16,
+    Int32,
+    Int64,
+    Message,
+    Struct,
+    Uuid,
+    ignorable,
+    tag,
+)
+
+
+class DamagedPartition(Struct):
+    topic_id: Uuid = ZERO_UUID
+    partition_index: Int32 = 0
 
 
 class BrokerHeartbeatRequest(Message, api_key=63, versions=(0, 2), flexible=0):
@@ -21,6 +38,9 @@ class BrokerHeartbeatRequest(Message, api_key=63, versions=(0, 2), flexible=0):
     # The list of log directories that are cordoned. This is null before the broker reaches the
     # RECOVERY state.
     cordoned_log_dirs: Annotated[list[Uuid] | None, tag(1, 2)] = None
+    # Only minikafka has this field. It lists the partitions whose preferred replica is on this
+    # broker, but is damaged and would hand the leadership over again (ADR 79).
+    damaged_partitions: Annotated[list[DamagedPartition], tag(7904, 2), ignorable] = FRESH
 
 
 class BrokerHeartbeatResponse(Message, api_key=63, versions=(0, 2), flexible=0):

@@ -119,7 +119,9 @@ def _preferred_elections(state: ControllerState) -> Iterator[PartitionChangeReco
     def is_affected(partition: PartitionImage) -> bool:
         return partition.leader != partition.replicas[0]
 
-    return leader_elections(state, is_affected, Election.PREFERRED)
+    for record in leader_elections(state, is_affected, Election.PREFERRED):
+        if not state.sessions.is_damaged(record.leader, record.topic_id, record.partition_id):
+            yield record
 
 
 def _unclean_elections(state: ControllerState) -> Iterator[PartitionChangeRecord]:

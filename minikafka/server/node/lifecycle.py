@@ -16,8 +16,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
+from itertools import islice
 from typing import TYPE_CHECKING
 from uuid import UUID
 
@@ -25,6 +26,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.messages.broker_heartbeat import (
     BrokerHeartbeatRequest,
     BrokerHeartbeatResponse,
+    DamagedPartition,
 )
 from minikafka.protocol.messages.broker_registration import (
     BrokerRegistrationRequest,
@@ -49,6 +51,8 @@ logger = logging.getLogger("minikafka.broker")
 
 _REGISTRATION_VERSION = 4
 _HEARTBEAT_VERSION = 2
+_DAMAGED_PARTITIONS_MAX = 2_000
+"""A heartbeat must stay small, because a broker is fenced if it is late or refused."""
 _REGISTER_RETRY_S = 0.5
 _UNFENCE_RETRY_S = 0.01
 _SHUTDOWN_RETRY_S = 0.05
@@ -96,6 +100,7 @@ class BrokerLifecycleManager:
         self._scope = scope
         self._online_directory_ids = online_directory_ids
         self.cordoned_directory_ids: Callable[[], list[UUID]] = list
+        self.unfit_leaders: Callable[[], Iterable[tuple[UUID, int]]] = list
         self.endpoints: list[Endpoint] = []
         self._heartbeats: asyncio.Task[None] | None = None
         self._heartbeat_now = asyncio.Event()
@@ -343,6 +348,10 @@ class BrokerLifecycleManager:
             want_shut_down=want_shut_down,
             offline_log_dirs=self._offline_directory_ids(),
             cordoned_log_dirs=self.cordoned_directory_ids(),
+            damaged_partitions=[
+                DamagedPartition(topic_id=topic_id, partition_index=index)
+                for topic_id, index in islice(self.unfit_leaders(), _DAMAGED_PARTITIONS_MAX)
+            ],
         )
         response = await self._controller.handle(request, _HEARTBEAT_VERSION, None)
         assert isinstance(response, BrokerHeartbeatResponse)

@@ -173,6 +173,7 @@ class BrokerServer:
         for each in coordinators:
             quorum.on_publish(each.publish)
             replicas.on_started.append(partial(_replica_started, each))
+            replicas.repairs.on_intact.append(partial(_replica_intact, each))
         quorum.on_publish(services.channels.publish)
         services.departed_brokers.has_left = self._liveness.has_left
         quorum.on_publish(services.departed_brokers.publish)
@@ -225,6 +226,7 @@ class BrokerServer:
         )
         assert self._status.space is not None, "the directories must be open"
         self._status.space.on_change.append(assignments.check_all)
+        self._lifecycle.unfit_leaders = services.replicas.repairs.unfit_leaders
         self._quorum.on_publish(assignments.publish)
         self._scope.spawn(assignments.run(), "assign replicas to directories")
         return assignments
@@ -346,6 +348,10 @@ def _log_available_upgrades(image: MetadataImage) -> None:
             "all nodes, run: minikafka cluster features --upgrade %s",
             wanted,
         )
+
+
+def _replica_intact(coordinators: CoordinatorRuntime[Any], partition: Partition) -> None:
+    coordinators.replica_intact(partition.topic, partition.index)
 
 
 def _replica_started(coordinators: CoordinatorRuntime[Any], partition: Partition) -> None:

@@ -23,6 +23,7 @@ from minikafka.protocol.messages.delete_records import (
     DeleteRecordsTopicResult,
 )
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
+from minikafka.protocol.types import ZERO_UUID
 from minikafka.server.broker_services.node_services import BrokerServices
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import error_response, handles, per_item
@@ -100,15 +101,18 @@ def _delete(
     """Advance the log start offset of one partition and append the partition to `deleted`.
 
     Raises INVALID_TOPIC_EXCEPTION for an internal topic and POLICY_VIOLATION if the cleanup policy
-    is only `compact`. May also raise OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION,
-    NOT_LEADER_OR_FOLLOWER, TOPIC_AUTHORIZATION_FAILED or KAFKA_STORAGE_ERROR.
+    is only `compact`, unless the records are already lost (ADR 79). May also raise
+    OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER,
+    TOPIC_AUTHORIZATION_FAILED or KAFKA_STORAGE_ERROR.
     """
     context.caller.require(Permission.DELETE_TOPIC, topic)
-    if topic in INTERNAL_TOPICS:
-        raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION)
     services = context.services
+    replica = services.replicas.find(topic, ZERO_UUID, wanted.partition_index)
+    is_lost = services.replicas.repairs.has_lost_all_before(replica, wanted.offset)
+    if topic in INTERNAL_TOPICS and not is_lost:
+        raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION)
     partition = services.replicas.leader(topic, wanted.partition_index)
-    if partition.log.settings.cleanup_policy == frozenset({"compact"}):
+    if partition.log.settings.cleanup_policy == frozenset({"compact"}) and not is_lost:
         raise KafkaError(ErrorCode.POLICY_VIOLATION)
     required_offset = partition.high_watermark if wanted.offset == -1 else wanted.offset
     start_offset = partition.log.log_start_offset

@@ -221,6 +221,8 @@ def broker_heartbeat(
     decision = _next_state(state, broker, request)
     sessions = state.sessions
     sessions.touch(broker.broker_id, broker.epoch, context.now_ms, request.current_metadata_offset)
+    damaged = ((each.topic_id, each.partition_index) for each in request.damaged_partitions)
+    sessions.set_damaged(broker.broker_id, damaged)
     response = decision.response
     # A returning broker that reports a failed directory is unfenced only by its next heartbeat.
     if request.want_fence or not (response.is_fenced and response.is_caught_up):

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
+    from uuid import UUID
 
     from minikafka.server.metadata.image import BrokerImage
 
@@ -47,6 +48,7 @@ class _Session:
         self.has_heartbeat = False
         self.metadata_offset = -1
         self.shutdown_offset = -1
+        self.damaged: frozenset[tuple[UUID, int]] = frozenset()
         self.longest_gaps_ms = [0, 0]
         """The longest times between heartbeats in the previous and in the current window."""
         self._window_start_ms = contact_ms
@@ -117,6 +119,15 @@ class BrokerSessions:
         session.metadata_offset = max(session.metadata_offset, metadata_offset)
         if broker_id in self.awaited:
             self.awaited[broker_id] = now_ms + self._timeout_ms
+
+    def set_damaged(self, broker_id: int, partitions: Iterable[tuple[UUID, int]]) -> None:
+        """Remember the damaged preferred replicas that a broker's heartbeat has listed (ADR 79)."""
+        self._sessions[broker_id].damaged = frozenset(partitions)
+
+    def is_damaged(self, broker_id: int, topic_id: UUID, index: int) -> bool:
+        """Return whether a broker's last heartbeat has asked not to prefer it for a partition."""
+        session = self._sessions.get(broker_id)
+        return session is not None and (topic_id, index) in session.damaged
 
     def set_shutdown_offset(self, broker_id: int, offset: int) -> None:
         """Remember the metadata log offset at which the leaderships of a broker in controlled

@@ -128,6 +128,11 @@ class _Elections:
             )
         if (name, index) in self._elected or self._needs_no_election(partition):
             raise KafkaError(ErrorCode.ELECTION_NOT_NEEDED)
+        is_damaged = self._state.sessions.is_damaged(partition.replicas[0], topic.topic_id, index)
+        if is_damaged and self._kind is ElectionType.PREFERRED:
+            raise KafkaError(
+                ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, "The preferred replica is damaged."
+            )
         target = PartitionTarget(partition)
         reset_replica = None
         if self._kind is ElectionType.UNCLEAN:

@@ -203,6 +203,13 @@ class CoordinatorRuntime(Generic[ShardT]):
         if self._is_open and topic == self.topic:
             self._follow_leadership(index)
 
+    def replica_intact(self, topic: str, index: int) -> None:
+        """Load a coordinator again if the damage that has kept it from loading is gone."""
+        context = self._contexts.get(index) if topic == self.topic else None
+        if context is not None and not context.is_active:
+            self._unload(index)
+            self._follow_leadership(index)
+
     def _follow_leadership(self, index: int) -> None:
         try:
             replica = self._broker.replicas.partition(self.topic, index)

@@ -132,6 +132,7 @@ class WatchedSpace(DirectorySpace):
             _LOG.debug("cannot measure the free space of %s: %s", self.path, error)
             self.measured = None
             return
+        self.reported_bytes = space.free_bytes
         if self._assumed_bytes is not None:
             space = space._replace(free_bytes=min(space.free_bytes, self._assumed_bytes))
         self.measured = space

@@ -5,7 +5,6 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
-from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.server.disk_reserve import Writer
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.metadata.intact_replicas import better_replicas
@@ -22,6 +21,10 @@ _NO_COPY_MS = 30_000
 _FIRST_PAUSE_MS = 1_000
 _LONGEST_PAUSE_MS = 3_600_000
 """The pause after a shortage doubles, because the free space does not show a quota."""
+_FREED_MARGIN_BYTES = 1 << 20
+"""The pause ends early if the free space grows by a whole copy and this margin. Discarding the
+failed copy does not free that much.
+"""
 
 
 class RepairState(Enum):
@@ -61,7 +64,7 @@ class DamagedReplica:
         self.state: RepairState | None = None
         self.is_copying = False
         self.copied_bytes = 0
-        self._needed_bytes = self._pause_ms = 0
+        self._needed_bytes = self._pause_ms = self._short_bytes = 0
         self._paused_until_ms: int | None = None
         self._had_source_ms = now_ms
         self._damaged_peers: dict[int, _PeerDamage] = {}
@@ -75,13 +78,8 @@ class DamagedReplica:
 
     @property
     def first_remaining_offset(self) -> int:
-        """The offset that follows the log's missing oldest segments.
-
-        It is `NO_OFFSET` if none are missing, or if the topic does not allow DeleteRecords.
-        """
+        """The offset that follows the log's missing oldest segments, or `NO_OFFSET`."""
         log = self.partition.log
-        if log.topic in INTERNAL_TOPICS or "delete" not in log.settings.cleanup_policy:
-            return NO_OFFSET
         first, *later = log.segments.from_offset(log.log_start_offset)
         if first.size or not first.damage or not later:
             return NO_OFFSET
@@ -191,7 +189,9 @@ class DamagedReplica:
     def next_state(self, now_ms: int) -> RepairState:
         """Return COPYING if a copy should begin now, and otherwise the reason why it cannot."""
         partition, found, sources = self.partition, self._found(), self._sources()
-        if self._paused_until_ms is not None and now_ms >= self._paused_until_ms:
+        freed_bytes = partition.space.reported_bytes - self._short_bytes
+        is_freed = freed_bytes >= max(self._copy_bytes(), self.copied_bytes) + _FREED_MARGIN_BYTES
+        if self._paused_until_ms is not None and (is_freed or now_ms >= self._paused_until_ms):
             self._paused_until_ms = None
         if sources and partition.leader in (*sources, partition.node_id, NO_LEADER):
             self._had_source_ms = now_ms
@@ -208,15 +208,19 @@ class DamagedReplica:
     def ran_out_of_room(self, now_ms: int) -> None:
         """Record that a shortage has ended a copy, which may be larger than the damaged log."""
         self._needed_bytes = self.copied_bytes * 3 // 2
+        self._short_bytes = self.partition.space.reported_bytes
         self._pause_ms = min(2 * self._pause_ms or _FIRST_PAUSE_MS, _LONGEST_PAUSE_MS)
         self._paused_until_ms = now_ms + self._pause_ms
 
     def _has_room(self) -> bool:
+        is_paused = self._paused_until_ms is not None
+        return not is_paused and self.partition.space.admits(self._copy_bytes(), Writer.BACKGROUND)
+
+    def _copy_bytes(self) -> int:
         partition = self.partition
         size = max(partition.log.segments.size_bytes, self._needed_bytes)
         # A copy is never larger than the leader's log, which retention and compaction shrink.
-        size = min(size, self._peer_bytes.get(partition.leader, size))
-        return self._paused_until_ms is None and partition.space.admits(size, Writer.BACKGROUND)
+        return min(size, self._peer_bytes.get(partition.leader, size))
 
     def _found(self) -> PartitionImage | None:
         return self._image.partition(self.partition.topic, self.partition.index)

@@ -33,6 +33,7 @@ from minikafka.server.replication.repair.damaged_replica import (
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from uuid import UUID
 
     from minikafka.server.log.directories.directory import LogDirectory
     from minikafka.server.log.partition_log import PartitionLog
@@ -70,7 +71,10 @@ def _lost_start_of_only_copy(partition: Partition) -> range:
 
 
 class ReplicaRepairs:
-    """The damaged replicas of one broker. `repaired_count` counts the finished repairs."""
+    """The damaged replicas of one broker. `repaired_count` counts the finished repairs.
+
+    The `on_intact` callbacks run when a replica's damage is gone, for whatever reason.
+    """
 
     def __init__(self, replicas: Replicas, image: MetadataImage) -> None:
         self._replicas = replicas
@@ -83,6 +87,7 @@ class ReplicaRepairs:
         # This is the copy in progress, with the leader epoch in which it began, and its time limit.
         self._copying: tuple[Partition, int, asyncio.Timeout] | None = None
         self.repaired_count = 0
+        self.on_intact: list[Callable[[Partition], None]] = []
 
     def __iter__(self) -> Iterator[DamagedReplica]:
         return (each for each in list(self._damaged.values()) if not each.partition.retired)
@@ -121,6 +126,18 @@ class ReplicaRepairs:
         """Return whether a replica is damaged, and must therefore leave the ISR and not lead."""
         damaged = self._damaged.get(partition)
         return damaged is not None and damaged.should_step_aside()
+
+    def unfit_leaders(self) -> Iterator[tuple[UUID, int]]:
+        """Yield the topic id and index of each preferred replica that would hand over at once."""
+        for damaged in self:
+            partition = damaged.partition
+            if partition.replicas[0] == partition.node_id and damaged.has_better_replica():
+                yield partition.topic_id, partition.index
+
+    def has_lost_all_before(self, partition: Partition | None, offset: int) -> bool:
+        """Return whether all running replicas are known to lack the records below `offset`."""
+        damaged = self._damaged.get(partition) if partition else None
+        return damaged is not None and 0 <= offset <= damaged.curing_offset()
 
     def error_for_client(self, partition: Partition, error: KafkaError) -> KafkaError:
         """Replace the `error` of a read with a retriable one if the damage will be bypassed."""
@@ -176,6 +193,8 @@ class ReplicaRepairs:
                 self._enter(damaged, state)
         if partition.retired or not partition.log.damage:  # Retention also removes damage.
             del self._damaged[partition]
+            for callback in self.on_intact:
+                callback(partition)
         self._replicas.on_misplaced(partition.topic, partition.index)
 
     def _enter(self, damaged: DamagedReplica, state: RepairState, details: str = "") -> None:
@@ -200,6 +219,7 @@ class ReplicaRepairs:
             _LOG.info("%s: the copy from broker %d was interrupted", partition.name, source)
         except OSError as error:
             if is_shortage(error):
+                partition.space.refresh()
                 damaged.ran_out_of_room(loop_time_ms())
                 self._enter(damaged, RepairState.NO_SPACE, f" ({error.strerror})")
                 return
