@@ -24,7 +24,11 @@ from minikafka.sim.node import BrokerNode
 from minikafka_client import TopicPartition
 from minikafka_client.errors import ClientError
 
-BRANCHES: Final = ("all replicas lost their start", "stale segment restored")
+BRANCHES: Final = (
+    "all replicas lost their start",
+    "stale segment restored",
+    "all replicas lost their end",
+)
 _KEPT_FILES: Final = (*KINDS, ".snapshot", ".gap")
 
 Files = dict[str, bytes]
@@ -148,11 +152,7 @@ def _choose_offsets(world: World, random: Random, victims: list[int]) -> dict[To
     """Choose a committed offset in each partition that can do without its start on `victims`."""
     offsets = {}
     for topic, index, partition in world.image.partitions():
-        policy = world.image.topic_configs(topic.name).get("cleanup.policy", "delete")
-        is_curable = topic.name in world.topics and (
-            "delete" in policy or len(partition.replicas) == 1
-        )
-        if is_curable or not set(victims).issuperset(partition.replicas):
+        if topic.name in world.topics or not set(victims).issuperset(partition.replicas):
             end_offset = world.cluster.partitions.log((topic.topic_id, index)).end_offset
             offsets[TopicPartition(topic.name, index)] = int((0.5 + random() / 2) * end_offset)
     return offsets

@@ -2,14 +2,26 @@
 
 The restore undoes acknowledged writes, so the checkers of the nodes are turned off for it. The
 cluster must then accept writes and commits, and serve what was committed when the copy began.
+
+A slow copy reads the checkpoints later than the logs, so these seem to have lost their ends. An
+only replica skips the hole by itself. If all of several replicas have it, an operator must run
+`storage repair` on the leader, and the other replicas must then copy its log.
 """
 
 import asyncio
+from contextlib import suppress
 from typing import Any, Final
+from unittest.mock import patch
 
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.repair import LogRepair
+from minikafka.server.replication.repair import damaged_replica
+from minikafka.server.replication.repair.damaged_replica import DamagedReplica, RepairState
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
-from minikafka.sim.cluster.parameters import Random
+from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.cluster.watcher import replicas_of
 from minikafka.sim.combined import file_actions
 from minikafka.sim.combined.file_actions import Files
 from minikafka.sim.combined.lasting_faults import afterwards
@@ -22,13 +34,15 @@ from minikafka.sim.combined.ledger import (
     id_of,
 )
 from minikafka.sim.combined.world import API_TIMEOUT_MS, TIMEOUTS, World
-from minikafka.sim.node import LOG_DIR
+from minikafka.sim.node import LOG_DIR, BrokerNode
 from minikafka.sim.runner import Part
 from minikafka_client import Consumer, Producer, TopicPartition
 from minikafka_client.errors import ClientError
 
 FAULT: Final = "restore all nodes"
 _PROBE: Final = b"probe"
+_NO_COPY_MS: Final = 3_000
+"""The brokers give up waiting for an intact replica sooner, which keeps the run short."""
 
 
 class RestoredCluster(Part):
@@ -38,6 +52,7 @@ class RestoredCluster(Part):
         self._world = world
         self._backups: dict[int, Files] = {}
         self._committed: list[Entry] = []
+        self._slow: list[int] = []
         self._obstacle = ""
         world.add_action(FAULT, lambda world, random: afterwards(self._copy, world, random))
 
@@ -50,11 +65,11 @@ class RestoredCluster(Part):
         for node_id, node in world.cluster.nodes.items():
             directories = (LOG_DIR, *(node.log_dirs if node_id in world.brokers else ()))
             self._backups[node_id] = file_actions.copy_directories(node, directories)
-        # If all of several replicas have lost their end, only `storage repair` restores reads.
-        if len(world.brokers) == 1:
-            await asyncio.sleep(3 * random())
-            node = world.cluster.nodes[only := world.brokers[0]]
-            self._backups[only] = file_actions.with_later_checkpoints(node, self._backups[only])
+        self._slow = pick(random, ([pick(random, world.brokers)], world.brokers, world.brokers))
+        for node_id in self._slow:
+            await asyncio.sleep(3 * random() / len(self._slow))
+            node, files = world.cluster.nodes[node_id], self._backups[node_id]
+            self._backups[node_id] = file_actions.with_later_checkpoints(node, files)
 
     async def check(self) -> None:
         world = self._world
@@ -62,6 +77,7 @@ class RestoredCluster(Part):
             return
         world.log_event("all nodes are restored")
         world.loop.watch, world.is_damaged = None, True
+        world.harmed.update(self._slow)
         for node_id, files in self._backups.items():
             node = world.cluster.nodes[node_id]
             node.crash(power=False)
@@ -71,7 +87,44 @@ class RestoredCluster(Part):
                 file_actions.delete_below(world, node, f"{CONSUMER_OFFSETS_TOPIC}-0", 1 << 62)
         self._obstacle = "no client has started"
         world.loop.machine("restored").start(self._use_cluster)
-        await world.cluster.until(2 * RECOVERY_TIMEOUT_S, lambda: self._obstacle)
+        operator = world.loop.create_task(self._repair_hopeless_partitions())
+        with patch.object(damaged_replica, "_NO_COPY_MS", _NO_COPY_MS):
+            await world.cluster.until(
+                3 * RECOVERY_TIMEOUT_S, lambda: self._obstacle or self._describe_damage()
+            )
+        operator.cancel()
+        with suppress(asyncio.CancelledError):
+            await operator
+
+    def _damaged(self, node_id: int) -> list[DamagedReplica]:
+        node = self._world.cluster.nodes[node_id]
+        replicas = replicas_of(node.broker) if node.broker and node.is_serving else None
+        return [] if replicas is None else list(replicas.repairs)
+
+    def _describe_damage(self) -> str:
+        for node_id in self._world.brokers:
+            if not self._world.cluster.nodes[node_id].is_serving:
+                return f"the restored broker {node_id} is down"
+            for each in self._damaged(node_id):
+                return f"the restored broker {node_id} has damage: {each.partition.log.damage}"
+        return ""
+
+    async def _repair_hopeless_partitions(self) -> None:
+        """Act on the doctor's `no-intact-copy`. An only replica must not need an operator."""
+        world = self._world
+        while len(world.brokers) > 1:
+            for node_id in world.brokers:
+                await asyncio.sleep(0.2)
+                logs = [
+                    each.partition.log
+                    for each in self._damaged(node_id)
+                    if each.partition.is_leader and each.state is RepairState.NO_COPY
+                ]
+                if logs:
+                    world.findings.reach("all replicas lost their end")
+                    async with file_actions.stopped(world, [node_id]):
+                        for log in logs:
+                            _repair(world.cluster.nodes[node_id], log)
 
     async def _use_cluster(self) -> None:
         while self._obstacle:
@@ -113,3 +166,15 @@ class RestoredCluster(Part):
                 and entry.offset >= starts[TopicPartition(MAIN, entry.log.key[1])]
             ):
                 world.findings.violate(NONE_SKIPPED, f"the restored cluster lacks {entry}")
+
+
+def _repair(node: BrokerNode, log: PartitionLog) -> None:
+    """Do what `minikafka storage repair` does to a log after a graceful shutdown."""
+    disk, key, wall_ms = node.disk.mount(), (log.topic, log.partition), node.disk.wall_ms()
+    checkpoints = DirectoryCheckpoints(disk, log.directory.rpartition("/")[0], {})
+    expected = checkpoints.expectations(key, is_only_copy=False)
+    repair = LogRepair(disk, log.directory, checkpoints.recovery_points.offsets.get(key), expected)
+    losses = repair.find_losses()
+    repair.set_aside_stale(wall_ms)
+    repair.skip(losses, wall_ms)
+    repair.forget_damage()
