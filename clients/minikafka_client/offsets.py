@@ -29,6 +29,15 @@ broker would treat the value as an ordinary time and return the first record.
 """
 
 
+class NoMatch(int):
+    """The type of the -1 that `Consumer.offsets_for_times` returns if no record is new enough.
+
+    It lets `assign` and `until` tell that result, which stands for the end, from a plain -1.
+    """
+
+    __slots__ = ()
+
+
 class FoundOffset(NamedTuple):
     """The result of an offset lookup in one partition.
 

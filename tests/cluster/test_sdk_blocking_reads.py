@@ -3,6 +3,7 @@
 import asyncio
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import count, islice
 from random import Random
@@ -272,3 +273,25 @@ def test_an_interrupt_at_each_step_around_a_hook_does_not_stall_the_rebalance(st
             assert offsets(consumer.poll(timeout_ms=30_000), 1) == [0], step
             assert calls
     assert step > 10
+
+
+@pytest.mark.parametrize("size", [None, 3, 150])
+def test_a_bounded_read_that_gives_records_back_handles_each_once(stage, size):
+    stage.fill(400, 7)
+    random, handled = Random(1), []
+    with stage.member(until={stage.partition: 390}) as consumer:
+        records = iter(consumer)
+        while not consumer.stopped:
+            taken = consumer.poll(max_records=size, fill=True) if size else [*islice(records, 1)]
+            assert len(taken) == min(size or 1, 390 - len(handled))
+            if random.random() < 0.3:
+                # A thread pool may call `give_back` in another thread than the one that read.
+                with ThreadPoolExecutor() as pool:
+                    pool.submit(consumer.give_back).result()
+            else:
+                handled += [each.offset for each in taken]
+        assert handled == list(range(390))
+    with stage.member() as consumer:
+        assert consumer.committed([stage.partition]) == {stage.partition: 390}
+        consumer.stop()
+        assert consumer.stopped

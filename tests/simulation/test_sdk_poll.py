@@ -144,3 +144,93 @@ async def test_a_transaction_covers_exactly_the_returned_records(world):
                 raise LookupError(await consumer.poll(max_records=4))
         assert await committed(consumer) == {A: 9, B: 1}
         assert numbers(await consumer.poll()) == ALL[10:]
+
+
+@simulated(1)
+async def test_a_list_fills_until_its_size_or_its_time_limit(world):
+    async def trickle():
+        async with Producer(world.bootstrap) as producer:
+            for number in range(18, 30):
+                await asyncio.sleep(0.1)
+                await producer.send("t", b"%d" % number, partition=number % 2)
+
+    now = asyncio.get_running_loop().time
+    async with filled(world, value_deserializer=Numbers()) as consumer:
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(consumer.poll(max_records=25, fill=True), 1)
+        assert await committed(consumer) == {}
+        writing, began = asyncio.ensure_future(trickle()), now()
+        first = await consumer.poll(max_records=25, timeout_ms=5000, fill=True)
+        assert (len(first), now() - began < 1) == (25, True)
+        began = now()
+        rest = await consumer.poll(max_records=25, timeout_ms=5000, fill=True)
+        assert (sorted(numbers(first + rest)), round(now() - began)) == (list(range(30)), 5)
+        await writing
+
+
+@pytest.mark.parametrize("event", ["seek", "revoke", "stop"])
+@simulated(1)
+async def test_waiting_records_are_dropped_and_not_committed(world, event):
+    async with filled(world) as consumer:
+        polling = asyncio.ensure_future(consumer.poll(timeout_ms=20_000, fill=True))
+        await asyncio.sleep(1)
+        other = Consumer(world.bootstrap, "t", group="g", start="earliest")
+        if event == "revoke":
+            await other.start()
+        elif event == "seek":
+            consumer.seek(A, 7)
+        else:
+            consumer.stop()
+        got = sorted(numbers(await polling))
+        kept = ALL[:9] if consumer.assignment == [A] else ALL[9:]
+        assert got == {"seek": ALL[7:], "revoke": kept, "stop": []}[event]
+        assert (await consumer.committed([A, B]), consumer.stopped) == ({}, event == "stop")
+        await other.close()
+
+
+@pytest.mark.parametrize(("limit_bytes", "is_full"), [(1 << 20, True), (10_000, False)])
+@simulated(1)
+async def test_only_the_total_memory_limit_keeps_a_list_from_filling(world, limit_bytes, is_full):
+    await world.create([1])
+    async with Producer(world.bootstrap, batch_bytes=1000) as producer:
+        await producer.send_many("t", [bytes(1000)] * 60)
+    options = {"partition_max_bytes": 2000, "max_buffered_bytes": limit_bytes}
+    async with Consumer(world.bootstrap, "t", start="earliest", **options) as consumer:
+        count = len(await consumer.poll(max_records=50, fill=True))
+        assert count == 50 if is_full else 3 < count < 12
+
+
+@simulated(1)
+async def test_records_that_are_given_back_are_returned_again_and_not_committed(world):
+    async with filled(world) as consumer:
+        await consumer.poll(max_records=2)
+        await asyncio.wait_for(consumer.poll(max_records=11), 1)
+        await consumer.commit({A: 4})
+        consumer.give_back()
+        consumer.give_back()
+        await consumer.commit()
+        assert await committed(consumer) == {A: 4, B: 0}
+        batch = numbers(await consumer.next_batch())
+        consumer.give_back()
+        seen = []
+        async for record in consumer.records(100):
+            seen.append(int(record.value))
+            if seen.count(seen[-1]) == 1:
+                consumer.give_back()
+        assert set(batch) < set(seen)
+        assert sorted(seen) == sorted(2 * ALL[4:])
+
+
+@simulated(1)
+async def test_a_task_gives_back_only_its_own_records(world):
+    async def hold():
+        await consumer.poll(max_records=4)
+        await asyncio.sleep(1)
+
+    async with filled(world) as consumer:
+        holding = asyncio.ensure_future(hold())
+        await asyncio.sleep(0.1)
+        await consumer.poll(max_records=9)
+        consumer.give_back()
+        assert sorted(numbers(await consumer.poll())) == ALL[4:]
+        await holding

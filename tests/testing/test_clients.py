@@ -31,6 +31,15 @@ def test_code_for_the_blocking_clients_accepts_them(one, producer):
         assert isinstance(worker, blocking.ShareConsumer)
 
 
+def test_a_bounded_read_can_be_given_back_and_ends(one, producer):
+    with connect(Consumer, one.bootstrap, "t", start="earliest", until="end") as consumer:
+        records = consumer.poll(fill=True)
+        consumer.give_back()
+        assert not consumer.stopped
+        assert list(consumer) == records != []
+        assert consumer.stopped
+
+
 def test_poll_waits_for_the_read_timeout_at_most(one, producer):
     with connect(Consumer, one.bootstrap, "t", start="earliest") as consumer:
         assert [record.value for record in consumer.poll(max_records=5)] == [b"first"]

@@ -36,7 +36,7 @@ class Driver(Generic[C]):
     def __init__(self, client: C) -> None:
         self.client = client
         self.process = Process.current()
-        self.is_used = self.is_started = self.is_closed = False
+        self.is_used = self.is_started = self.is_stopped = self.is_closed = False
         self._starting = asyncio.Lock()
 
     @property

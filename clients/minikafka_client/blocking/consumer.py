@@ -7,8 +7,10 @@ from collections.abc import (
     Callable,
     Iterable,
     Iterator,
+    Mapping,
     Sequence,
 )
+from datetime import datetime
 from functools import partial
 from typing import Generic, Literal, Unpack
 
@@ -57,6 +59,7 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         *topics: str | Iterable[str],
         pattern: str | re.Pattern[str] | None = None,
         start: Literal["earliest", "latest", "none"] = "latest",
+        until: Literal["end"] | Mapping[TopicPartition, int] | datetime | None = None,
         on_out_of_range: Literal["earliest", "latest", "error"] | None = None,
         isolation_level: Literal["read_uncommitted", "read_committed"] = "read_uncommitted",
         key_deserializer: DeserializerLike[K] | None = None,
@@ -101,6 +104,12 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         """End the `for` loop after its current record. Threads and signal handlers may call it."""
         self._latest.stop()
 
+    @property
+    def stopped(self) -> bool:
+        """Whether `stop` or `close` was called, or a read has found the end that `until` sets."""
+        driver = self._latest
+        return driver.is_stopped or driver.is_closed or driver.client.stopped
+
     @warns_of_seconds
     def close(self, timeout_ms: float | None = None) -> None:
         """Stop iterating, call `on_revoked`, auto-commit, leave the group and disconnect.
@@ -117,7 +126,7 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         return next(self.records())
 
     def records(self, timeout_ms: float | None = None) -> Iterator[ConsumerRecord[K, V]]:
-        """Iterate over the records until `stop` or `close` is called.
+        """Iterate over the records until the consumer is `stopped`.
 
         Args:
             timeout_ms: End the iteration when no record has arrived for this long. Defaults to
@@ -137,22 +146,23 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         return iter(lambda: read_batch(self._driver, lambda: anext(batches, None)), None)
 
     def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
-        """Wait for the next batch. Return None after `timeout_ms` or after `stop`."""
+        """Wait for the next batch. Return None after `timeout_ms` or once `stopped`."""
         read = partial(self._driver.client.next_batch, timeout_ms)
         return read_batch(self._driver, read, has_deadline=timeout_ms is not None)
 
     @explains_arguments
     def poll(
-        self, *, max_records: int | None = None, timeout_ms: float | None = None
+        self, *, max_records: int | None = None, timeout_ms: float | None = None, fill: bool = False
     ) -> list[ConsumerRecord[K, V]]:
         """Wait for a record, and return those that have arrived, like the asyncio method."""
         driver = self._driver
-        return poll(driver, driver.client._settings.poll_size(max_records), timeout_ms)
+        return poll(driver, driver.client._settings.poll_size(max_records), timeout_ms, fill=fill)
 
     def unsubscribe(self, timeout_ms: float | None = None) -> None:
         """Give up all topics and partitions, like the asyncio consumer's method."""
         self._driver.call_with_hooks(partial(self._driver.client.unsubscribe, timeout_ms))
 
+    give_back = forward_plain(AsyncConsumer.give_back)
     subscribe = forward(AsyncConsumer.subscribe)
     assign = forward_plain(AsyncConsumer.assign)
     position = forward(AsyncConsumer.position)

@@ -38,9 +38,11 @@ def read_batch(
     return batch
 
 
-def poll(driver: ConsumerDriver, max_records: int, timeout_ms: float | None) -> Records:
+def poll(
+    driver: ConsumerDriver, max_records: int, timeout_ms: float | None, *, fill: bool
+) -> Records:
     deadline = None if timeout_ms is None else monotonic_s() + timeout_ms / 1000
-    while (taken := _take_list(driver, max_records, deadline)) is not None:
+    while (taken := _take_list(driver, max_records, deadline, fill)) is not None:
         poller, (lease, raw) = driver.runtime.poller, taken
         try:
             driver.unreceived = None
@@ -61,7 +63,7 @@ def _skip_unreadable(driver: ConsumerDriver, lease: Lease, error: Deserializatio
 
 
 def _take_list(
-    driver: ConsumerDriver, size: int, deadline: float | None
+    driver: ConsumerDriver, size: int, deadline: float | None, fill: bool
 ) -> tuple[Lease, Records] | None:
     """Return the next records and their first lease, which remains `driver.unreceived`."""
     while True:
@@ -77,7 +79,7 @@ def _take_list(
                 return offer.lease, offer.items.popleft()
             except IndexError:  # The offer is used up or withdrawn.
                 driver.unreceived = None
-        read = partial(_next_list, driver, size, deadline)
+        read = partial(_next_list, driver, size, deadline, fill)
         if (raw := driver.read(read, has_deadline=deadline is not None)) is None:
             return None
         # A hook that ran during the read may have put the records back or given up a partition.
@@ -136,10 +138,12 @@ async def _next_offer(driver: ConsumerDriver, offers: Offers) -> Offer | None:
     return offer
 
 
-async def _next_list(driver: ConsumerDriver, size: int, deadline: float | None) -> Records | None:
+async def _next_list(
+    driver: ConsumerDriver, size: int, deadline: float | None, fill: bool
+) -> Records | None:
     """Collect records for `poll`, or return an empty list after making an offer instead."""
     runtime = driver.client._open
-    if (lease := await runtime.reader.lease_record_until(deadline)) is None:
+    if (lease := await runtime.reader.lease_record_until(deadline, size if fill else 1)) is None:
         runtime.reader.check_open()
         return None
     if (offer := Offer(runtime, lease, driver.offered_lists, size)).items:

@@ -24,8 +24,6 @@ from minikafka_client.share.record import ShareRecord
 
 
 class _ShareDriver(Driver[AsyncShareConsumer[Any, Any]]):
-    is_stopped = False
-
     async def start(self) -> None:
         await super().start()
         if self.is_stopped:

@@ -5,6 +5,7 @@ leases                                the records that the application is proces
 error_queue                           how background failures reach the application
 topics                                the subscribed topics and their partitions
 positions, fetcher, completed_fetch   looking up start offsets and fetching records
+bounds                                where and when a bounded read ends
 stalls                                the partitions that make no progress, and why
 reader, polling                       returning records to the application
 committer, hooks, handover            commits and the handover of partitions

@@ -1,6 +1,7 @@
 """Adds fetched record batches to a partition's buffer.
 
-Transaction markers, aborted records and records before the consumer's position are skipped.
+Transaction markers, aborted records and records before the consumer's position are skipped, and so
+are records from the partition's bound on.
 """
 
 from __future__ import annotations
@@ -39,9 +40,11 @@ def buffer_records(
     aborted = None
     if read_committed and data.aborted_transactions:
         aborted = AbortedTransactions(data.aborted_transactions)
-    count, state.shares_response = 0, True
+    count, bound, state.shares_response = 0, state.bound.offset, True
     try:
         for at, header in walk(view):
+            if state.fetch_offset >= bound:
+                break
             raw = view[at : at + header.size_bytes]
             if check_crcs and not has_valid_crc(raw):
                 raise CorruptRecordError(
@@ -49,11 +52,12 @@ def buffer_records(
                     f"seek to {header.next_offset} to skip it"
                 )
             hidden = (aborted is not None and aborted.covers(header, raw)) or header.is_control
-            first, end = state.fetch_offset, header.next_offset
+            first, end = state.fetch_offset, min(header.next_offset, bound)
             if end <= first:
                 continue
             state.advance(end, header.partition_leader_epoch)
-            if not hidden and header.record_count:  # Compaction can leave empty batches.
+            # Compaction can leave empty batches, and a gap that contains the bound.
+            if not hidden and header.record_count and header.base_offset < end:
                 batch: FetchedBatch = FetchedBatch(
                     state.topic_partition, raw, header, first, end, None, limits
                 )
@@ -64,4 +68,5 @@ def buffer_records(
         state.error = CorruptData(
             f"{state.topic_partition.topic}-{state.topic_partition.partition}: {error}"
         )
+    state.buffered_count += count
     return count

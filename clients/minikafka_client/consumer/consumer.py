@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
+from datetime import datetime
 from typing import Any, Generic, Literal, Self, Unpack
 from uuid import UUID
 
@@ -31,6 +32,7 @@ from minikafka_client.consumer.settings import (
     batch_limits,
     idle_timeout_ms,
     one_of,
+    read_bounds,
     record_limit,
     reset_policy,
     topic_names,
@@ -43,7 +45,7 @@ from minikafka_client.fetched import ConsumerRecord, FetchedBatch, TopicPartitio
 from minikafka_client.group.settings import GroupProtocol, group_settings
 from minikafka_client.group_coordinator import GroupMetadata, OffsetAndEpoch
 from minikafka_client.observability.metrics import Metrics
-from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, list_offsets
+from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, NoMatch, list_offsets
 from minikafka_client.options import accepts_aliases
 from minikafka_client.options.renamed import accepts_old_keyword
 from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
@@ -68,6 +70,12 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         start: Where to start in a partition without a committed offset. The default `"latest"`
             skips existing records, `"earliest"` reads them, and `"none"` raises
             NoOffsetForPartition.
+        until: Where reading ends, after which iterations exit and `stopped` is true. `"end"` means
+            the `end_offsets` at `start`, or when a later partition is first seen. A mapping gives
+            each partition's first offset not to read, and other partitions are not read. A
+            `datetime` ends each partition before its first record from that time on. The read waits
+            for paused partitions, and for an offset or a time that lies in the future. A group
+            member ends when it has read its own partitions and no rebalance is under way.
         on_out_of_range: What to do if the log does not contain the position. `"earliest"` and
             `"latest"` jump to that end of the log, and `"error"` raises OffsetOutOfRange. Defaults
             to the value of `start`, or to `"error"` if that is `"none"`.
@@ -137,6 +145,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         *topics: str | Iterable[str],
         pattern: str | re.Pattern[str] | None = None,
         start: Literal["earliest", "latest", "none"] = "latest",
+        until: Literal["end"] | Mapping[TopicPartition, int] | datetime | None = None,
         on_out_of_range: Literal["earliest", "latest", "error"] | None = None,
         isolation_level: Literal["read_uncommitted", "read_committed"] = "read_uncommitted",
         key_deserializer: DeserializerLike[K] | None = None,
@@ -176,6 +185,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             max_poll_records=record_limit("max_poll_records", max_poll_records),
             pattern=topic_pattern(pattern),
             start=one_of("start", start, STARTS),
+            until=read_bounds(until),
             fetch=FetchSettings(
                 max_wait_ms=fetch_max_wait_ms,
                 min_bytes=fetch_min_bytes,
@@ -244,6 +254,15 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         if self._runtime is not None:
             self._runtime.reader.stop()
 
+    @property
+    def stopped(self) -> bool:
+        """Whether `stop` or `close` was called, or a read has found the end that `until` sets.
+
+        Only a read that returns nothing finds the end, so `while not consumer.stopped:` sees every
+        record, including those that were given back. Seeking back makes the consumer read again.
+        """
+        return self._runtime is not None and self._runtime.reader.stopped
+
     async def close(self, timeout_ms: float | None = None) -> None:
         """Stop iterating, call `on_revoked`, auto-commit, leave the group and disconnect.
 
@@ -268,7 +287,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         return self.records()
 
     def records(self, timeout_ms: float | None = None) -> AsyncIterator[ConsumerRecord[K, V]]:
-        """Iterate over the records until `stop` or `close` is called.
+        """Iterate over the records until the consumer is `stopped`.
 
         Errors are raised by the iteration. Unless `failure` is set, you can start a new loop after
         an error, and it continues with the next record.
@@ -319,7 +338,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             timeout_ms: How long to wait. By default the call waits indefinitely.
 
         Returns:
-            A batch from one partition, or None after the timeout or after `stop`.
+            A batch from one partition, or None after the timeout or if the consumer is `stopped`.
 
         Raises:
             Closed: The consumer is closed, or was closed during the call.
@@ -328,7 +347,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         return await self._open.reader.next_batch(timeout_ms)
 
     async def poll(
-        self, *, max_records: int | None = None, timeout_ms: float | None = None
+        self, *, max_records: int | None = None, timeout_ms: float | None = None, fill: bool = False
     ) -> list[ConsumerRecord[K, V]]:
         """Wait for a record, and return those that have arrived, from any batches and partitions.
 
@@ -337,17 +356,34 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
 
         Args:
             max_records: The most records to return. Defaults to `max_poll_records`, or else 500.
-            timeout_ms: How long to wait for the first record. By default there is no limit.
+            timeout_ms: How long to wait for the first record, or for all with `fill`. By default
+                there is no limit.
+            fill: Whether to wait for `max_records` records. The list is shorter after the timeout,
+                at the end of the read, before an error, or if `max_buffered_bytes` allows no more.
+                Records that are waiting are not committed, and do not delay a rebalance.
 
         Returns:
-            The records, in order within each partition. The list is empty after the timeout or
-            after `stop`.
+            The records, in order within each partition. The list is empty if none has arrived in
+            time, or if the consumer is `stopped`.
 
         Raises:
             Closed: The consumer is closed, or was closed during the call.
             ClientError: See `records`.
         """
-        return await self._open.poller.poll(self._settings.poll_size(max_records), timeout_ms)
+        size = self._settings.poll_size(max_records)
+        return await self._open.poller.poll(size, timeout_ms, fill=fill)
+
+    def give_back(self) -> None:
+        """Put back the record, batch or list of the caller's latest read, to be returned again.
+
+        No later commit covers these records until they have been read again. An unreadable record
+        for which the read raised DeserializationError is put back too. Records that `commit` has
+        stored are not, and neither are those of partitions that were revoked or repositioned.
+
+        Raises:
+            Closed: The consumer is closed or has not been started.
+        """
+        self._open.subscriptions.leases.give_back_in_hand()
 
     # --- subscription
 
@@ -422,7 +458,8 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
 
         Args:
             partitions: The `(topic, partition)` pairs to read, or a mapping from each pair to the
-                offset to start at.
+                offset to start at. The -1 that `offsets_for_times` returns means the end of the
+                partition, whereas any other negative offset applies `start`.
 
         Raises:
             ConfigError: A pair is malformed, or the consumer has both a group and topics or a
@@ -651,7 +688,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
 
         Returns:
             The offset and timestamp for each partition. The offset is -1 if there is no such
-            record.
+            record. `assign` and `until` take that very object to mean the end of the partition.
 
         Raises:
             BrokerError: The broker rejected the request.
@@ -662,7 +699,11 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             for topic_partition, time_ms in times_ms.items()
         }
         deadline, isolation_level = self._deadline(timeout_ms), self._settings.fetch.isolation_level
-        return await list_offsets(self._open.cluster, asked, deadline, isolation_level)
+        found = await list_offsets(self._open.cluster, asked, deadline, isolation_level)
+        return {
+            key: each._replace(offset=NoMatch(each.offset)) if each.offset < 0 else each
+            for key, each in found.items()
+        }
 
     @accepts_old_keyword("places", "partitions")
     async def beginning_offsets(
@@ -735,14 +776,15 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
     def lag(self, topic_partition: tuple[str, int] | None = None) -> int | None:
         """Return the number of offsets between the position and the end of the log.
 
-        The end is taken from the latest Fetch response, so this method sends no request.
+        The end is taken from the latest Fetch response, so this method sends no request. To read
+        up to the end, use the option `until` instead.
 
         Args:
             topic_partition: An assigned `(topic, partition)`. By default the lag is summed over all
                 assigned partitions that have been fetched.
 
         Returns:
-            The lag, or None if nothing has been fetched yet.
+            The lag, or None instead of 0 as long as the end of some partition is unknown.
 
         Raises:
             ConfigError: A given partition is not assigned to this consumer.
@@ -751,7 +793,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             [] if topic_partition is None else [topic_partition]
         )
         lags = [lag for state in states if (lag := state.lag) is not None]
-        return sum(lags) if lags else None
+        return sum(lags) if any(lags) or 0 < len(lags) == len(states) else None
 
     def stalls(self) -> dict[TopicPartition, Stall]:
         """Return the partitions from which the consumer is currently unable to return records.

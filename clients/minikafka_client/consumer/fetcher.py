@@ -1,8 +1,9 @@
 """Keeps one Fetch request in flight to each broker, and fills the partitions' buffers.
 
-A partition is fetched again when less than half of `partition_max_bytes` is buffered. The brokers
-have equal shares of `max_buffered_bytes`, so a slow broker cannot use up the space of the others. A
-failing partition backs off without delaying the others.
+A partition is fetched again when less than half of `partition_max_bytes` is buffered, or while a
+read waits for a list to fill. The brokers have equal shares of `max_buffered_bytes`, so a slow
+broker cannot use up the space of the others. A failing partition backs off without delaying the
+others.
 """
 
 from __future__ import annotations
@@ -118,7 +119,7 @@ class Fetcher:
         wake_at = now + _RECHECK_INTERVAL_S
         for state in self._subscriptions.assigned.values():
             state.awaits_space = False
-            if state.paused or state.held or state.error or state.fetch_offset < 0:
+            if state.paused or state.held or state.error or not state.needs_fetch:
                 continue
             if state.retry_at <= now:
                 leader = self._cluster.leader(*state.topic_partition)
@@ -145,6 +146,8 @@ class Fetcher:
             return share_bytes - used_bytes
         for state in states:
             state.awaits_space = True
+        if self._subscriptions.filling_count:
+            self._subscriptions.readable.set()
         return 0
 
     def _start_fetch(
@@ -161,7 +164,8 @@ class Fetcher:
         if channel is not None and channel.throttle.until > now:
             return channel.throttle.until
         wait_ms, limit = self._settings.max_wait_ms, self._settings.refill_below_bytes
-        wanted = [state for state in states if state.buffered_bytes < limit]
+        is_filling = self._subscriptions.filling_count > 0
+        wanted = [state for state in states if is_filling or state.buffered_bytes < limit]
         if wanted and len(wanted) < len(states):
             # A long poll for the idle partitions would delay the next fetch of the busy ones.
             due_at = self._answered_at.get(node_id, 0.0) + wait_ms / 1000
@@ -325,6 +329,7 @@ class Fetcher:
             state.served_by_fetch = self._fetches.value
             self._bytes.value += state.buffered_bytes - bytes_before
             self._cluster.note_leader_epoch(*state.topic_partition, state.fetched_epoch)
+        if data.records or state.is_fully_fetched:
             self._subscriptions.enqueue(state)
 
     def _handle_offset_not_in_log(

@@ -129,29 +129,40 @@ class Leases:
             self._changed.set()
 
     def finish_previous(self) -> None:
-        """Mark previously delivered records as processed when the running task reads from the
-        consumer.
+        """Mark the running task's records in hand as processed, because the task reads again."""
+        for lease in self._in_hand():
+            self.finish(lease)
 
-        This applies to the records that were delivered to the running task, to the task that
-        started it, and to tasks that have returned.
+    def give_back_in_hand(self) -> None:
+        """Put back the records that the next read would otherwise mark as processed."""
+        # The reads of a blocking consumer are one sequence, whichever threads make them.
+        for lease in self._in_hand() if self.thread_is_idle is None else self._all():
+            self.give_back(lease)
+
+    def _in_hand(self) -> list[Lease]:
+        """Return the leases of the running task, of the task that started it, and of tasks that
+        have returned.
         """
         current, token = asyncio.current_task(), _TOKEN.get()
+        found = []
         for task in list(self._by_task):
             if task.done():
                 self._task_ended(task)
-            for lease in self.of(task):
-                if task is current or lease.token is token or task.done():
-                    self.finish(lease)
+            is_own = task is current or task.done()
+            found += [lease for lease in self.of(task) if is_own or lease.token is token]
+        return found
 
     def finish_below(self, state: PartitionState, offset: int) -> None:
         """Mark the records that tasks are processing in a partition as done, up to a committed
         offset.
 
-        A lease is finished only if all of its records lie below `offset`.
+        A lease that extends beyond `offset` keeps its remaining records.
         """
         for lease in self.on(state):
             if lease.end <= offset:
                 self.finish(lease)
+            elif lease.offset < offset:
+                lease.offset, lease.count = offset, lease.end - offset
 
     def give_back(self, lease: Lease) -> None:
         """Put the unprocessed records of `lease` back into the fetch buffer, to be delivered again.

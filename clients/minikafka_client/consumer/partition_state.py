@@ -12,12 +12,13 @@ markers and aborted records.
 
 from __future__ import annotations
 
+import sys
 from bisect import insort
 from collections import deque
 from dataclasses import dataclass, field
 from itertools import repeat
 from math import inf
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import UUID
 
 from minikafka_client.errors import ClientError
@@ -31,6 +32,16 @@ from minikafka_client.fetched import (
 
 UNKNOWN: Final = -1
 _EPOCHS_AT_MOST: Final = 256
+
+
+class Bound(NamedTuple):
+    """The first offset of a partition that is not read. Unless it is final, it may still grow."""
+
+    offset: int
+    is_final: bool = True
+
+
+UNBOUNDED: Final = Bound(sys.maxsize, is_final=False)
 
 
 @dataclass(slots=True, eq=False)
@@ -58,6 +69,7 @@ class PartitionState:
     """
 
     fetch_offset: int = UNKNOWN
+    bound: Bound = UNBOUNDED
     epochs: list[tuple[int, int]] = field(default_factory=list)
     """The first known offset of each leader epoch up to the fetch offset, and that epoch."""
     validated_epoch: int = UNKNOWN
@@ -76,6 +88,8 @@ class PartitionState:
 
     batches: deque[FetchedBatch] = field(default_factory=deque)
     buffered_bytes: int = 0
+    buffered_count: int = 0
+    """The number of records in `batches`. A part of a compacted batch may be overestimated."""
     awaits_space: bool = False
     """Whether the partition is not fetched because the consumer's buffers are full."""
     shares_response: bool = False
@@ -130,10 +144,32 @@ class PartitionState:
     def lag(self) -> int | None:
         """The number of offsets from the position to the end of the log.
 
-        The value is None before the first fetch.
+        The value is None until a Fetch response has shown that the log reaches the position.
         """
         position = self.position
-        return None if min(position, self.end_offset) < 0 else max(0, self.end_offset - position)
+        if self.end_offset < 0 or not 0 <= position <= self.high_watermark:
+            return None
+        return max(0, self.end_offset - position)
+
+    @property
+    def needs_fetch(self) -> bool:
+        """Whether the partition has a position, and records below its bound may be unfetched.
+
+        A position beyond the bound is fetched once too, because it may be out of range.
+        """
+        offset, bound = self.fetch_offset, self.bound.offset
+        return 0 <= offset < bound or (bound > 0 and offset > max(bound, self.high_watermark))
+
+    @property
+    def is_fully_fetched(self) -> bool:
+        """Whether a bounded read will fetch nothing more from this partition."""
+        return self.bound.is_final and self.fetch_offset >= 0 and not self.needs_fetch
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether a bounded read has returned everything from this partition."""
+        is_pending = self.records or self.batches or self.error or self.held
+        return self.is_fully_fetched and not is_pending
 
     @property
     def decoded_bytes(self) -> int:
@@ -187,7 +223,7 @@ class PartitionState:
         """
         self.records.clear()
         self.batches.clear()
-        self.buffered_bytes = 0
+        self.buffered_bytes = self.buffered_count = 0
         self.fetch_offset = offset
         self.epochs = [each for each in self.epochs if each[0] < offset]
         self.error = None
@@ -213,6 +249,7 @@ class PartitionState:
         self.keep_decoded(0)
         self.current = batch = self.batches.popleft()
         self.buffered_bytes -= batch.size_bytes
+        self.buffered_count -= len(batch)
         return batch
 
     def take_records(self, count: int) -> list[ConsumerRecord]:
@@ -234,6 +271,7 @@ class PartitionState:
         self.keep_decoded(0)
         insort(self.batches, batch, key=lambda each: each.first_offset)
         self.buffered_bytes += batch.size_bytes
+        self.buffered_count += len(batch)
 
     def keep_decoded(self, count: int) -> None:
         """Keep `count` decoded records, and return the others to the buffer in encoded form."""
@@ -242,6 +280,7 @@ class PartitionState:
             assert batch is not None, "decoded records must belong to the current batch"
             self.batches.appendleft(batch.rest_from(cut))
             self.buffered_bytes += batch.size_bytes
+            self.buffered_count += len(self.batches[0])
             self.current = batch.part(batch.first_offset, cut)
             for _ in range(len(self.records) - count):
                 self.records.pop()

@@ -1,7 +1,8 @@
 """Collects the list that `poll` returns from any number of batches and partitions.
 
 Each batch that contributes to the list gets an ordinary lease, so commits, rebalances and failed
-tasks treat the list as they treat a single record.
+tasks treat the list as they treat a single record. The records of a list that is still filling wait
+in the fetch buffers, so they have no lease yet and the position has not passed them.
 """
 
 from __future__ import annotations
@@ -30,10 +31,10 @@ class Poller:
         self._limit_bytes = limit_bytes
         self._expects_unreadable = False
 
-    async def poll(self, max_records: int, timeout_ms: float | None) -> Records:
+    async def poll(self, max_records: int, timeout_ms: float | None, *, fill: bool) -> Records:
         reader = self._reader
-        deadline = reader.deadline(timeout_ms)
-        while (lease := await reader.lease_record_until(deadline)) is not None:
+        deadline, fill_to = reader.deadline(timeout_ms), max_records if fill else 1
+        while (lease := await reader.lease_record_until(deadline, fill_to)) is not None:
             raw = await self.collect(lease, max_records)
             records, error = self.deserialize(raw)
             if error is not None:

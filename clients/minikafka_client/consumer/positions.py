@@ -84,6 +84,8 @@ class PositionResolver:
             # Wake the fetcher only now, so that all partitions of a leader join its first fetch,
             # which may be a long poll.
             self._subscriptions.fetch_due.set()
+            if any(state.is_fully_fetched for state in states):
+                self._subscriptions.readable.set()
 
         try:
             if unseen := {state.topic_partition.topic for state in states} - cluster.topics.keys():

@@ -12,6 +12,7 @@ from typing import Any
 from minikafka.runtime.tasks import call_in_loop
 from minikafka_client.callbacks import call_hook
 from minikafka_client.cluster.lifetime import check_loop
+from minikafka_client.consumer.bounds import EndWatch
 from minikafka_client.consumer.decoder import Decoder
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.iteration import JoinWatch, ReadIterator
@@ -40,7 +41,9 @@ class Reader:
         retry_backoff_s: float,
         spawn: Callable[[Coroutine[Any, Any, None], str], object],
         joining: JoinWatch,
+        end: EndWatch | None,
     ) -> None:
+        self._end = end
         self.joining = joining
         self.decoder = Decoder(subscriptions, settings, spawn)
         self._subscriptions = subscriptions
@@ -56,6 +59,10 @@ class Reader:
         self._is_stopped = False
         self._is_closed = False
         self._has_raised_fatal = False
+
+    @property
+    def stopped(self) -> bool:
+        return self._is_stopped or (self._end is not None and self._end.has_ended)
 
     def stop(self) -> None:
         """Make every `async for` loop over the consumer exit before its next record.
@@ -83,9 +90,12 @@ class Reader:
     async def lease_record(self, timeout_ms: float | None) -> Lease | None:
         return await self.lease_record_until(self.deadline(timeout_ms))
 
-    async def lease_record_until(self, deadline: float | None) -> Lease | None:
-        """Wait for a decoded record and lease it. The caller must take it from the buffer."""
-        state = await self._next(deadline, decoded=True)
+    async def lease_record_until(self, deadline: float | None, fill_to: int = 1) -> Lease | None:
+        """Wait for a decoded record and lease it. The caller must take it from the buffer.
+
+        Until `deadline`, also wait for the buffers to hold `fill_to` records.
+        """
+        state = await self._next(deadline, decoded=True, fill_to=fill_to)
         return None if state is None else self.leases.grant(state, state.position, 1, self._now())
 
     async def next_batch(self, timeout_ms: float | None) -> FetchedBatch[Any, Any] | None:
@@ -116,15 +126,17 @@ class Reader:
             return self.leases.grant(state, first, batch.next_offset - first, self._now()), batch
         return None
 
-    async def _next(self, deadline: float | None, *, decoded: bool) -> PartitionState | None:
+    async def _next(
+        self, deadline: float | None, *, decoded: bool, fill_to: int = 1
+    ) -> PartitionState | None:
         """Wait for a partition that has buffered records, and return its state.
 
-        Return None if `deadline` passes or the consumer is stopped. This method takes no records
-        from the buffer, so a cancelled read loses none.
+        Return None if `deadline` passes, the consumer is stopped or the read has ended. This method
+        takes no records from the buffer, so a cancelled read loses none.
         """
         check_loop(self._loop)
         self.leases.finish_previous()
-        if self.time_slice.is_over or self._is_stopped:
+        if self.time_slice.is_over or self.stopped:
             await self.time_slice.renew()
         # Sleep so that an application that logs the error and reads again does not spin.
         if self._has_raised_fatal:
@@ -133,12 +145,22 @@ class Reader:
         expired = False
         while not self._is_stopped:
             state = self._poll(decoded)
-            if state is not None or expired:
+            if self._is_at_end():
+                self.joining.note_read(has_timed_out=False)
+                break
+            if expired or (
+                state is not None and (fill_to == 1 or self._subscriptions.can_fill(fill_to))
+            ):
                 self.joining.note_read(has_timed_out=state is None)
                 return state
             # A batch that is being decoded has arrived in time.
-            expired = not await self._wait(None if self.decoder.is_in_thread else deadline)
+            limit = None if self.decoder.is_in_thread else deadline
+            expired = not await (self._wait(limit) if fill_to == 1 else self._wait_to_fill(limit))
         return None
+
+    def _is_at_end(self) -> bool:
+        end = self._end
+        return end is not None and end.check() and not self.joining.suspends_timeouts(self._now())
 
     def _poll(self, decoded: bool) -> PartitionState | None:
         """Return the state of a partition that has records ready for the application, or None.
@@ -174,6 +196,15 @@ class Reader:
         finally:
             self.time_slice.restart()
         return True
+
+    async def _wait_to_fill(self, deadline: float | None) -> bool:
+        """Wait like `_wait`, and let the fetcher exceed the limit for one partition meanwhile."""
+        self._subscriptions.filling_count += 1
+        self._subscriptions.fetch_due.set()
+        try:
+            return await self._wait(deadline)
+        finally:
+            self._subscriptions.filling_count -= 1
 
     async def skip_unreadable(self, lease: Lease, error: DeserializationError) -> None:
         if self._on_unreadable is None:

@@ -17,6 +17,7 @@ from typing import Final
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.lifetime import spawn_essential
+from minikafka_client.consumer.bounds import BoundResolver, EndWatch
 from minikafka_client.consumer.committer import OffsetCommitter
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.fetcher import Fetcher
@@ -58,6 +59,12 @@ class ConsumerRuntime:
         self.subscriber = Subscriber(
             cluster, subscriptions, self._committer, settings, errors, self._scope
         )
+        self._topics = topics = self.subscriber.topics
+        self._bounds: BoundResolver | None = None
+        self._end: EndWatch | None = None
+        if settings.until is not None:
+            self._bounds = BoundResolver(cluster, subscriptions, topics, errors, settings.until)
+            self._end = EndWatch(cluster, subscriptions, topics, errors, coordinator)
         self.reader = Reader(
             subscriptions,
             errors,
@@ -65,11 +72,11 @@ class ConsumerRuntime:
             cluster.config.retry_backoff_ms / 1000,
             self._spawn,
             self.subscriber.joining,
+            self._end,
         )
         self.poller = Poller(self.reader, subscriptions, settings.fetch.max_buffered_bytes)
         self.stall_watch = StallWatch(cluster)
         self._settings = settings
-        self._topics = self.subscriber.topics
         self._leaving: asyncio.Task[BaseException | None] | None = None
         self._closing: asyncio.Task[BaseException | None] | None = None
         self._update_due = Wakeup()
@@ -101,6 +108,10 @@ class ConsumerRuntime:
             await cluster.start(cluster.config.connect_timeout_s)
             deadline = cluster.started_at + cluster.config.api_timeout_s
             await self._topics.start(cluster.startup_deadline() if settings.is_member else deadline)
+            if self._bounds is not None:
+                await self._bounds.look_up(
+                    min(deadline, cluster.deadline(cluster.startup_timeout_s()))
+                )
             cluster.watch(self.subscriber.watched_topics, lambda _: self._update_due.set())
             if self._closing is not None:
                 raise Closed("the consumer was closed while it was starting")
@@ -118,6 +129,10 @@ class ConsumerRuntime:
         self._spawn(self._review(), "review")
         if committer is not None:
             self._spawn(committer.run(), "auto commit")
+        if self._bounds is not None:
+            self._spawn(self._bounds.run(), "bound lookup")
+        if self._end is not None and committer is not None:
+            self._spawn(self._end.run(), "end of the read")
         self.subscriber.update()
 
     def _task_cancelled(self, name: str) -> None:

@@ -5,16 +5,19 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Callable, Iterable, Mapping
-from math import inf
+from datetime import datetime
+from math import ceil, inf
 from typing import Final, NamedTuple, TypeVar
 
 from minikafka.records.limits import BatchLimits
 from minikafka_client.callbacks import check_hook
 from minikafka_client.config import at_least
 from minikafka_client.consumer.hooks import RebalanceHook
+from minikafka_client.consumer.subscription_state import as_topic_partition
 from minikafka_client.errors import ConfigError, DeserializationError
+from minikafka_client.fetched import TopicPartition
 from minikafka_client.group.settings import GroupSettings
-from minikafka_client.offsets import EARLIEST, LATEST
+from minikafka_client.offsets import EARLIEST, LATEST, NoMatch
 from minikafka_client.serialization.records import RecordDeserializer
 
 T = TypeVar("T")
@@ -53,12 +56,20 @@ class FetchSettings(NamedTuple):
         return max(1, self.partition_max_bytes // 2)
 
 
+class Until(NamedTuple):
+    """Where a bounded read ends: at `offsets`, at `time_ms`, or else at the end offsets."""
+
+    offsets: Mapping[TopicPartition, int] | None = None
+    time_ms: int | None = None
+
+
 class ConsumerSettings(NamedTuple):
     """The options of a consumer, which the `Consumer` class documents."""
 
     topics: tuple[str, ...]
     pattern: re.Pattern[str] | None
     start: int | None
+    until: Until | None
     consumer_timeout_ms: float | None
     max_poll_records: int | None
     fetch: FetchSettings
@@ -111,6 +122,30 @@ def one_of(name: str, given: str, choices: Mapping[str, T]) -> T:
 def reset_policy(on_out_of_range: str | None, start: str) -> int | None:
     """Validate `on_out_of_range`, which follows the `start` option by default."""
     return one_of("on_out_of_range", on_out_of_range, RESETS) if on_out_of_range else STARTS[start]
+
+
+def read_bounds(given: object) -> Until | None:
+    """Validate the `until` option."""
+    match given:
+        case None:
+            return None
+        case "end":
+            return Until()
+        case datetime():
+            # A negative time would have a special meaning in ListOffsets.
+            return Until(time_ms=max(0, ceil(round(1000 * given.timestamp(), 3))))
+        case Mapping():
+            for key, offset in given.items():
+                if not isinstance(offset, NoMatch) and not (
+                    isinstance(offset, int) and offset >= 0
+                ):
+                    raise ConfigError(f"until[{key!r}] is {offset!r}, but must be an offset")
+            return Until({as_topic_partition(key): offset for key, offset in given.items()})
+        case _:
+            raise ConfigError(
+                f"until is {given!r}, but must be 'end', a datetime, or a mapping from partitions "
+                "to offsets"
+            )
 
 
 def record_limit(name: str, given: object) -> int | None:

@@ -83,6 +83,10 @@ def _obstacle(state: PartitionState, now: float) -> tuple[str, bool] | None:
         return None
     if state.fetch_offset < 0:
         return "the start offset cannot be looked up", True
+    if state.bound.offset < 0:
+        return "the offset at which the read ends cannot be looked up", True
+    if not state.needs_fetch:
+        return None
     if state.fetch_failure is not None:
         return f"the partition cannot be fetched: {state.fetch_failure}", True
     if state.lag or now > state.response_due + _LATE_S:

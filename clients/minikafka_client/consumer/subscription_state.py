@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterable
 
 from minikafka_client.consumer.leases import Leases
-from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
+from minikafka_client.consumer.partition_state import UNBOUNDED, UNKNOWN, Bound, PartitionState
 from minikafka_client.errors import ConfigError
 from minikafka_client.fetched import FetchedBatch, TopicPartition
 from minikafka_client.wakeup import Wakeup
@@ -29,6 +29,11 @@ class SubscriptionState:
         self.readable = asyncio.Event()
         self.fetch_due = Wakeup()
         self.lookup_due = Wakeup()
+        self.bounds_due = Wakeup()
+        self.default_bound = UNBOUNDED
+        self.filling_count = 0
+        """The number of reads that are waiting for a list to fill."""
+        self._bounds: dict[TopicPartition, Bound] = {}
         self._ready: dict[PartitionState, None] = {}
 
     def changed(self) -> None:
@@ -60,7 +65,20 @@ class SubscriptionState:
 
     def add(self, state: PartitionState) -> None:
         self.assigned[state.topic_partition] = state
+        state.bound = self.bound(state.topic_partition)
+        self.bounds_due.set()
         self.changed()
+
+    def bound(self, topic_partition: TopicPartition) -> Bound:
+        return self._bounds.get(topic_partition, self.default_bound)
+
+    def set_bound(self, topic_partition: TopicPartition, bound: Bound) -> None:
+        """Set where the read of a partition ends, even if the partition is not assigned yet."""
+        self._bounds[topic_partition] = bound
+        if (state := self.assigned.get(topic_partition)) is not None:
+            state.bound = bound
+            self.readable.set()
+            self.fetch_due.set()
 
     def remove(self, state: PartitionState) -> None:
         """Remove a partition from the consumer's assignment.
@@ -132,6 +150,16 @@ class SubscriptionState:
             del self._ready[state]
             state.current = None  # The batch would keep its whole Fetch response in memory.
         return found
+
+    def can_fill(self, count: int) -> bool:
+        """Return whether `count` records are readable, or waiting for more would not help."""
+        is_complete = True
+        for state in filter(self.is_readable, self.assigned.values()):
+            count -= len(state.records) + state.buffered_count
+            if count <= 0 or state.error or (state.awaits_space and state.batches):
+                return True
+            is_complete = is_complete and state.is_fully_fetched
+        return is_complete
 
     def note_taken(self, state: PartitionState) -> None:
         """Wake the fetcher if taking a batch has made room for another fetch."""

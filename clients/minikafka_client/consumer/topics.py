@@ -20,7 +20,7 @@ from minikafka_client.consumer.settings import ConsumerSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import BrokerError
 from minikafka_client.fetched import TopicPartition, describe
-from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, try_list_offsets
+from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, NoMatch, try_list_offsets
 
 logger = logging.getLogger(__name__)
 
@@ -120,16 +120,17 @@ class TopicTracker:
     async def start(self, deadline: float) -> None:
         """Fetch the metadata of the subscribed topics, and their end offsets if needed.
 
-        Unless the consumer joins a group, also wait until the topics that it names exist.
+        Unless the consumer joins a group to read without an end, also wait until the topics that it
+        names exist.
         """
         cluster, settings = self._cluster, self.settings
         if settings.pattern is not None:
             await cluster.refresh(None, cluster.remaining(deadline))
         if settings.topics:
             await cluster.refresh(settings.topics, cluster.remaining(deadline))
-        self._old_partitions = {each: self._topic_id(each.topic) for each in self._partitions()}
+        self._old_partitions = {each: self._topic_id(each.topic) for each in self.partitions()}
         self._hidden_topics = {refusal.where for refusal in self.permanent_errors()}
-        if not settings.is_member:
+        if not settings.is_member or settings.until is not None:
             for topic in settings.topics:
                 if self._existing(topic) is None:
                     await cluster.topic(topic, deadline)
@@ -165,7 +166,7 @@ class TopicTracker:
         An unreachable partition must not keep the consumer from starting, so it will be searched by
         timestamp later. Raise a non-retriable error only if the consumer is not a group member.
         """
-        cluster, settings, partitions = self._cluster, self.settings, self._partitions()
+        cluster, settings, partitions = self._cluster, self.settings, self.partitions()
         asked = {each: LATEST for each in partitions if cluster.leader(*each) >= 0}
         found = await try_list_offsets(cluster, asked, deadline, settings.fetch.isolation_level)
         for topic_partition, result in found.items():
@@ -222,7 +223,9 @@ class TopicTracker:
             if topic_partition not in subscriptions.assigned
         )
         for topic_partition, offset in offsets.items():
-            if offset is not None:
+            if isinstance(offset, NoMatch):
+                subscriptions.reset([subscriptions.assigned[topic_partition]], LATEST)
+            elif offset is not None:
                 subscriptions.seek(subscriptions.assigned[topic_partition], max(offset, UNKNOWN))
 
     def update(self) -> None:
@@ -253,7 +256,7 @@ class TopicTracker:
                 else:
                     self._restart(state, topic_id)
         if assigns_itself:
-            self.assign(each for each in self._partitions() if each not in subscriptions.assigned)
+            self.assign(each for each in self.partitions() if each not in subscriptions.assigned)
         subscriptions.fetch_due.set()
 
     def _restart(self, state: PartitionState, topic_id: UUID | None) -> None:
@@ -262,7 +265,7 @@ class TopicTracker:
             *state.topic_partition,
         )
         state.topic_id = topic_id
-        state.initial_offset = state.committed = state.end_offset = UNKNOWN
+        state.initial_offset = state.committed = state.end_offset = state.high_watermark = UNKNOWN
         self._subscriptions.reset([state], EARLIEST)
 
     def _new_state(self, topic_partition: TopicPartition) -> PartitionState:
@@ -285,7 +288,8 @@ class TopicTracker:
                 state.begin_at(state.initial_offset)
         return state
 
-    def _partitions(self) -> list[TopicPartition]:
+    def partitions(self) -> list[TopicPartition]:
+        """Return the known partitions of the subscribed topics."""
         infos = filter(None, map(self._existing, self.subscribed()))
         return [TopicPartition(info.name, index) for info in infos for index in info.partitions]
 

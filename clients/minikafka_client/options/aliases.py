@@ -103,7 +103,7 @@ _CONSUMER_NAMES: Final = """
     enable_auto_offset_store enable_partition_eof max_poll_interval_ms max_poll_records on_commit
     partition_assignment_strategy queued_max_messages_kbytes queued_min_messages
     share_acknowledgement_mode share_acquire_mode share_auto_offset_reset
-    max_decompressed_bytes max_decompressed_headers max_decompressed_records
+    max_decompressed_bytes max_decompressed_headers max_decompressed_records until
 """
 OF_PRODUCERS: Final = frozenset(_PRODUCER_NAMES.split())
 OF_CONSUMERS: Final = frozenset(_CONSUMER_NAMES.split())
@@ -153,7 +153,7 @@ _ADVICE: Final = {
     "partitioner_class": "pass a function as the partitioner option instead",
     "on_delivery dr_cb": "use the result of send(), on_failure, or the blocking on_undelivered",
     "enable_auto_offset_store": "only finished records are committed; see auto_commit_ms",
-    "enable_partition_eof": "call lag() instead, which returns 0 at the end of a partition",
+    "enable_partition_eof": "pass until='end' instead, which ends the read at the end offsets",
     "topic topics": (
         "a consumer's topics are the positional arguments that follow its bootstrap servers: "
         "Consumer(servers, *topics)"

@@ -32,6 +32,7 @@ _CONSUMER_DEFAULTS: Final = {"start": "earliest", "rebalance_timeout_ms": 60_000
 _REPLACED_OPTIONS: Final = {
     "auto_commit_ms": "commit_interval_ms",
     "on_deserialization_error": "dead_letter_topic",
+    "until": "a Consumer",
 }
 
 
@@ -75,7 +76,7 @@ class Service(ServiceLoop, Generic[K, V]):
         max_request_bytes: The `max_request_bytes` of the producer that writes dead letters.
         stop_signals: The signals that begin a graceful shutdown. They are handled only while
             `run` is awaited in the main thread.
-        **options: The options of `Consumer`, except `auto_commit_ms` and
+        **options: The options of `Consumer`, except `auto_commit_ms`, `until` and
             `on_deserialization_error`. Here `start` defaults to `"earliest"`.
 
     Raises:

@@ -1,0 +1,241 @@
+"""A read with `until` returns exactly the records below its bounds, and then ends by itself."""
+
+import asyncio
+from datetime import UTC, datetime
+
+import pytest
+from simulation.sdk_world import intercept, simulated
+
+from minikafka.protocol.messages.list_offsets import ListOffsetsResponse
+from minikafka.runtime.clock import WallClock
+from minikafka_client import Admin, ConfigError, Consumer, Producer, Timeout, TopicPartition
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+A, B, C, EMPTY = PARTITIONS = [TopicPartition("t", number) for number in range(4)]
+ALL = [(partition, offset) for partition in range(3) for offset in range(6)]
+PROTOCOLS = [{}, {"assignors": ["range"]}, {"group_protocol": "consumer"}]
+
+
+async def prepare(world):
+    """Write six records, one second apart, to each of three brokers. One broker is slow."""
+    await world.create([1], [2], [3], [1])
+    async with Producer(world.bootstrap, linger_ms=50) as producer:
+        for partition, offset in ALL:
+            await producer.send("t", b"", partition=partition, timestamp_ms=1000 * offset + 1000)
+    world.shape("b3", latency_s=0.2)
+
+
+async def write_more(world):
+    async with Producer(world.bootstrap) as producer:
+        for partition in range(4):
+            await producer.send("t", b"late", partition=partition)
+
+
+def reader(world, **options):
+    return Consumer(world.bootstrap, "t", **{"start": "earliest", "until": "end"} | options)
+
+
+def places(records):
+    return sorted((record.partition, record.offset) for record in records)
+
+
+async def by_records(consumer):
+    return places([record async for record in consumer])
+
+
+async def by_batches(consumer):
+    return places([record async for batch in consumer.batches(60_000) for record in batch])
+
+
+async def by_lists(consumer):
+    records = []
+    while not consumer.stopped:
+        records += await consumer.poll(max_records=5, fill=True)
+    return places(records)
+
+
+@pytest.mark.parametrize(
+    ("read", "group"), [(by_records, None), (by_batches, "g"), (by_lists, None), (by_lists, "g")]
+)
+@simulated("1+3")
+async def test_a_read_ends_at_the_end_offsets_of_its_start(world, read, group):
+    await prepare(world)
+    async with reader(world, group=group, auto_commit_ms=60_000) as consumer:
+        await write_more(world)
+        assert not consumer.stopped
+        assert await read(consumer) == ALL
+        assert (consumer.stopped, await consumer.next_batch()) == (True, None)
+        await asyncio.sleep(3)
+        assert consumer.stalls() == {}
+        consumer.seek(B, 4)
+        await asyncio.sleep(1)
+        assert await read(consumer) == [(1, 4), (1, 5)]
+    if group:
+        async with reader(world, group=group) as consumer:
+            assert await consumer.committed(PARTITIONS) == {A: 6, B: 6, C: 6}
+            assert await read(consumer) == [(0, 6), (1, 6), (2, 6), (3, 0)]
+        async with reader(world, group=group) as consumer:
+            assert await read(consumer) == []
+
+
+@simulated("1+3")
+async def test_a_read_ends_at_given_offsets_inside_a_batch(world):
+    await prepare(world)
+    async with reader(world, group="g", until={A: 2, C: 7}) as consumer:
+        reading = asyncio.ensure_future(by_batches(consumer))
+        await asyncio.sleep(10)
+        assert not reading.done()
+        await write_more(world)
+        assert await reading == [(0, 0), (0, 1), *((2, offset) for offset in range(7))]
+        await consumer.commit()
+        assert await consumer.committed(PARTITIONS) == {A: 2, B: 0, C: 7, EMPTY: 0}
+
+
+@simulated("1+3")
+async def test_a_read_ends_at_a_past_or_future_time(world):
+    await prepare(world)
+    for second, count in ((-5, 0), (4, 3), (4.0005, 4), (100, 6)):
+        async with reader(world, until=datetime.fromtimestamp(second, UTC)) as consumer:
+            assert await by_records(consumer) == [each for each in ALL if each[1] < count]
+    end_ms = WallClock().now_ms() + 20_000
+    async with reader(world, until=datetime.fromtimestamp(end_ms / 1000, UTC)) as consumer:
+        assert places(await consumer.poll(max_records=18, fill=True)) == ALL
+        await write_more(world)
+        assert len(await consumer.poll(max_records=4, fill=True)) == 4
+        assert WallClock().now_ms() < end_ms
+        assert await by_records(consumer) == []
+        assert end_ms <= WallClock().now_ms() < end_ms + 3000
+
+
+@simulated("1+3")
+async def test_a_time_without_a_match_stands_for_the_end(world):
+    await prepare(world)
+    async with Consumer(world.bootstrap, start="earliest", until="end") as consumer:
+        found = await consumer.offsets_for_times({A: 5000, B: 9000})
+        offsets = {key: each.offset for key, each in found.items()}
+        assert offsets == {A: 4, B: -1}
+        consumer.assign({**offsets, C: -1})
+        assert await by_records(consumer) == [(0, 4), (0, 5), *ALL[12:]]
+    async with reader(world, until=offsets) as consumer:
+        assert await by_records(consumer) == ALL[:4] + ALL[6:12]
+
+
+@pytest.mark.parametrize(("level", "count"), [("read_committed", 1), ("read_uncommitted", 4)])
+@simulated(1)
+async def test_markers_and_open_transactions_do_not_delay_the_end(world, level, count):
+    await world.create([1], [1])
+    async with Producer(world.bootstrap, transactional_id="x") as producer:
+        async with producer.transaction():
+            await producer.send("t", b"committed", partition=0)
+        with pytest.raises(LookupError):  # noqa: PT012  # The error aborts the transaction.
+            async with producer.transaction():
+                await producer.send_many("t", [b"aborted"] * 2, partition=1)
+                await producer.flush()
+                raise LookupError
+        async with producer.transaction():
+            await producer.send("t", b"open", partition=0)
+            await producer.flush()
+            async with asyncio.timeout(5), reader(world, isolation_level=level) as consumer:
+                assert len(await by_lists(consumer)) == count
+
+
+@simulated("1+3")
+async def test_a_read_waits_for_paused_partitions_and_records_that_were_given_back(world):
+    await prepare(world)
+    async with reader(world) as consumer:
+        consumer.pause(B, EMPTY)
+        assert places(await consumer.poll(fill=True)) == ALL[:6] + ALL[12:]
+        assert (await consumer.poll(timeout_ms=5000), consumer.stopped) == ([], False)
+        consumer.resume(B)
+        assert places(await consumer.poll(fill=True)) == ALL[6:12]
+        assert not consumer.stopped
+        consumer.give_back()
+        assert await by_lists(consumer) == ALL[6:12]
+
+
+@pytest.mark.parametrize("options", PROTOCOLS)
+@simulated("1+3")
+async def test_members_that_come_and_go_leave_no_partition_unread(world, options):
+    async def member(delay_s):
+        await asyncio.sleep(delay_s)
+        async with reader(world, group="g", max_poll_records=1, **options) as consumer:
+            async for record in consumer:
+                seen.append(record)
+                await asyncio.sleep(0.9)
+
+    seen = []
+    await prepare(world)
+    await asyncio.gather(*map(member, (0, 3, 3, 4, 5, 9)))
+    assert places(seen) == ALL
+
+
+@pytest.mark.parametrize("options", PROTOCOLS)
+@simulated("1+3")
+async def test_a_new_member_waits_for_its_share(world, options):
+    await prepare(world)
+    async with reader(world, group="g", until=None, auto_commit_ms=None, **options) as idle:
+        await asyncio.sleep(10)
+        async with reader(world, group="g", **options) as consumer:
+            await write_more(world)
+            read = await by_records(consumer)
+            assert (len(idle.assignment), len(consumer.assignment)) == (2, 2)
+            assert read == [each for each in ALL if ("t", each[0]) in consumer.assignment]
+
+
+@simulated(1)
+async def test_a_member_without_partitions_ends(world):
+    await world.create([1])
+    async with reader(world, group="g") as first, reader(world, group="g") as second:
+        assert await asyncio.gather(by_records(first), by_records(second)) == [[], []]
+        assert len(first.assignment + second.assignment) == 1
+
+
+@simulated("1+3")
+async def test_a_committed_offset_beyond_the_log_is_reset(world):
+    await prepare(world)
+    async with Consumer(world.bootstrap, group="g") as consumer:
+        await consumer.commit({A: 1000})
+    async with reader(world, group="g") as consumer:
+        assert await by_records(consumer) == ALL
+
+
+@simulated("1+3")
+async def test_a_read_ends_although_its_records_have_disappeared(world, monkeypatch):
+    async def as_before_a_truncation(response):
+        response.topics[0].partitions[0].offset += 5
+
+    await prepare(world)
+    intercept(monkeypatch, ListOffsetsResponse, as_before_a_truncation)
+    async with reader(world) as consumer:
+        assert await by_records(consumer) == ALL
+    async with Admin(world.bootstrap) as admin:
+        await admin.delete_records({A: 6})
+    async with reader(world, until={A: 3}) as consumer:
+        assert await by_records(consumer) == []
+
+
+@simulated("1+3")
+async def test_lag_is_zero_only_at_the_end(world):
+    await prepare(world)
+    async with reader(world, until=None) as consumer:
+        count = 0
+        while consumer.lag() != 0:
+            count += len(await consumer.poll(timeout_ms=10))
+        assert count == len(ALL)
+        consumer.pause(A)
+        await asyncio.sleep(1)
+        consumer.seek(A, 7)
+        assert consumer.lag() is None
+
+
+@simulated(1)
+async def test_a_missing_topic_is_not_mistaken_for_an_empty_one(world):
+    with pytest.raises(Timeout):
+        await reader(world, group="g", allow_auto_create_topics=False).start()
+
+
+@pytest.mark.parametrize("until", ["latest", 5, {A: -1}, {A: "5"}, {"t": 5}])
+def test_a_malformed_bound_is_rejected(until):
+    with pytest.raises(ConfigError):
+        Consumer("localhost:9092", until=until)
