@@ -23,6 +23,7 @@ PRODUCT: tuple[Rule, ...] = (
     rules.pausing,
     rules.releasing,
     rules.exceptions,
+    rules.leftovers,
     rules.imports,
     rules.circles,
     rules.module_state,
@@ -338,6 +339,9 @@ PLANTED = {
     "a generator with an open file": "'''doc'''\ndef f():\n    with g() as x:\n        yield x\n",
     "a generator with a finally": "'''doc'''\ndef f():\n  try:\n    yield\n  finally:\n    g()\n",
     "a finalizer": "'''doc'''\nclass C:\n    def __del__(self): pass\n",
+    "a kept traceback": "'''doc'''\ntry:\n    f()\nexcept KafkaError as e:\n    g((1, e))\n",
+    "a batch without limits": "'''doc'''\nfrom minikafka.records import record\n"
+    "x = record.decode_records(b)\n",
     "a bare except": "'''doc'''\ntry:\n    f()\nexcept:\n    pass\n",
     "except Exception": "'''doc'''\ntry:\n    f()\nexcept (OSError, Exception):\n    pass\n",
     "suppress(Exception)": "'''doc'''\nimport contextlib as c\nx = c.suppress(Exception)\n",

@@ -18,7 +18,8 @@ from minikafka.protocol.records.metadata.broker_registration_change_record impor
     BrokerRegistrationChangeRecord,
 )
 from minikafka.records.batch import walk
-from minikafka.records.record import decode_records
+from minikafka.records.limits import CONSUMER_LIMITS
+from minikafka.records.record import decode_batch
 
 TIMEOUT_S = 900.0
 HEALTH = (
@@ -113,7 +114,9 @@ class Observer:
 def _fenced_ids(metadata: bytes) -> Iterator[int]:
     for position, header in walk(metadata):
         if not header.is_control:
-            for each in decode_records(metadata[position : position + header.size_bytes]):
+            for each in decode_batch(
+                metadata[position : position + header.size_bytes], CONSUMER_LIMITS
+            ):
                 assert each.value is not None
                 record, _ = decode_record(each.value)
                 if isinstance(record, BrokerRegistrationChangeRecord) and record.fenced > 0:

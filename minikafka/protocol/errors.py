@@ -15,7 +15,7 @@ response.
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Final
+from typing import Final, Self
 
 from minikafka.protocol.error_messages import DEFAULT_MESSAGES
 
@@ -265,6 +265,15 @@ class KafkaError(Exception):
 
     def __str__(self) -> str:
         return f"{self.code.name}: {self.message}"
+
+    def detached(self) -> Self:
+        """Drop the traceback and the causes, and return this error. Do this before storing it.
+
+        They refer to every calling frame. A stored error would keep the whole request in a
+        reference cycle, and a node rarely collects those.
+        """
+        self.__traceback__ = self.__cause__ = self.__context__ = None
+        return self
 
 
 def error_code(code: int) -> ErrorCode:

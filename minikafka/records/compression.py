@@ -60,6 +60,8 @@ CODEC_MODULES = ("cramjam",)
 _GZIP_WINDOW_BITS = 31
 _GZIP_MAGIC = b"\x1f\x8b\x08"
 _GZIP_CHUNK_BYTES = 4096
+_GZIP_PART_BYTES = 16 << 20
+"""zlib copies the output of each call, so one call would need twice the limit to exceed it."""
 
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEADER = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
@@ -142,14 +144,15 @@ def _decompress_gzip(data: Buffer, limit_bytes: int) -> bytes:
         chunk = view[at : at + chunk_bytes]
         try:
             # Requesting one extra byte distinguishes reaching the limit from exceeding it.
-            part = member.decompress(chunk, remaining_bytes + 1)
+            part = member.decompress(chunk, min(remaining_bytes + 1, _GZIP_PART_BYTES))
         except zlib.error as error:
             raise CorruptRecordError(f"gzip: {error}") from error
         remaining_bytes -= len(part)
         if remaining_bytes < 0:
             raise DecompressionLimitError(limit_bytes)
         parts.append(part)
-        at += len(chunk) - len(member.unused_data)
+        at += len(chunk) - len(member.unused_data if member.eof else member.unconsumed_tail)
+        chunk_bytes = min(chunk_bytes, _GZIP_PART_BYTES // 16)  # zlib also copies what it leaves.
         if member.eof:
             if view[at : at + len(_GZIP_MAGIC)] != _GZIP_MAGIC:
                 return b"".join(parts)

@@ -15,8 +15,23 @@ class BatchLimits(NamedTuple):
     headers: int
 
 
+PRODUCED_LIMITS: Final = BatchLimits(bytes=100 << 20, records=100_000, headers=250_000)
+"""The limits for a compressed batch that a broker examines in one step, to serve a request.
+
+The size equals the default of `socket.request.max.bytes`, which limits uncompressed batches.
+"""
+
+STORED_LIMITS: Final = PRODUCED_LIMITS._replace(records=1_000_000)
+"""The limits for compaction, which works in steps, and for loading the internal logs.
+
+They depend on no setting, so that every pass on every replica can read the same batches (ADR 22).
+"""
+
 CONSUMER_LIMITS: Final = BatchLimits(bytes=1 << 30, records=5_000_000, headers=5_000_000)
-"""The default limits of the SDK's consumers. Each allows roughly a gigabyte of memory."""
+"""The default limits of the SDK's consumers, and the limits of the tools that read records.
+
+Each allows roughly a gigabyte of memory.
+"""
 
 MARKER_LIMITS: Final = BatchLimits(bytes=1 << 16, records=100, headers=100)
 """The limits for a transaction marker, which brokers write as a single small record."""

@@ -31,7 +31,6 @@ R = TypeVar("R", bound=tuple[Any, ...])
 Headers = tuple[tuple[str, bytes | None], ...]
 """The headers of a record. Keys may be empty or repeated, and values may be None."""
 
-DECOMPRESSED_LIMIT_BYTES = 1 << 30
 _NO_HEADERS: Headers = ()
 
 # One-byte varints and common two-byte varints are decoded inline by table lookup, which is faster

@@ -67,26 +67,13 @@ from minikafka.records.inspection import (
     strict_records,
     time_without_records,
 )
+from minikafka.records.limits import PRODUCED_LIMITS
 from minikafka.records.record_sizes import require_record_sizes
 from minikafka.records.repeats import walk_repeats
 from minikafka.records.rules import ProduceRules
 from minikafka.records.varint import MalformedRecordError
 
 __all__ = ["InvalidRecordsError", "ProduceRules", "require_one_batch", "validate"]
-
-DECOMPRESSED_LIMIT_BYTES = 100 * 1024 * 1024
-"""The maximum size of a produced batch after decompression.
-
-It equals the default of `socket.request.max.bytes`, which limits the size of uncompressed batches.
-"""
-
-MAX_EXPANDED_RECORDS = 100_000
-MAX_EXPANDED_HEADERS = 250_000
-"""The maximum numbers of records and headers in a batch that decompresses to more than
-`max.message.bytes`.
-
-One batch is validated in one step, and a megabyte can decompress to millions of records.
-"""
 
 _TRUSTED_AGE_MS = 5_000
 """The age up to which the maximum timestamp in a compressed batch's header is trusted (ADR 4)."""
@@ -301,7 +288,7 @@ def _converted(
 def _decompressed(batch: memoryview, header: BatchHeader, rules: ProduceRules) -> bytes:
     try:
         data = decompress(
-            header.attributes & CODEC_MASK, batch[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES
+            header.attributes & CODEC_MASK, batch[HEADER_BYTES:], PRODUCED_LIMITS.bytes
         )
     except DecompressionLimitError as error:
         if header.record_count * (rules.max_record_bytes + _LENGTH_BYTES) < error.limit:
@@ -310,7 +297,7 @@ def _decompressed(batch: memoryview, header: BatchHeader, rules: ProduceRules) -
     except CorruptRecordError as error:
         raise InvalidRecordsError(ErrorCode.UNKNOWN_SERVER_ERROR) from error
     if len(data) > rules.max_message_bytes and has_more_than(
-        data, header.record_count, MAX_EXPANDED_RECORDS, MAX_EXPANDED_HEADERS
+        data, header.record_count, PRODUCED_LIMITS.records, PRODUCED_LIMITS.headers
     ):
         # A producer responds to this error by splitting the batch.
         raise InvalidRecordsError(ErrorCode.MESSAGE_TOO_LARGE, before_log=True)

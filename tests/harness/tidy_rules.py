@@ -367,6 +367,21 @@ def exceptions(module: Module) -> Iterator[Offence]:
                     yield Offence(node.lineno, "suppress() hides what nobody expected")
 
 
+def leftovers(module: Module) -> Iterator[Offence]:
+    """Find the two ways in which a small request or batch can leave much memory behind."""
+    for node in module.nodes:
+        if isinstance(node, ast.Call) and (
+            module.dotted(node.func) == "minikafka.records.record.decode_records"
+            and len(node.args) + len(node.keywords) < 3
+        ):
+            yield Offence(node.lineno, "a batch is decoded without limits: use decode_batch")
+        elif isinstance(node, ast.ExceptHandler) and "KafkaError" in _exception_names(node.type):
+            for each in ast.walk(node):
+                stored = [each.value] if isinstance(each, ast.Assign) else getattr(each, "elts", [])
+                if any(isinstance(part, ast.Name) and part.id == node.name for part in stored):
+                    yield Offence(node.lineno, "an error is kept with its traceback: detach it")
+
+
 def _exception_names(node: ast.expr | None) -> set[str]:
     if node is None:
         return {"everything"}

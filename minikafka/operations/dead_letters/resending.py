@@ -25,7 +25,7 @@ from minikafka.operations.errors import OperationError
 from minikafka.operations.topic_changes import ordinary_topic
 from minikafka.operations.topics import Topics, describe_topics
 from minikafka.records.compression import best_codec
-from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
+from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client import BrokerError, Delivery, Producer
 
 _REMEMBERED_ORIGINS: Final = 100_000
@@ -285,7 +285,7 @@ class Resender:
                 compression=compression,
                 allow_auto_create_topics=False,
                 # A chunk already limits the memory, and must fit even if one record is huge.
-                buffer_bytes=DECOMPRESSED_LIMIT_BYTES,
+                buffer_bytes=CONSUMER_LIMITS.bytes,
                 on_failure=lambda *_: None,
             )
             await self._producers[compression].start()

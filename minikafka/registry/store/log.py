@@ -29,7 +29,8 @@ from minikafka.protocol.messages.produce import (
 from minikafka.records.batch import BatchHeader, has_valid_crc, next_sequence, walk
 from minikafka.records.builder import build_batch
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
-from minikafka.records.record import Record, decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import Record, decode_batch
 from minikafka.runtime.clock import WallClock
 from minikafka_client import BrokerError, ConfigError, CorruptData, Timeout, TopicPartition
 from minikafka_client.aborted_transactions import AbortedTransactions
@@ -245,4 +246,4 @@ def _committed(data: PartitionData) -> Iterator[tuple[BatchHeader, list[Record]]
         if not has_valid_crc(raw):
             raise CorruptRecordError(f"wrong CRC of the batch at offset {header.base_offset}")
         is_hidden = aborted.covers(header, raw) or header.is_control
-        yield header, [] if is_hidden else decode_records(raw)
+        yield header, [] if is_hidden else decode_batch(raw, STORED_LIMITS)

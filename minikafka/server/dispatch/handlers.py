@@ -148,7 +148,7 @@ def per_item(
         try:
             answers.append(serve(item))
         except KafkaError as error:
-            answers.append(refuse(item, error))
+            answers.append(refuse(item, error.detached()))
     return answers
 
 
@@ -180,7 +180,7 @@ def error_response(
     if not isinstance(error, KafkaError):
         logger.error("%s v%d failed", context.api_key.name, context.version, exc_info=error)
         error = KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
-    return refusal(context, request, error)
+    return refusal(context, request, error.detached())
 
 
 def respond(context: NodeContext, request: Message, response: Message, refusal: Refusal) -> None:

@@ -16,7 +16,8 @@ from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRec
 from minikafka.protocol.records.raft.voters_record import VotersRecord
 from minikafka.records.batch import BatchHeader, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.raft_core.control_records import decode_control_record, voter_set_of
 from minikafka.server.raft_core.effects import ReplicatedBatches, SnapshotChunk
 from minikafka.server.raft_core.events import SnapshotRejected
@@ -358,7 +359,7 @@ def voter_set_changes(batch: memoryview) -> list[_VoterSetChange]:
     Each change is a tuple of (offset, voters or None, kraft.version or None).
     """
     found: list[_VoterSetChange] = []
-    for record in decode_records(batch):
+    for record in decode_batch(batch, STORED_LIMITS):
         control = decode_control_record(record.key or b"", record.value or b"")
         message = None if control is None else control[1]
         if isinstance(message, KRaftVersionRecord):

@@ -23,7 +23,8 @@ from minikafka.protocol.records.raft.voters_record import VotersRecord
 from minikafka.records.batch import HEADER_BYTES, has_valid_crc, read_header, walk
 from minikafka.records.builder import build_batch
 from minikafka.records.errors import CorruptRecordError
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.raft_core.control_records import (
     SNAPSHOT_FOOTER,
     SNAPSHOT_HEADER,
@@ -119,7 +120,7 @@ class Snapshot:
                 batch = view[position : position + header.size_bytes]
                 if not has_valid_crc(batch):
                     raise ValueError(f"batch at byte {position} does not match its CRC")
-                for record in decode_records(batch):
+                for record in decode_batch(batch, STORED_LIMITS):
                     value = record.value or b""
                     if header.is_control:
                         control = decode_control_record(record.key or b"", value)
@@ -153,7 +154,7 @@ def read_last_contained_ms(start: bytes) -> int | None:
         size_bytes = read_header(start).size_bytes if len(start) >= HEADER_BYTES else 0
         if not 0 < size_bytes <= len(start) or not has_valid_crc(start[:size_bytes]):
             return None
-        record = next(iter(decode_records(start[:size_bytes])))
+        record = next(iter(decode_batch(start[:size_bytes], STORED_LIMITS)))
     except CorruptRecordError:
         return None
     control = decode_control_record(record.key or b"", record.value or b"")

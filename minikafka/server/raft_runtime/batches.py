@@ -10,7 +10,8 @@ from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRec
 from minikafka.protocol.records.raft.voters_record import VotersRecord
 from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.records.batch import read_header, walk
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
 from minikafka.server.log.formats.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.partition_log import PartitionLog
@@ -181,7 +182,7 @@ def newest_snapshot(disk: Disk, directory: str) -> tuple[int, int, Snapshot] | N
 
 
 def _decode(header: BatchHeader, batch: memoryview) -> MetadataBatch:
-    decoded = decode_records(batch)
+    decoded = decode_batch(batch, STORED_LIMITS)
     read = MetadataBatch(
         None, header.last_offset, header.partition_leader_epoch, header.max_timestamp
     )

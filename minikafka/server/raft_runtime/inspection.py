@@ -15,7 +15,8 @@ from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
 from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.log.formats.batches import batch_holding
 from minikafka.server.log.formats.indexes import OffsetIndex
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
@@ -147,7 +148,7 @@ def inspect_batches(check: CompatibilityCheck, data: Buffer, offset: int) -> int
         batch = view[position:end]
         if not has_valid_crc(batch):
             raise CorruptRecordError(f"the batch at offset {header.base_offset} has a wrong CRC")
-        records = decode_records(batch)
+        records = decode_batch(batch, STORED_LIMITS)
         if header.is_control:
             for record in records:
                 _inspect_control_record(check, record.key or b"", record.value or b"")

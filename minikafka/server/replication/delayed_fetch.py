@@ -169,7 +169,7 @@ class DelayedFetch:
             except KafkaError as error:
                 fetch.has_read_all = False
                 is_unresolved = error.code in UNRESOLVED
-                (unresolved if is_unresolved else reads).append((fetch, error))
+                (unresolved if is_unresolved else reads).append((fetch, error.detached()))
                 is_urgent |= not is_unresolved or known is not None
             else:
                 if isinstance(read, PartitionRead):

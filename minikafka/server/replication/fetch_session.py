@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.topic_names import MAX_LENGTH
 from minikafka.server.replication.fetch_metadata import (
     FINAL_EPOCH,
     INITIAL_EPOCH,
@@ -31,6 +32,10 @@ if TYPE_CHECKING:
 # As in Kafka, a session that has been idle for this long can be evicted for a new one.
 IDLE_EVICTION_MS = 120_000
 
+MAX_TOTAL_PARTITIONS = 200_000
+PARTITIONS_PER_REPLICA = 10
+"""All sessions together hold `MAX_TOTAL_PARTITIONS`, plus this many for each local replica."""
+
 
 class FetchSession(FetchedPartitions):
     """A fetch session, which remembers and watches a client's partitions between requests.
@@ -41,6 +46,7 @@ class FetchSession(FetchedPartitions):
 
     __slots__ = (
         "broker_epoch",
+        "counted_partitions",
         "epoch",
         "last_used_ms",
         "owner",
@@ -55,6 +61,7 @@ class FetchSession(FetchedPartitions):
         self.session_id = session_id
         self.epoch = 1
         self.broker_epoch = -1
+        self.counted_partitions = 0
         self.owner: Caller | None = None
         self.uses_topic_ids = uses_topic_ids
         self.last_used_ms = now_ms
@@ -97,19 +104,21 @@ class FetchSession(FetchedPartitions):
 
 
 class FetchSessionCache:
-    """A broker's fetch sessions, limited by `max.incremental.fetch.session.cache.slots`.
+    """A broker's fetch sessions, limited by `max.incremental.fetch.session.cache.slots` and by
+    their total number of partitions, which is `partition_count` (ADR 49).
 
     `implicit` is a separate cache of the same size, for the sessions that the broker keeps on
     behalf of consumers that do not use fetch sessions. These never evict a session that a client
     has requested.
     """
 
-    __slots__ = ("_by_id", "_random", "_slots", "implicit")
+    __slots__ = ("_by_id", "_random", "_slots", "implicit", "partition_count")
 
     def __init__(self, slots: int, random_source: Random) -> None:
         self._slots = slots
         self._random = random_source
         self._by_id: dict[int, FetchSession] = {}  # The least recently used session comes first.
+        self.partition_count = 0
         self.implicit = ImplicitSessionCache(slots)
 
     def __len__(self) -> int:
@@ -141,22 +150,34 @@ class FetchSessionCache:
             session.resolve_again()
 
     def partitions_of(
-        self, request: FetchRequest, params: FetchParams, by_id: bool, now_ms: int
+        self,
+        request: FetchRequest,
+        params: FetchParams,
+        by_id: bool,
+        now_ms: int,
+        replica_count: int,
     ) -> tuple[FetchedPartitions, bool]:
         """Return the partitions that a Fetch request reads, and whether the request is incremental.
 
         The fetch session is created, updated or closed as the request specifies. An incremental
         request can raise `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH` or
-        `FETCH_SESSION_TOPIC_ID_ERROR`.
+        `FETCH_SESSION_TOPIC_ID_ERROR`. `replica_count` is the number of replicas on this broker.
         """
         session_id, epoch, replica_id = request.session_id, request.session_epoch, params.replica_id
         if epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
             session = self.use(session_id, epoch, uses_topic_ids=by_id, now_ms=now_ms)
             session.update_broker_epoch(params.broker_epoch)
             session.update(request.topics)
+            has_grown = len(session.entries) > session.counted_partitions
             for topic in request.forgotten_topics_data:
                 for index in topic.partitions:
                     session.forget(key_of(topic.topic, topic.topic_id, index))
+            if request.forgotten_topics_data or has_grown:
+                self._count(session)
+            # A follower that replicates this broker's partitions never loses its session.
+            is_needed = session.privileged and len(session.entries) <= replica_count
+            if has_grown and not self._admit(session, request, now_ms, replica_count, is_needed):
+                raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
             if session.entries:  # If the session is empty, fall back to a fetch without a session.
                 return session, True
         self.remove(session_id)
@@ -165,9 +186,35 @@ class FetchSessionCache:
             created = self.create(replica_id=replica_id, uses_topic_ids=by_id, now_ms=now_ms)
         if created is not None:
             created.owner = params.caller
-        partitions = created or FetchedPartitions(replica_id)
+            created.update(request.topics)
+            self._count(created)
+            if self._admit(created, request, now_ms, replica_count, False):
+                return created, False
+        partitions = FetchedPartitions(replica_id)
         partitions.update(request.topics)
         return partitions, False
+
+    def _count(self, session: FetchSession) -> None:
+        self.partition_count += len(session.entries) - session.counted_partitions
+        session.counted_partitions = len(session.entries)
+
+    def _admit(
+        self,
+        session: FetchSession,
+        request: FetchRequest,
+        now_ms: int,
+        replica_count: int,
+        is_needed: bool,
+    ) -> bool:
+        """Keep a session to which `request` has added partitions, or remove it and return False."""
+        limit = MAX_TOTAL_PARTITIONS + PARTITIONS_PER_REPLICA * replica_count
+        # No topic has a longer name, and the limit assumes that all entries are small.
+        if all(len(topic.topic) <= MAX_LENGTH for topic in request.topics) and (
+            self._evict(self.partition_count - limit, session.privileged, now_ms) or is_needed
+        ):
+            return True
+        self.remove(session.session_id)
+        return False
 
     def create(
         self, *, replica_id: int = CONSUMER, uses_topic_ids: bool, now_ms: int
@@ -178,7 +225,7 @@ class FetchSessionCache:
         without a session.
         """
         privileged = replica_id != CONSUMER
-        if len(self._by_id) >= self._slots and not self._evict_session(privileged, now_ms):
+        if len(self._by_id) >= self._slots and not self._evict(None, privileged, now_ms):
             return None
         session_id = 0
         while session_id == 0 or session_id in self._by_id:
@@ -212,18 +259,24 @@ class FetchSessionCache:
     def remove(self, session_id: int) -> None:
         session = self._by_id.pop(session_id, None)
         if session is not None:
+            self.partition_count -= session.counted_partitions
             session.close()
 
-    def _evict_session(self, privileged: bool, now_ms: int) -> bool:
-        oldest = next(iter(self._by_id.values()), None)
-        if oldest is None:
+    def _evict(self, partition_count: int | None, privileged: bool, now_ms: int) -> bool:
+        """Evict sessions with that many partitions, or one session for None, if that is possible.
+
+        Any client may evict an abandoned session. A follower may also evict a consumer's.
+        """
+        victims, missing = [], 1 if partition_count is None else partition_count
+        for session in self._by_id.values():
+            is_abandoned = now_ms - session.last_used_ms > IDLE_EVICTION_MS
+            if missing <= 0 or not (is_abandoned or privileged):
+                break
+            if is_abandoned or not session.privileged:
+                victims.append(session.session_id)
+                missing -= 1 if partition_count is None else session.counted_partitions
+        if missing > 0:
             return False
-        if now_ms - oldest.last_used_ms > IDLE_EVICTION_MS:
-            self.remove(oldest.session_id)
-            return True
-        if privileged:
-            for session in self._by_id.values():
-                if not session.privileged:
-                    self.remove(session.session_id)
-                    return True
-        return False
+        for session_id in victims:
+            self.remove(session_id)
+        return True

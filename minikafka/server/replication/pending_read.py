@@ -8,6 +8,7 @@ because its pages or its index may be evicted again.
 from collections.abc import Callable
 from enum import Enum, auto
 
+from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.jobs import Job, start_eagerly, while_valid
 from minikafka.runtime.slices import Steps, Turns
 from minikafka.server.log.partition_log import PartitionLog
@@ -55,7 +56,7 @@ class PendingRead:
         try:
             self._outcome = yield from self._log.reader.locate_once(self.request)
         except Exception as error:  # noqa: BLE001  # `result` raises it in the waiting fetch.
-            self._outcome = error
+            self._outcome = error.detached() if isinstance(error, KafkaError) else error
         self._state = ReadState.DONE
 
     def _wake_fetch(self) -> None:

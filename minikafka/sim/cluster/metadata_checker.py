@@ -17,7 +17,8 @@ from uuid import UUID
 from minikafka.protocol.metadata_records import decode_record
 from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
 from minikafka.protocol.records.raft.voters_record import VotersRecord
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.loader import MetadataLoader
@@ -200,7 +201,7 @@ class MetadataChecker:
                     self._voters = list(voter_set_of(message).ids)
             self._loader.skip_control_batch(**batch_fields, kraft_version=version)
         else:
-            records = decode_records(batch.data)
+            records = decode_batch(batch.data, STORED_LIMITS)
             decoded = [decode_record(record.value or b"")[0] for record in records]
             self._loader.replay_batch(decoded, **batch_fields, delta=delta)
         for follow in self.after:
@@ -208,6 +209,6 @@ class MetadataChecker:
 
 
 def _control_messages(batch: Batch) -> Iterator[object]:
-    for record in decode_records(batch.data) if batch.header.is_control else ():
+    for record in decode_batch(batch.data, STORED_LIMITS) if batch.header.is_control else ():
         if control := decode_control_record(record.key or b"", record.value or b""):
             yield control[1]

@@ -14,7 +14,8 @@ from typing import Final, NamedTuple
 from uuid import UUID
 
 from minikafka.records.batch import BatchHeader
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.metadata.image import MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import (
@@ -267,7 +268,7 @@ class PartitionChecker:
                 return
         values = tuple(
             (record.offset, record.value or b"")
-            for record in ([] if header.is_control else decode_records(batch.data))
+            for record in ([] if header.is_control else decode_batch(batch.data, STORED_LIMITS))
         )
         if header.base_offset < log.end_offset and not log.forget(
             header.base_offset, header.next_offset

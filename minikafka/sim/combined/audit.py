@@ -14,7 +14,8 @@ from typing import Final
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from minikafka.records.batch import has_valid_crc, walk
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, watch_log_messages
 from minikafka.sim.cluster.parameters import Random, pick
@@ -73,7 +74,9 @@ class _Replica:
             batch, end = memoryview(data.records)[at : at + header.size_bytes], header.next_offset
             world.findings.require(has_valid_crc(batch), INTACT, f"{reader} got a corrupt batch")
             if not aborted.covers(header, batch) and not header.is_control:
-                records += [each for each in decode_records(batch) if each.offset >= first]
+                records += [
+                    each for each in decode_batch(batch, STORED_LIMITS) if each.offset >= first
+                ]
         entries = [entry for each in records if (entry := world.ledger.read(reader, each))]
         got = {each.offset for each in records}
         world.ledger.check_passed(reader, self._log, range(offset, end), got)

@@ -9,7 +9,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
 from minikafka.records.batch import BatchHeader
-from minikafka.records.record import Record, decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import Record, decode_batch
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.log_files import Batch, LogReader
 from minikafka.sim.cluster.metadata_checker import TopicIdPartition
@@ -112,7 +113,7 @@ class Ledger:
                 else:
                     entry.state = "aborted"
             return
-        for record in decode_records(batch.data):
+        for record in decode_batch(batch.data, STORED_LIMITS):
             entry = log.entries[record.offset] = Entry(log, id_of(record), record)
             self._by_id.setdefault(entry.id, []).append(entry)
             if header.is_transactional:

@@ -13,7 +13,8 @@ from typing import Any, Final
 from minikafka.protocol.coordinator_records import SHARE
 from minikafka.protocol.records.share.share_snapshot_value import ShareSnapshotValue
 from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
-from minikafka.records.record import Record, decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import Record, decode_batch
 from minikafka.server.replication.share.in_flight import RecordState
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.log_files import Batch
@@ -77,7 +78,7 @@ class DeadLetterChecker:
         """Check a newly committed batch of the dead-letter topic or of `__share_group_state`."""
         topic, _, index = name.rpartition("-")
         if topic == DEAD_LETTERS:
-            for record in decode_records(batch.data):
+            for record in decode_batch(batch.data, STORED_LIMITS):
                 self._check_letter(int(index), record)
         elif topic == SHARE_GROUP_STATE_TOPIC:
             for key, value in coordinator_records(SHARE, batch):

@@ -15,7 +15,8 @@ from minikafka.protocol.messages import share_acknowledge, share_fetch
 from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.records.batch import walk
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
 from minikafka.server.replication.share.acknowledgements import AcknowledgeType
 from minikafka.sim.cluster.parameters import Random, between
@@ -221,7 +222,9 @@ class Worker:
             record.offset: record.value
             for position, header in walk(data.records)
             if not header.is_control
-            for record in decode_records(data.records[position : position + header.size_bytes])
+            for record in decode_batch(
+                data.records[position : position + header.size_bytes], STORED_LIMITS
+            )
         }
         acquired = {
             offset: values.get(offset)

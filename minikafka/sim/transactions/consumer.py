@@ -21,7 +21,8 @@ from minikafka.protocol.messages.offset_fetch import (
 )
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.records.batch import walk
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 
 _JOIN: Final = 0
@@ -176,7 +177,9 @@ def _without_aborted(data: PartitionData, offset: int) -> Fetched:
         if header.is_control:
             aborting.discard(header.producer_id)
         elif header.producer_id not in aborting:
-            for record in decode_records(records[position : position + header.size_bytes]):
+            for record in decode_batch(
+                records[position : position + header.size_bytes], STORED_LIMITS
+            ):
                 values[record.offset] = (record.value or b"").decode()
         offset = header.next_offset
     return Fetched(values, offset, data)

@@ -18,26 +18,27 @@ from minikafka.protocol.records.group.consumer_group_target_assignment_member_va
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.records.control import ControlType, decode_control_key
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.coordinators.transaction.transaction import from_record
 from minikafka.sim.cluster.log_files import Batch
 
 
 def coordinator_records(schemas: Schemas, batch: Batch) -> Iterator[tuple[Any, Any]]:
     """Yield the decoded (key, value) of each coordinator record. A tombstone's value is None."""
-    for record in decode_records(batch.data):
+    for record in decode_batch(batch.data, STORED_LIMITS):
         key = schemas.decode_key(record.key or b"")
         yield key, schemas.decode_value(key.api_key, record.value)[0] if record.value else None
 
 
 def values_of(batch: Batch) -> list[str]:
     """Return the record values of a data batch as strings."""
-    return [(record.value or b"").decode() for record in decode_records(batch.data)]
+    return [(record.value or b"").decode() for record in decode_batch(batch.data, STORED_LIMITS)]
 
 
 def is_commit_marker(batch: Batch) -> bool:
     """Return True if a control batch commits its transaction, and False if it aborts it."""
-    (record,) = decode_records(batch.data)
+    (record,) = decode_batch(batch.data, STORED_LIMITS)
     return decode_control_key(record.key) == ControlType.COMMIT
 
 

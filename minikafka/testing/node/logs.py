@@ -10,7 +10,8 @@ from typing import Any, Final
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.types import TopicPartition
 from minikafka.records.batch import walk
-from minikafka.records.record import Record, decode_records
+from minikafka.records.limits import CONSUMER_LIMITS
+from minikafka.records.record import Record, decode_batch
 from minikafka.server.broker_services.node_services import BrokerServices
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.partition import Partition
@@ -161,5 +162,7 @@ def _records(partition: Partition, offset: int, committed: bool) -> Iterator[Rec
                 for each in aborted
             )
             if not (header.is_control or is_aborted):
-                records = decode_records(chunk[position : position + header.size_bytes])
+                records = decode_batch(
+                    chunk[position : position + header.size_bytes], CONSUMER_LIMITS
+                )
                 yield from (record for record in records if record.offset >= offset)

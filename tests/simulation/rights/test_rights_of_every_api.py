@@ -7,6 +7,7 @@ specific requests.
 """
 
 import asyncio
+import gc
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -17,7 +18,7 @@ from harness.any_message import error_codes, request_of
 from simulation.rights.stage import CONTROLLER_SASL_PORT, acl, creating, simulated
 
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
-from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import streams_group_heartbeat as streams
 from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -321,6 +322,17 @@ async def create_other_groups(stage):
     assert (await stage.operate(worker)).assignment.topic_partitions
 
 
+def young_garbage():
+    """Return the new objects that only reference cycles keep. A refusal must not leave any."""
+    gc.set_debug(gc.DEBUG_SAVEALL)
+    try:
+        gc.collect(0)
+        return list(gc.garbage)
+    finally:
+        gc.set_debug(0)
+        gc.garbage.clear()
+
+
 @pytest.mark.parametrize(
     ("key", "at_controller"),
     [api for api in APIS if api[0] not in OPEN_TO_ALL],
@@ -342,7 +354,9 @@ async def test_each_declared_permission_is_enforced(stage, key, at_controller):
         if key is ApiKey.SHARE_ACKNOWLEDGE:  # ShareAcknowledge needs a share session.
             await alice.ask(ShareFetchRequest(group_id="r", member_id="r"), version)
         await stage.grant(*denials)
+        gc.collect(0)
         answer = await alice.ask(request, version)
+        assert not [left for left in young_garbage() if type(left) in (type(request), KafkaError)]
         await stage.revoke(*denials)
         if each.shows:
             return not each.shows(answer)

@@ -203,6 +203,9 @@ class Replicas:
             random.Random(6),
         )
 
+    def __len__(self) -> int:
+        return len(self.partitions)
+
     def publish(self) -> None:
         for topic, index, image in self.image.partitions():
             if NODE_ID in image.replicas:

@@ -12,6 +12,7 @@ from unit.log.making import append, open_log, record_at, stored
 from unit.records.raw import WALL_MS, batch, gzipped, record
 
 from minikafka.records.batch import BatchHeader, read_header
+from minikafka.records.limits import BatchLimits
 from minikafka.records.validation import InvalidRecordsError, ProduceRules, validate
 from minikafka.server.log.partition_log import PartitionLog
 
@@ -46,7 +47,7 @@ def test_understated_maximum_is_corrected_unless_it_is_recent(age_ms: int, error
 
 def test_old_batch_that_cannot_be_examined_is_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "cramjam", None)
-    monkeypatch.setattr("minikafka.records.validation.DECOMPRESSED_LIMIT_BYTES", 10)
+    monkeypatch.setattr("minikafka.records.validation.PRODUCED_LIMITS", BatchLimits(10, 10, 10))
     times = {"base_timestamp": WALL_MS - HOUR_MS, "max_timestamp": WALL_MS - HOUR_MS + 5}
     for sent in (batch(attributes=2, **times), gzipped(THREE, **times)):
         assert accept(sent)[0] == sent

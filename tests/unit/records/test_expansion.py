@@ -1,11 +1,14 @@
 """A small compressed batch cannot make the leader parse millions of records or headers."""
 
+from random import Random
+
 import pytest
 from unit.records.raw import WALL_MS, batch, gzip, gzipped, record
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.records import compression
 from minikafka.records.compression import Codec, decompress
-from minikafka.records.errors import CorruptRecordError
+from minikafka.records.errors import CorruptRecordError, DecompressionLimitError
 from minikafka.records.validation import InvalidRecordsError, ProduceRules, validate
 
 COMPACTED = ProduceRules(compacted=True)
@@ -50,3 +53,14 @@ def test_record_size_limit_applies_only_to_compressed_batches():
     with pytest.raises(InvalidRecordsError) as caught:
         validate(memoryview(bytearray(gzipped(too_large))), rules, WALL_MS)
     assert caught.value.code == ErrorCode.INVALID_RECORD
+
+
+@pytest.mark.parametrize("member_count", [1, 2])
+def test_gzip_output_may_span_several_parts(monkeypatch, member_count):
+    monkeypatch.setattr(compression, "_GZIP_PART_BYTES", 64)
+    for size in (63, 64, 65, 128, 5000):
+        for content in (bytes(size), Random(size).randbytes(size)):
+            data, whole = gzip(content) * member_count, content * member_count
+            assert decompress(Codec.GZIP, data, len(whole)) == whole
+            with pytest.raises(DecompressionLimitError):
+                decompress(Codec.GZIP, data, len(whole) - 1)

@@ -6,12 +6,19 @@ from uuid import UUID
 import pytest
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
+from minikafka.protocol.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchTopic,
+    ForgottenTopic,
+)
+from minikafka.server.replication import fetch_session
 from minikafka.server.replication.fetch_session import (
     IDLE_EVICTION_MS,
     FetchSessionCache,
 )
 from minikafka.server.replication.fetched_partitions import FetchedPartitions, PartitionFetch
+from minikafka.server.replication.reading import FetchParams
 
 TOPIC_ID = UUID(int=12345)
 
@@ -117,3 +124,71 @@ def test_a_forgotten_partition_is_neither_listed_nor_dirty() -> None:
     partitions.forget(("orders", 7))
     assert not partitions.entries
     assert not partitions.dirty
+
+
+class Clients:
+    """Sends fetches to a cache whose sessions may hold 100 partitions, plus 10 for each replica."""
+
+    def __init__(self) -> None:
+        self.sessions = cache(slots=50)
+        self.replica_count = 0
+
+    def fetch(self, indexes, session=None, *, replica_id=-1, now_ms=0, topic="t", forget=()):
+        request = FetchRequest(
+            session_id=session.session_id if session else 0,
+            session_epoch=session.epoch if session else 0,
+            topics=[
+                FetchTopic(topic=topic, partitions=[FetchPartition(partition=n) for n in indexes])
+            ],
+            forgotten_topics_data=[ForgottenTopic(topic=topic, partitions=list(forget))],
+        )
+        params = FetchParams(12, 0, 1, 1, replica_id, -1, False, "")
+        found, _ = self.sessions.partitions_of(request, params, False, now_ms, self.replica_count)
+        assert self.sessions.partition_count == sum(len(each.entries) for each in self.sessions)
+        return found
+
+
+@pytest.fixture
+def clients(monkeypatch: pytest.MonkeyPatch) -> Clients:
+    monkeypatch.setattr(fetch_session, "MAX_TOTAL_PARTITIONS", 100)
+    return Clients()
+
+
+def test_consumer_gets_no_session_beyond_the_total_limit(clients: Clients) -> None:
+    first, second = clients.fetch(range(60)), clients.fetch(range(41))
+    assert (list(clients.sessions), second.session_id, len(second.entries)) == ([first], 0, 41)
+    clients.fetch([], first, forget=[0])
+    assert clients.fetch(range(41)).session_id
+    with pytest.raises(KafkaError, match="FETCH_SESSION_ID_NOT_FOUND"):
+        clients.fetch([0], first)
+    assert clients.sessions.partition_count == 41
+    assert clients.fetch(range(100), now_ms=IDLE_EVICTION_MS + 1).session_id
+
+
+def test_followers_evict_consumers_and_are_never_evicted(clients: Clients) -> None:
+    clients.replica_count = 2
+    follower = clients.fetch([0], replica_id=2)
+    clients.fetch(range(119))
+    other = clients.fetch(range(119), replica_id=3)
+    assert not clients.fetch([0]).session_id
+    assert not clients.fetch([0], replica_id=4).session_id
+    assert list(clients.sessions) == [follower, other]
+    assert clients.fetch([1], follower, replica_id=2) is follower
+
+
+def test_session_does_not_keep_an_impossibly_long_name(clients: Clients) -> None:
+    assert not clients.fetch([0], topic="x" * 250).session_id
+    session = clients.fetch([0], topic="x" * 249)
+    with pytest.raises(KafkaError, match="FETCH_SESSION_ID_NOT_FOUND"):
+        clients.fetch([0], session, topic="x" * 250)
+    assert not len(clients.sessions)
+
+
+def test_flood_of_new_sessions_evicts_no_session_that_is_in_use(clients: Clients) -> None:
+    """Sarama 1.26 opened a session with every fetch."""
+    steady, follower = clients.fetch(range(10)), clients.fetch(range(10), replica_id=2)
+    for now_ms in range(0, 3 * IDLE_EVICTION_MS, 5000):
+        clients.fetch(range(10), now_ms=now_ms)
+        assert clients.fetch([], steady, now_ms=now_ms) is steady
+        assert clients.fetch([], follower, replica_id=2, now_ms=now_ms) is follower
+        assert clients.sessions.partition_count <= 100

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import time
+from collections import Counter
 from collections.abc import AsyncIterator
 from errno import ENOSPC
 from pathlib import Path
@@ -15,8 +16,11 @@ from unit.replication.test_alter_log_dirs import move, until_moved
 
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
+from minikafka.records.limits import BatchLimits
 from minikafka.runtime.clock import AgeClock
 from minikafka.runtime.tasks import Scope
+from minikafka.server.log.compaction import batch_reader
+from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.formats.checkpoints import decode_offsets
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
@@ -287,3 +291,36 @@ async def test_records_are_flushed_before_they_replace_older_ones(cleaning: Clea
     assert log.recovery_point == 0
     await cleaning.wake()
     assert log.recovery_point == 2
+
+
+async def test_oversized_batch_is_examined_once_and_blocks_no_log(
+    cleaning: Cleaning, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(batch_reader, "STORED_LIMITS", BatchLimits(1000, 10, 10))
+    log, other = cleaning.compacted("oversized", 0), cleaning.compacted("other")
+    put(log, ("big", "x" * 2000), codec=1)
+    for _ in range(2):
+        put(log, *[("a", "y" * 100)] * 9)
+        cleaning.broker.replicas.partition("oversized", 0).high_watermark = log.log_end_offset
+        await cleaning.wake()
+    assert [text[:6] for text in texts(log)] == ["0 big=", "18 a=y"]
+    assert texts(other) == ["1 key=1"]
+    (warning,) = [each.getMessage() for each in caplog.records if each.levelno >= logging.WARNING]
+    assert warning.startswith("oversized-0: compaction keeps the batch at offset 0")
+
+
+async def test_work_for_all_logs_is_not_repeated_for_each_log(
+    cleaning: Cleaning, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    logs = [cleaning.compacted(f"t{number}") for number in range(20)]
+    calls: Counter[str] = Counter()
+
+    def count(owner: Any, name: str) -> None:
+        real = getattr(owner, name)
+        monkeypatch.setattr(owner, name, lambda *given: calls.update([name]) or real(*given))
+
+    count(LogCleaner, "_dirty_span")
+    count(OffsetCheckpoint, "write")
+    await cleaning.wake()
+    assert checkpoint(cleaning) == {(log.topic, 0): 2 for log in logs}
+    assert calls == {"_dirty_span": 3 * len(logs), "write": 2}

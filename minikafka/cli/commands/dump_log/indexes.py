@@ -12,7 +12,8 @@ from minikafka.cli.commands.dump_log.entries import Entry, Note, ProducerRow, Ro
 from minikafka.cli.commands.dump_log.files import LogFile
 from minikafka.records.batch import NO_TIMESTAMP, BatchHeader, walk
 from minikafka.records.errors import CorruptRecordError
-from minikafka.records.record import decode_records
+from minikafka.records.limits import CONSUMER_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.log.formats.checkpoints import decode_leader_epochs
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
 from minikafka.server.log.formats.transaction_index import decode_aborted
@@ -206,7 +207,7 @@ def _batch_reaching(log: LogFile, start: int, offset: int) -> tuple[int, BatchHe
 def _largest_timestamp(log: LogFile, position: int, header: BatchHeader) -> int:
     batch = log.content[position : position + header.size_bytes]
     try:
-        stamps = [record.timestamp for record in decode_records(batch)]
+        stamps = [record.timestamp for record in decode_batch(batch, CONSUMER_LIMITS)]
     except CorruptRecordError:
         return NO_TIMESTAMP  # The caller reports a timestamp mismatch.
     return max(stamps, default=NO_TIMESTAMP)

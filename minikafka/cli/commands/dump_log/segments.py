@@ -28,7 +28,8 @@ from minikafka.protocol.types import Message
 from minikafka.records.batch import BatchHeader, walk
 from minikafka.records.control import ControlType, decode_control_key, decode_end_transaction
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
-from minikafka.records.record import Record, decode_records
+from minikafka.records.limits import CONSUMER_LIMITS
+from minikafka.records.record import Record, decode_batch
 from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
 from minikafka.server.raft_core.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.raft_core.snapshots import parse_snapshot_name
@@ -126,7 +127,7 @@ class SegmentDump:
 
     def _records(self, file: LogFile, where: str, batch: memoryview) -> list[Record]:
         try:
-            return decode_records(batch)
+            return decode_batch(batch, CONSUMER_LIMITS)
         except (CorruptRecordError, MissingExtraError) as error:
             self._findings.damage(file.path, where, error.message)
             return []

@@ -65,7 +65,7 @@ def _errors(context: ControllerContext, resources: list[Any]) -> dict[int, Kafka
             try:
                 _validate(context, each)
             except KafkaError as error:
-                errors[position] = error
+                errors[position] = error.detached()
     return errors
 
 

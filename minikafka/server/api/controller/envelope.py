@@ -91,7 +91,7 @@ def _unpack(
     limit = limits.atomic_max if limits.strategy is Strategy.ATOMIC else _MAX_UNSPLIT_ELEMENTS
     request, _ = limited_decoder(request_class(key), version, limit)(data, position)
     if error := atomic_refusal(limits, request, 0, context.services.image):
-        raise error
+        raise KafkaError(error.code, error.message)  # `error` would form a cycle with this frame.
     inner = ForwardedContext(
         caller,
         context.services,

@@ -174,7 +174,7 @@ async def _delete_share_group(context: RequestContext, group_id: str, waiter: Wa
     try:
         await context.services.share_group_states.delete_group(group_id)
     except KafkaError as error:
-        waiter.fail(error)
+        waiter.fail(error.detached())
     else:
         logger.info(_DELETED, group_id, context.client_description)
         waiter.answer(DeletableGroupResult(group_id=group_id))

@@ -33,8 +33,8 @@ from minikafka.server.api.partitions.fetch_wide import MAX_PARTITIONS, narrow_do
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import Result, handles
 from minikafka.server.dispatch.throttling import MeteredContext
-from minikafka.server.replication.delayed_fetch import DelayedFetch, FetchResults
-from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
+from minikafka.server.replication.delayed_fetch import UNRESOLVED, DelayedFetch, FetchResults
+from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION
 from minikafka.server.replication.fetched_partitions import (
     CONSUMER,
     FetchedPartitions,
@@ -46,6 +46,7 @@ from minikafka.server.security.authorizer.permissions import Permission
 
 READ_UNCOMMITTED = 0
 READ_COMMITTED = 1
+_MAX_REFUSED_IN_SESSION = 100
 _SESSION_ERRORS = (
     ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
     ErrorCode.INVALID_FETCH_SESSION_EPOCH,
@@ -135,7 +136,8 @@ def _partitions_of(
         session = sessions.implicit.session_for(context.exchange.connection, topics, params, now_ms)
         if session is not None:
             return session, False
-    return sessions.partitions_of(request, params, context.version >= VERSION_OF_TOPIC_IDS, now_ms)
+    by_id, replica_count = context.version >= VERSION_OF_TOPIC_IDS, len(context.services.replicas)
+    return sessions.partitions_of(request, params, by_id, now_ms, replica_count)
 
 
 def _fetch_wide(context: RequestContext, request: FetchRequest, params: FetchParams) -> Steps[None]:
@@ -173,6 +175,8 @@ def _start(
             response = fetch_response(context, partitions, results, is_incremental)
             if encoded_topics:
                 response.responses = EncodedArray([*response.responses, *encoded_topics])
+            if results and isinstance(results[0][1], KafkaError) and params.replica_id == CONSUMER:
+                _drop_refused_session(context, partitions, results, response, is_incremental)
         context.send_response(response)
 
     delayed = DelayedFetch(
@@ -180,6 +184,28 @@ def _start(
     )
     if delayed.start():
         context.exchange.when_closed(delayed.cancel)
+
+
+def _drop_refused_session(
+    context: RequestContext,
+    partitions: FetchedPartitions,
+    results: FetchResults,
+    response: FetchResponse,
+    is_incremental: bool,
+) -> None:
+    """Remove a consumer's session if all of its partitions are unknown or unauthorized.
+
+    As in Kafka, a small session can wait for new topics, and survives the revocation of an ACL.
+    """
+    codes = [read.code for _, read in results if isinstance(read, KafkaError)]
+    if len(codes) < len(partitions.entries) or any(code not in UNRESOLVED for code in codes):
+        return
+    is_denied = not is_incremental and ErrorCode.TOPIC_AUTHORIZATION_FAILED in codes
+    if is_denied or len(codes) > _MAX_REFUSED_IN_SESSION:
+        sessions = context.services.fetch_sessions
+        sessions.remove(partitions.session_id)
+        sessions.implicit.remove(context.exchange.connection)
+        response.session_id = NO_SESSION
 
 
 def _refuse_replica(context: RequestContext, request: FetchRequest) -> FetchResponse:
@@ -191,9 +217,9 @@ def _refuse_replica(context: RequestContext, request: FetchRequest) -> FetchResp
     """
     if request.session_epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
         raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
-    error = KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     if width_of(request) > MAX_PARTITIONS:
-        raise error
+        raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    error = KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     return fetch_response(context, FetchedPartitions(), _at_every_partition(request, error))
 
 

@@ -76,7 +76,7 @@ def narrow_down(
             read = reader.read(fetch, params, 0, True)
         except KafkaError as error:
             add = others.add if error.code in UNRESOLVED else urgent.append
-            add((fetch, error.with_traceback(None)))
+            add((fetch, error.detached()))
         else:
             assert fetch.partition is not None, "a partition that was read must have a replica"
             if isinstance(read, PartitionRead):

@@ -119,7 +119,7 @@ def list_offsets(
             try:
                 answer = denial or (yield from _offset(context, request, name, wanted, repeated))
             except KafkaError as error:
-                answer = error
+                answer = error.detached()
             answers.append(
                 _failed_offset(wanted, answer) if isinstance(answer, KafkaError) else answer
             )

@@ -225,8 +225,7 @@ def _append_one(
     except KafkaError as error:
         if requested.partition is not None and requested.partition.traffic is not None:
             requested.partition.traffic.produce_refused(error.code)
-        # The traceback would keep the request in a cycle.
-        results.append((requested, error.with_traceback(None)))
+        results.append((requested, error.detached()))
         return None
     results.append((requested, appended))
     assert requested.partition is not None, "the partition is known after an append"

@@ -152,7 +152,7 @@ class DelayedShareFetch:
                 try:
                     self._manager.resolve(session, topic_partition, self._params.caller)
                 except KafkaError as error:
-                    self._results[topic_partition] = error
+                    self._results[topic_partition] = error.detached()
                     unknown_count += error.code in UNRESOLVED
         if unknown_count > _MAX_UNKNOWN_PARTITIONS:
             self._manager.close_session(session)
@@ -289,4 +289,6 @@ class DelayedShareFetch:
         if isinstance(error, OSError):
             replicas.storage_failed(led.replica, error)
             error = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
-        self._results[topic_partition] = replicas.repairs.error_for_client(led.replica, error)
+        self._results[topic_partition] = replicas.repairs.error_for_client(
+            led.replica, error
+        ).detached()

@@ -441,7 +441,7 @@ class LedSharePartition:
         that are not stored yet.
         """
         if self.error is None:
-            self.error = error
+            self.error = error.detached()
             del self._parts.led[self.key]
             # This is deferred, because the purgatory may be iterating over the watchers.
             self._parts.loop.call_soon(self.replica.watchers.pop, self, None)

@@ -127,7 +127,7 @@ class SharePartitionManager:
             else:
                 done(None)
         except KafkaError as error:
-            done(error)
+            done(error.detached())
 
     def _leader(self, topic_partition: TopicIdPartition, caller: Caller) -> Partition:
         topic = self._image.topics_by_id.get(topic_partition[0])

@@ -187,7 +187,7 @@ class CoordinatorContext(Generic[ShardT]):
         try:
             operation(self._shard, decision, now)
         except KafkaError as error:
-            decision.answers.append((waiter, error))
+            decision.answers.append((waiter, error.detached()))
         self._apply(decision, now)
 
     def read(self, waiter: Waiter, query: Callable[[ShardT], object]) -> None:

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError, UnsupportedVersion
 from minikafka.records.batch import CONTROL_BIT, walk
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.coordinators.runtime.latest_records import LatestRecords, PendingRecord
 
@@ -124,7 +125,7 @@ class CoordinatorLoader:
         return len(entries) < _PIECE_RECORDS
 
     def _replay_batch(self, header: BatchHeader, batch: bytes) -> None:
-        for record in decode_records(batch):
+        for record in decode_batch(batch, STORED_LIMITS):
             decoded = self._decode(record)
             if decoded is not None:
                 self._shard.replay(decoded._replace(offset=record.offset), record.timestamp)

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.control import decode_end_transaction
-from minikafka.records.record import Record, decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import Record, decode_batch
 from minikafka.records.varint import read_varint
 
 if TYPE_CHECKING:
@@ -97,7 +98,7 @@ class LatestRecords:
             self._add_committed(header, batch)
 
     def _end_transaction(self, producer_id: int, control_batch: bytes) -> None:
-        for record in decode_records(control_batch):
+        for record in decode_batch(control_batch, STORED_LIMITS):
             marker = decode_end_transaction(record.key, record.value)
             if marker is not None:
                 ended = self._open.pop(producer_id, ())
@@ -138,7 +139,7 @@ class LatestRecords:
 
     def _decode(self, batch: bytes) -> None:
         latest = self._records
-        for record in decode_records(batch):
+        for record in decode_batch(batch, STORED_LIMITS):
             known = latest.get(record.key)
             if known is None or known.offset < record.offset:
                 latest[record.key] = record
@@ -156,7 +157,7 @@ class LatestRecords:
             elif self._open:
                 producer_id, batches = self._open.popitem()
                 for _, batch in batches:
-                    for record in decode_records(batch):
+                    for record in decode_batch(batch, STORED_LIMITS):
                         heappush(self._sorted, PendingRecord(record.offset, producer_id, record))
             else:
                 return True
@@ -179,7 +180,7 @@ def _widths(batch: bytes) -> list[tuple[int, int]]:
     the range reported as its value is shifted, but it never includes a key.
     """
     widths, start, end = [], HEADER_BYTES, HEADER_BYTES
-    for record in decode_records(batch):
+    for record in decode_batch(batch, STORED_LIMITS):
         length, at = read_varint(batch, end)
         end = at + length
         value_bytes = len(record.value or b"")

@@ -3,8 +3,8 @@
 from collections.abc import Generator, Iterator
 
 from minikafka.records.batch import HEADER_BYTES, BatchHeader, compute_crc
-from minikafka.records.compression import decompress
-from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import expand
 from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError
@@ -68,10 +68,11 @@ def records_of(
     """Return the uncompressed data of a batch and the position of its first record in that data.
 
     An uncompressed batch is not copied. Raises `CorruptRecordError` or `MissingExtraError` if
-    decompression fails, and `OversizedRecordError` if a decompressed record is too large.
+    decompression fails, `DecompressionLimitError` if the batch exceeds `STORED_LIMITS`, and
+    `OversizedRecordError` if a decompressed record is too large. Compaction never parses headers.
     """
     if not header.codec or not header.record_count:
         return batch, HEADER_BYTES
-    data = decompress(header.codec, memoryview(batch)[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
+    data = expand(memoryview(batch), header, STORED_LIMITS)
     require_record_sizes(data, header.record_count, max_record_bytes)
     return data, 0

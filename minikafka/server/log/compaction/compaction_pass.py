@@ -19,6 +19,9 @@ The rules match the observed behavior of Kafka 4.3:
 
 minikafka also retains the last batch of each new segment, because it marks the segment's end
 offset. A marker that is retained is never emptied (see `empty_markers`).
+
+A batch that exceeds `STORED_LIMITS` is retained unread. It may hold an older value of any key, so
+no tombstone after it expires (ADR 22).
 """
 
 import struct
@@ -28,7 +31,7 @@ from contextlib import suppress
 from itertools import pairwise
 
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader, read_header
-from minikafka.records.errors import CorruptRecordError
+from minikafka.records.errors import CorruptRecordError, DecompressionLimitError
 from minikafka.records.varint import MalformedRecordError
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Pace, Steps, at_pace
@@ -47,6 +50,7 @@ from minikafka.server.log.compaction.batch_reader import (
 from minikafka.server.log.compaction.cleaned_transactions import CleanedTransactionMetadata
 from minikafka.server.log.compaction.dirty_range import DirtySpan
 from minikafka.server.log.compaction.offset_map import LiveOffsets, OffsetMap
+from minikafka.server.log.compaction.oversized_batches import OversizedBatches
 from minikafka.server.log.compaction.record_positions import record_offsets
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
@@ -84,18 +88,27 @@ class _NotCompactedError(Exception):
 
 
 async def compact(
-    disk: Disk, job: CompactionJob, span: DirtySpan, offsets: OffsetMap, *, wall_ms: int, pace: Pace
+    disk: Disk,
+    job: CompactionJob,
+    span: DirtySpan,
+    offsets: OffsetMap,
+    *,
+    wall_ms: int,
+    pace: Pace,
+    oversized: OversizedBatches | None = None,
 ) -> int:
     """Run one compaction pass over `job.log`, and return the first offset that is still dirty.
 
     `offsets` is the map from keys to their newest offsets that the pass fills. It must be empty.
+    `oversized` holds what earlier passes over the log have found, and this pass adds to it.
     If the part before `span` turns out not to be compacted, the result is the log start offset.
 
     Raises `LogChangedError` if `job` abandons the pass, `CorruptLogError` for unreadable data,
     `MissingExtraError` if a codec is not installed, `OversizedRecordError` if a record in the
     uncompacted part exceeds `max.decompressed.message.bytes`, and `OSError` for disk failures.
     """
-    log, work = job.log, Compaction(disk, job, span, offsets, wall_ms)
+    log = job.log
+    work = Compaction(disk, job, span, offsets, wall_ms, oversized or OversizedBatches(log))
 
     async def walk(steps: Steps[None]) -> None:
         job.oldest_in_use = None
@@ -144,6 +157,7 @@ class Compaction:
         span: DirtySpan,
         offsets: OffsetMap,
         wall_ms: int,
+        oversized: OversizedBatches,
     ) -> None:
         self._disk = disk
         self._job = job
@@ -154,6 +168,9 @@ class Compaction:
         self._wall_ms = wall_ms
         self._transactions = CleanedTransactionMetadata()
         self._last_expired_marker = -1
+        self._oversized = oversized
+        self._is_after_oversized = False
+        oversized.forget_deleted()
         self.groups: deque[Group] = deque()
         self.cleaned: Segment | None = None
 
@@ -182,11 +199,13 @@ class Compaction:
                     continue
                 if header.is_control:
                     transactions.on_control_batch_read(header, batch)
-                elif not transactions.on_batch_read(header):
+                elif not transactions.on_batch_read(header) and header not in self._oversized:
                     try:
                         limit = log.settings.max_decompressed_message_bytes
                         data, at = records_of(header, batch, limit)
                         yield from offsets.put_records(data, at, record_offsets(header))
+                    except DecompressionLimitError as reason:
+                        self._oversized.add(header, reason)
                     except _MALFORMED as fault:
                         raise _malformed(segment, position, fault) from fault
                     if offsets.refuses_keys:
@@ -290,21 +309,35 @@ class Compaction:
         # The header can be trusted only in the dirty part, where building the map has checked the
         # CRC.
         is_checked = segment.base_offset >= self._span.first_dirty
-        if is_checked and live.are_superseded(header.base_offset, header.last_offset):
+        is_superseded = is_checked and live.are_superseded(header.base_offset, header.last_offset)
+        if is_superseded and header not in self._oversized:
             yield HEADER_BYTES
             return None
         batch = yield from read_batch(segment, position, header)
-        wall_ms, horizon_ms = self._wall_ms, None
+        horizon_ms = None
         if self._job.may_expire(header.last_offset):
-            horizon_ms = wall_ms + self._log.settings.delete_retention_ms
+            horizon_ms = self._wall_ms + self._log.settings.delete_retention_ms
         if header.is_control:
             return self._keep_marker(header, batch, horizon_ms)
         if self._transactions.on_batch_read(header) or not header.record_count:
             return None
         if header.last_offset > self._offsets.latest_offset:
             return header.max_timestamp, batch
+        if header not in self._oversized:
+            try:
+                return (yield from self._filter(header, batch, live, horizon_ms))
+            except DecompressionLimitError as reason:
+                self._oversized.add(header, reason)
+        self._is_after_oversized = True
+        return header.max_timestamp, batch
+
+    def _filter(
+        self, header: BatchHeader, batch: bytes, live: LiveOffsets, horizon_ms: int | None
+    ) -> Steps[Retained | None]:
+        if self._is_after_oversized:
+            horizon_ms = None
         retained = yield from filter_batch(
-            header, batch, self._offsets, live, wall_ms=wall_ms, horizon_ms=horizon_ms
+            header, batch, self._offsets, live, wall_ms=self._wall_ms, horizon_ms=horizon_ms
         )
         if retained is not None and self._has_missed_tombstone(header, retained[1]):
             raise _NotCompactedError

@@ -159,7 +159,7 @@ class DirectoryCheckpoints:
         log.may_have_gaps = key in self._cleaner.durable
 
     def assume_gaps(self, key: TopicPartition) -> None:
-        """Accept gaps in a log that is about to be loaded, even if it has no cleaner offset."""
+        """Accept gaps in a log that is about to be loaded or compacted. This writes no file."""
         self._cleaner.offsets.setdefault(key, 0)
 
     @asynccontextmanager
@@ -222,9 +222,21 @@ class DirectoryCheckpoints:
 
     async def record_compaction(self, log: PartitionLog, first_dirty: int) -> None:
         """Record durably that `log` has been compacted up to `first_dirty`, if it is still open."""
+        self.note_compaction(log, first_dirty)
+        await self._cleaner.write()
+
+    def note_compaction(self, log: PartitionLog, first_dirty: int) -> None:
+        """Take the first dirty offset of a log for the next write, if the log is still open.
+
+        If a crash comes first, the log is only compacted again.
+        """
         key = log.topic, log.partition
         if self._logs.get(key) is log:
             self._cleaner.offsets[key] = first_dirty
+
+    async def write_cleaner_offsets(self) -> None:
+        """Write the first dirty offsets to disk, if any has changed."""
+        if self._cleaner.offsets != self._cleaner.durable:
             await self._cleaner.write()
 
     async def write_recovery_points(self) -> None:
@@ -234,6 +246,7 @@ class DirectoryCheckpoints:
         if not self._cleaner.has_checksum and not self.unexamined:
             self._cleaner.has_checksum = True
             await self._cleaner.write()
+        await self.write_cleaner_offsets()
         self.recovery_points.has_checksum = not self.unexamined
         self.recovery_points.offsets |= {key: log.recovery_point for key, log in self._logs.items()}
         await self.recovery_points.write()

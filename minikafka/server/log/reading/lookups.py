@@ -4,15 +4,19 @@ These lookups have to decode batches. A batch header only has the largest timest
 but ListOffsets needs the offset of the exact record. A lookup raises `OversizedRecordError` if it
 has to read a compressed record of more than `max_record_bytes`. As in Kafka, it does not read the
 records after the one that it finds.
+
+If a compressed batch is invalid or exceeds `PRODUCED_LIMITS`, a lookup returns its first offset. A
+consumer that starts there may read some records that are too old, but it skips none.
 """
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from minikafka.records.batch import HEADER_BYTES, BatchHeader, has_valid_crc
-from minikafka.records.compression import decompress
-from minikafka.records.errors import CorruptRecordError
-from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, decode_records
-from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
+from minikafka.records.errors import CorruptRecordError, OversizedRecordError
+from minikafka.records.limits import PRODUCED_LIMITS
+from minikafka.records.record import expand
+from minikafka.records.varint import MalformedRecordError, int64, read_varint, read_varlong
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.segments.indexing import (
@@ -26,6 +30,7 @@ from minikafka.server.log.segments.segment import Segment
 
 _SEARCH_STEP_BYTES = 8192
 """A search usually ends within the distance between two index entries."""
+_RECORDS_PER_STEP = 500
 
 
 class RecordPosition(NamedTuple):
@@ -92,11 +97,12 @@ def _search(
         for at, header in block.headers:
             if header.max_timestamp >= timestamp and header.last_offset >= start_offset:
                 yield from segment.warm(at, header.size_bytes)
-                found = _search_batch(
+                found = yield from _search_batch(
                     segment, at, header, timestamp, start_offset, max_record_bytes
                 )
                 if found is not None:
                     return found
+                yield
         position = block.end
         yield
     return None
@@ -109,27 +115,47 @@ def _search_batch(
     timestamp: int,
     start_offset: int,
     max_record_bytes: int,
-) -> RecordPosition | None:
+) -> Steps[RecordPosition | None]:
     batch = segment.open_file().pread(header.size_bytes, position)
     if not has_valid_crc(batch):
         reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
         raise segment.corrupt(NoBatchError(position, reason))
+    epoch = header.partition_leader_epoch
     try:
-        records = decode_records(batch)
+        for index, (offset, stamp) in enumerate(_stamps(batch, header, max_record_bytes), 1):
+            if stamp >= timestamp and offset >= start_offset:
+                return RecordPosition(offset, stamp, epoch)
+            # Paused lookups would each hold their decompressed data.
+            if not index % _RECORDS_PER_STEP and not header.codec:
+                yield
     except CorruptRecordError:
         if not header.codec:
             raise
-        # The producer sent invalid compressed data, which the leader did not check (ADR 4). Use the
-        # batch header instead, so that timestamp lookups in this log keep working.
-        offset = max(header.base_offset, start_offset)
-        return RecordPosition(offset, header.max_timestamp, header.partition_leader_epoch)
-    found, read_count = None, 0
-    for record in records:
-        read_count += 1
-        if record.timestamp >= timestamp and record.offset >= start_offset:
-            found = RecordPosition(record.offset, record.timestamp, header.partition_leader_epoch)
-            break
-    if header.codec and max_record_bytes < ANY_RECORD_SIZE:
-        data = decompress(header.codec, batch[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
-        require_record_sizes(data, read_count, max_record_bytes)
-    return found
+        # The leader did not check this batch (ADR 4).
+        return RecordPosition(max(header.base_offset, start_offset), header.max_timestamp, epoch)
+    return None
+
+
+def _stamps(batch: bytes, header: BatchHeader, max_record_bytes: int) -> Iterator[tuple[int, int]]:
+    """Yield the offset and the timestamp of each record, and skip its key, value and headers."""
+    data, at = batch, HEADER_BYTES
+    if header.codec and header.record_count:
+        data, at = expand(memoryview(batch), header, PRODUCED_LIMITS), 0
+    try:
+        for _ in range(header.record_count):
+            length, start = read_varint(data, at)
+            if header.codec and length > max_record_bytes:
+                raise OversizedRecordError(max_record_bytes)
+            time_delta, at = read_varlong(data, start + 1)
+            offset_delta, at = read_varint(data, at)
+            if not at < start + length <= len(data):
+                raise MalformedRecordError("a record has an invalid length")
+            if header.codec and not 0 <= offset_delta <= header.last_offset_delta:
+                raise MalformedRecordError("the offset of a record is outside its batch")
+            at, stamp = start + length, int64(header.base_timestamp + time_delta)
+            yield (
+                header.base_offset + offset_delta,
+                header.max_timestamp if header.timestamp_type else stamp,
+            )
+    except (MalformedRecordError, IndexError) as error:
+        raise CorruptRecordError(f"malformed record: {error}") from error

@@ -12,7 +12,8 @@ from contextlib import closing, suppress
 from typing import NamedTuple
 
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
-from minikafka.records.record import decode_records
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
@@ -253,5 +254,5 @@ def _sender(batch: WholeBatch) -> tuple[int, int]:
 
 
 def _records(segment: Segment, batch: WholeBatch) -> set[tuple[object, ...]]:
-    records = decode_records(segment.open_file().pread(batch.size, batch.position))
+    records = decode_batch(segment.open_file().pread(batch.size, batch.position), STORED_LIMITS)
     return {(each.offset, each.timestamp, each.key, each.value) for each in records}

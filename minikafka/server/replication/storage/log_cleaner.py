@@ -4,6 +4,9 @@ Every `log.cleaner.backoff.ms` on the `AgeClock`, the cleaner finds the logs tha
 compacts them one at a time (see `minikafka.server.log.compaction`). It shares the event loop with
 requests and runs for a fraction of a millisecond at a time (see `cleaner_pace` and ADR 22).
 
+Examining all logs and writing their checkpoint each take time for every partition, so the cleaner
+does both once for all the logs that are due.
+
 If a log cannot be compacted, the cleaner logs the reason and skips that log until the next restart.
 After an I/O error, it skips the log only for `log.cleaner.backoff.ms`, and a damaged log only until
 a repair, a restore or a deletion has removed the damage.
@@ -14,7 +17,8 @@ from __future__ import annotations
 import asyncio
 import logging
 from functools import partial
-from typing import NamedTuple
+from math import inf
+from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.records.errors import MissingExtraError, OversizedRecordError
@@ -40,6 +44,9 @@ from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.cleaner_pace import CleanerPace
 from minikafka.server.settings.broker import BrokerSettings
 
+if TYPE_CHECKING:
+    from minikafka.server.log.compaction.oversized_batches import OversizedBatches
+
 logger = logging.getLogger("minikafka.cleaner")
 
 _REASON_MAX = 500
@@ -57,7 +64,8 @@ class LogToClean(NamedTuple):
     not been compacted yet.
     """
 
-    job: CompactionJob
+    partition: Partition
+    log: PartitionLog
     directory: LogDirectory
     dirty: DirtySpan
 
@@ -86,6 +94,7 @@ class LogCleaner:
         # This maps each log with an I/O error or damage to the time of its next attempt. Here and
         # in `replicas.uncleanable`, a log is forgotten when it is closed or its policy changes.
         self._retry_ms: dict[PartitionLog, float] = {}
+        self._oversized: dict[PartitionLog, OversizedBatches] = {}
 
     def reconfigure(self, settings: BrokerSettings) -> None:
         """Apply new log cleaner settings. If `log.cleaner.backoff.ms` has changed, restart the
@@ -125,57 +134,86 @@ class LogCleaner:
     async def _clean_all(self) -> None:
         """Compact logs until none is due, and check again after `log.cleaner.backoff.ms`."""
         try:
-            while await self._clean_filthiest_log():
-                pass
+            await self._clean_until_none_is_due()
+            for directory in list(self._replicas.log_manager.online_directories):
+                try:
+                    await directory.checkpoints.write_cleaner_offsets()
+                except OSError as error:
+                    self._replicas.directory_failed(directory, error)
         except Exception as error:
             logger.error("the log cleaner failed", exc_info=error)
         self._task = None
         self._run_later()
 
-    async def _clean_filthiest_log(self) -> bool:
-        """Compact the log with the highest dirty ratio among those that are due. Return False if no
-        log is due.
-        """
-        pace = CleanerPace(self.settings.log_cleaner_io_max_bytes_per_second)
-        filthiest = await self._find_filthiest_log(pace)
-        if filthiest is not None:
-            await self._clean(filthiest, pace)
-        return filthiest is not None
+    async def _clean_until_none_is_due(self) -> None:
+        """Compact the logs that are due, in rounds.
 
-    async def _find_filthiest_log(self, pace: CleanerPace) -> LogToClean | None:
-        """Return the log with the highest dirty ratio among those due for compaction, or None."""
-        found: LogToClean | None = None
-        wall_ms = self._wall_clock.now_ms()
-        partitions = self._replicas.compacted()
-        logs, now_ms = {partition.log for partition in partitions}, self._age_clock.now_ms()
+        A log can need several passes. A round therefore examines the logs of the previous round,
+        or all logs if they were last examined `log.cleaner.backoff.ms` ago.
+        """
+        partitions: list[Partition] = []
+        next_scan_ms = -inf
+        while True:
+            if (now_ms := self._age_clock.now_ms()) >= next_scan_ms:
+                partitions = self._replicas.compacted()
+                self._forget_all_but({partition.log for partition in partitions}, now_ms)
+                next_scan_ms = now_ms + self.settings.log_cleaner_backoff_ms
+            if not (due := await self._find_due(partitions)):
+                return
+            for _, log, directory, _ in due:
+                if directory.holds(log):  # The first log's `record_gaps` then writes them all.
+                    directory.checkpoints.assume_gaps((log.topic, log.partition))
+            partitions = [each.partition for each in due]
+            for partition in partitions:
+                pace = self._new_pace()
+                # The log may have changed while the others were compacted.
+                if (current := await self._examine(partition, pace)) is not None:
+                    await self._clean(current, pace)
+                await pace.rest()
+
+    def _new_pace(self) -> CleanerPace:
+        return CleanerPace(self.settings.log_cleaner_io_max_bytes_per_second)
+
+    def _forget_all_but(self, logs: set[PartitionLog], now_ms: float) -> None:
+        """Drop what is known about other logs, and the retry times that have passed."""
         self._retry_ms = {
             log: ms for log, ms in self._retry_ms.items() if log in logs and ms > now_ms
         }
-        uncleanable = self._replicas.uncleanable
-        for log in uncleanable.keys() - logs:
-            del uncleanable[log]
+        for known in (self._replicas.uncleanable, self._oversized):
+            for log in known.keys() - logs:
+                del known[log]
+
+    async def _find_due(self, partitions: list[Partition]) -> list[LogToClean]:
+        """Return the logs that are due for compaction, the highest dirty ratio first."""
+        pace, due = self._new_pace(), []
         for number, partition in enumerate(partitions, 1):
             if not number % PARTITIONS_PER_STEP and pace.is_over(0):
                 await pace.rest()
-            log = partition.log
-            if "compact" not in log.settings.cleanup_policy or log in self._retry_ms:
-                continue
-            directory = self._replicas.log_manager.directory_of(log.topic, log.partition)
-            if directory is None or partition.retired or log.damage or log in uncleanable:
-                continue
-            try:
-                loading = log.reader.consistently(partial(_load_for_check, directory, log))
-                await at_pace(loading, pace, partial(_require_open, directory, log))
-                dirty = self._dirty_span(partition, log, directory, wall_ms)
-            except Exception as error:  # noqa: BLE001  # One log must not affect the rest.
-                self._failed(log, directory, error)
-                continue
-            if dirty and (found is None or dirty.dirty_ratio > found.dirty.dirty_ratio):
-                find_copy = partial(self._replicas.alter_log_dirs.copy_of, log)
-                claim = partial(partition.space.claim, writer=_writer_of(partition))
-                job = CompactionJob(log, partial(directory.holds, log), find_copy, claim)
-                found = LogToClean(job, directory, dirty)
-        return found
+            if (found := await self._examine(partition, pace)) is not None:
+                due.append(found)
+        return sorted(due, key=lambda each: -each.dirty.dirty_ratio)
+
+    async def _examine(self, partition: Partition, pace: CleanerPace) -> LogToClean | None:
+        """Return a partition's log and its dirty range, or None unless compaction is due."""
+        log = partition.log
+        if "compact" not in log.settings.cleanup_policy or log in self._retry_ms:
+            return None
+        directory = self._replicas.log_manager.directory_of(log.topic, log.partition)
+        if (
+            directory is None
+            or partition.retired
+            or log.damage
+            or log in self._replicas.uncleanable
+        ):
+            return None
+        try:
+            loading = log.reader.consistently(partial(_load_for_check, directory, log))
+            await at_pace(loading, pace, partial(_require_open, directory, log))
+            dirty = self._dirty_span(partition, log, directory, self._wall_clock.now_ms())
+        except Exception as error:  # noqa: BLE001  # One log must not affect the rest.
+            self._failed(log, directory, error)
+            return None
+        return None if dirty is None else LogToClean(partition, log, directory, dirty)
 
     def _dirty_span(
         self, partition: Partition, log: PartitionLog, directory: LogDirectory, wall_ms: int
@@ -193,14 +231,18 @@ class LogCleaner:
             span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
         return span if is_due(log, span) else None
 
-    async def _clean(self, filthiest: LogToClean, pace: CleanerPace) -> None:
+    async def _clean(self, due: LogToClean, pace: CleanerPace) -> None:
         """Run one compaction pass over a log."""
         # Imported on first use, because no log is compacted during startup (ADR 16).
         from minikafka.server.log.compaction.compaction_pass import compact
         from minikafka.server.log.compaction.offset_map import OffsetMap
+        from minikafka.server.log.compaction.oversized_batches import OversizedBatches
 
-        job, directory, dirty = filthiest
-        log, settings = job.log, self.settings
+        (partition, log, directory, dirty), settings = due, self.settings
+        find_copy = partial(self._replicas.alter_log_dirs.copy_of, log)
+        claim = partial(partition.space.claim, writer=_writer_of(partition))
+        job = CompactionJob(log, partial(directory.holds, log), find_copy, claim)
+        oversized = self._oversized.setdefault(log, OversizedBatches(log))
         size_before = log.segments.size_bytes
         keys = OffsetMap(
             settings.log_cleaner_dedupe_buffer_size, settings.log_cleaner_io_buffer_load_factor
@@ -209,8 +251,10 @@ class LogCleaner:
             job.check()
             await directory.checkpoints.record_gaps(log)
             wall_ms = self._wall_clock.now_ms()
-            first_dirty = await compact(self._disk, job, dirty, keys, wall_ms=wall_ms, pace=pace)
-            await directory.checkpoints.record_compaction(log, first_dirty)
+            first_dirty = await compact(
+                self._disk, job, dirty, keys, wall_ms=wall_ms, pace=pace, oversized=oversized
+            )
+            directory.checkpoints.note_compaction(log, first_dirty)
         except Exception as error:  # noqa: BLE001  # One log must not affect the rest.
             self._failed(log, directory, error)
         else:

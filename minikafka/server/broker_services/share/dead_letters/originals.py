@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
+from minikafka.records.limits import PRODUCED_LIMITS
 from minikafka.records.record import decode_records
-from minikafka.records.validation import DECOMPRESSED_LIMIT_BYTES, MAX_EXPANDED_HEADERS
 from minikafka.server.replication.share.dead_letters import NO_COPY
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ class Originals:
 
     def __init__(self, replica: Partition, max_bytes: int) -> None:
         self._replica = replica
-        self._max_bytes = min(max_bytes, DECOMPRESSED_LIMIT_BYTES)
+        self._max_bytes = min(max_bytes, PRODUCED_LIMITS.bytes)
         self._offsets = range(0)
         self._records: dict[int, KeyAndValue] = {}
 
@@ -54,7 +54,7 @@ class Originals:
             self._offsets = range(min(offset, header.base_offset), header.next_offset)
             if header.is_control:
                 return
-            records = decode_records(batch, self._max_bytes, limit_count=MAX_EXPANDED_HEADERS)
+            records = decode_records(batch, self._max_bytes, limit_count=PRODUCED_LIMITS.headers)
         except KafkaError as error:  # The batch is too large, is corrupt or needs a missing codec.
             if error.code == ErrorCode.NOT_LEADER_OR_FOLLOWER:
                 raise
