@@ -31,6 +31,7 @@ R = TypeVar("R", bound=tuple[Any, ...])
 Headers = tuple[tuple[str, bytes | None], ...]
 """The headers of a record. Keys may be empty or repeated, and values may be None."""
 
+_Prefix = tuple[str, int] | tuple[()]
 _NO_HEADERS: Headers = ()
 
 # One-byte varints and common two-byte varints are decoded inline by table lookup, which is faster
@@ -94,11 +95,7 @@ def _checked_header(batch: Buffer) -> BatchHeader:
 
 
 def decode_batch_as(
-    kind: type[R],
-    prefix: tuple[str, int] | tuple[()],
-    batch: memoryview,
-    header: BatchHeader,
-    limits: BatchLimits,
+    kind: type[R], prefix: _Prefix, batch: memoryview, header: BatchHeader, limits: BatchLimits
 ) -> tuple[list[R], int]:
     """Decode a batch into named tuples of type `kind`. Also return the size of its body.
 
@@ -131,11 +128,7 @@ def _read_header_name(data: bytes, at: int) -> tuple[bytes, int]:
 
 
 def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as decoding a field.
-    kind: type[R],
-    prefix: tuple[str, int] | tuple[()],
-    data: bytes,
-    header: BatchHeader,
-    max_headers: int,
+    kind: type[R], prefix: _Prefix, data: bytes, header: BatchHeader, max_headers: int
 ) -> list[R]:
     """Decode the records in an uncompressed batch body.
 
