@@ -170,12 +170,12 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
             value: bytes | None = data[at + 2 : (at := at + (length + 2))]
         else:
             value, at = read_bytes(data, at)
-        if count := short[data[at]]:
-            count, at = (count, at + 1) if count > 0 else _read_header_count(data, at)
-            if (header_count := header_count + count) > max_headers:
-                raise DecompressionLimitError(max_headers, "headers")
-        else:
+        if (count := short[data[at]]) >= 0:
             at += 1
+        else:
+            count, at = _read_header_count(data, at)
+        if count and (header_count := header_count + count) > max_headers:
+            raise DecompressionLimitError(max_headers, "headers")
         while count:
             count -= 1
             if (length := short[data[at]]) >= 0:
