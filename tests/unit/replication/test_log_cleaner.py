@@ -23,6 +23,7 @@ from minikafka.server.log.compaction import batch_reader
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.formats.checkpoints import decode_offsets
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.replication.storage import log_cleaner
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.server.settings.broker import BrokerSettings
 
@@ -314,6 +315,7 @@ async def test_work_for_all_logs_is_not_repeated_for_each_log(
 ) -> None:
     logs = [cleaning.compacted(f"t{number}") for number in range(20)]
     calls: Counter[str] = Counter()
+    monkeypatch.setattr(log_cleaner, "_CHECKPOINTS_PER_SCAN", 2)
 
     def count(owner: Any, name: str) -> None:
         real = getattr(owner, name)
@@ -323,4 +325,4 @@ async def test_work_for_all_logs_is_not_repeated_for_each_log(
     count(OffsetCheckpoint, "write")
     await cleaning.wake()
     assert checkpoint(cleaning) == {(log.topic, 0): 2 for log in logs}
-    assert calls == {"_dirty_span": 3 * len(logs), "write": 2}
+    assert calls == {"_dirty_span": 3 * len(logs), "write": 3}

@@ -172,7 +172,7 @@ class OffsetMap:
         """
         self.latest_offset = NO_OFFSET
         self._size_bound = 0
-        for entries in (self._recent, *self._shards):
+        for entries in (self._recent, *(self._shards if self._older_count() else ())):
             entries.clear()
             yield
         packed, self._packed = self._packed, None

@@ -5,7 +5,7 @@ compacts them one at a time (see `minikafka.server.log.compaction`). It shares t
 requests and runs for a fraction of a millisecond at a time (see `cleaner_pace` and ADR 22).
 
 Examining all logs and writing their checkpoint each take time for every partition, so the cleaner
-does both once for all the logs that are due.
+does neither for each log that it compacts.
 
 If a log cannot be compacted, the cleaner logs the reason and skips that log until the next restart.
 After an I/O error, it skips the log only for `log.cleaner.backoff.ms`, and a damaged log only until
@@ -50,6 +50,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.cleaner")
 
 _REASON_MAX = 500
+_CHECKPOINTS_PER_SCAN = 20
+"""How often the cleaner saves its progress while it compacts every log once."""
 PARTITIONS_PER_STEP = 100
 EARLY_ROLL_BYTES = 1 << 20
 """The size from which the cleaner seals the active segment of an internal topic to compact it.
@@ -135,11 +137,7 @@ class LogCleaner:
         """Compact logs until none is due, and check again after `log.cleaner.backoff.ms`."""
         try:
             await self._clean_until_none_is_due()
-            for directory in list(self._replicas.log_manager.online_directories):
-                try:
-                    await directory.checkpoints.write_cleaner_offsets()
-                except OSError as error:
-                    self._replicas.directory_failed(directory, error)
+            await self._write_checkpoints()
         except Exception as error:
             logger.error("the log cleaner failed", exc_info=error)
         self._task = None
@@ -152,11 +150,12 @@ class LogCleaner:
         or all logs if they were last examined `log.cleaner.backoff.ms` ago.
         """
         partitions: list[Partition] = []
-        next_scan_ms = -inf
+        next_scan_ms, pass_count, passes_per_write = -inf, 0, 1
         while True:
             if (now_ms := self._age_clock.now_ms()) >= next_scan_ms:
                 partitions = self._replicas.compacted()
                 self._forget_all_but({partition.log for partition in partitions}, now_ms)
+                passes_per_write = 1 + len(partitions) // _CHECKPOINTS_PER_SCAN
                 next_scan_ms = now_ms + self.settings.log_cleaner_backoff_ms
             if not (due := await self._find_due(partitions)):
                 return
@@ -169,7 +168,16 @@ class LogCleaner:
                 # The log may have changed while the others were compacted.
                 if (current := await self._examine(partition, pace)) is not None:
                     await self._clean(current, pace)
+                if not (pass_count := pass_count + 1) % passes_per_write:
+                    await self._write_checkpoints()
                 await pace.rest()
+
+    async def _write_checkpoints(self) -> None:
+        for directory in list(self._replicas.log_manager.online_directories):
+            try:
+                await directory.checkpoints.write_cleaner_offsets()
+            except OSError as error:
+                self._replicas.directory_failed(directory, error)
 
     def _new_pace(self) -> CleanerPace:
         return CleanerPace(self.settings.log_cleaner_io_max_bytes_per_second)

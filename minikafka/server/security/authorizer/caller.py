@@ -66,9 +66,11 @@ class Caller:
         """Raise an authorization error, such as `TOPIC_AUTHORIZATION_FAILED`, if the sender of the
         request lacks `permission` on the named resource.
         """
-        # An error in a local variable would keep this frame and its callers in a reference cycle.
-        if self.denial(permission, name) is not None:
-            raise KafkaError(permission.denial)
+        if (error := self.denial(permission, name)) is not None:
+            try:
+                raise error
+            finally:
+                del error  # It would keep this frame and its callers in a reference cycle.
 
     def authorized_operations(self, resource_type: ResourceType, name: str = CLUSTER_NAME) -> int:
         """Return the caller's allowed operations on a resource as a bit field (KIP-430).
