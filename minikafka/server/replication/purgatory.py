@@ -12,16 +12,21 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.runtime.slices import Turns
+from minikafka.runtime.slices import SLICE_NS, Turns, slice_clock_ns
 from minikafka.server.replication.delayed_operation import DelayedOperation, Watcher
 from minikafka.server.replication.partition import Partition
 
 logger = logging.getLogger("minikafka.replicas")
 
 WatcherT = TypeVar("WatcherT", bound=Watcher)
+
+_SLICES_PER_TURN: Final = 10
+"""The time for retries in one event loop iteration. It is longer than one slice, so that an
+ordinary round ends in its first iteration and its responses share their writes.
+"""
 
 
 class Purgatory:
@@ -30,12 +35,14 @@ class Purgatory:
     `reads` runs the reads of cold or unverified data that requests are waiting for.
     """
 
-    __slots__ = ("_due", "_loop", "_timers", "reads")
+    __slots__ = ("_due", "_is_scheduled", "_loop", "_round", "_timers", "reads")
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
         self.reads = Turns(loop)
         self._due: dict[DelayedOperation, None] = {}
+        self._round: list[DelayedOperation] = []  # These are retried before those that are due.
+        self._is_scheduled = False
         self._timers: dict[DelayedOperation, asyncio.TimerHandle] = {}
 
     def __len__(self) -> int:
@@ -118,20 +125,33 @@ class Purgatory:
 
     def try_soon(self, operation: DelayedOperation) -> None:
         """Retry a delayed operation in the next event loop iteration, if it is still waiting."""
-        if not self._due:
-            self._loop.call_soon(self._try)
         self._due[operation] = None
+        if not self._is_scheduled:
+            self._schedule()
+
+    def _schedule(self) -> None:
+        self._is_scheduled = True
+        self._loop.call_soon(self._try)
 
     def _try(self) -> None:
-        due, self._due = self._due, {}
+        self._is_scheduled = False
+        if not self._round:
+            self._round, self._due = list(self._due), {}
+        remaining = self._round
+        began_ns = slice_clock_ns() if len(remaining) > 1 else 0
         # Retry the newest requests first. Responses are sent in request order, so a connection's
         # later responses are then ready when its first one completes, and all go out in one write.
-        for operation in reversed(due):
+        while remaining:
+            operation = remaining.pop()
             if operation in self._timers:
                 try:
                     operation.try_complete()
                 except Exception as error:  # noqa: BLE001  # One failure must not affect the rest.
                     _fail(operation, error)
+            if remaining and abs(slice_clock_ns() - began_ns) >= _SLICES_PER_TURN * SLICE_NS.get():
+                break
+        if (remaining or self._due) and not self._is_scheduled:
+            self._schedule()
 
     def _expire(self, operation: DelayedOperation) -> None:
         if operation in self._timers:

@@ -12,6 +12,7 @@ from unit.log.making import open_log
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
+from minikafka.runtime.slices import slices_of
 from minikafka.server.replication.fetched_partitions import FetchedPartitions
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
@@ -192,3 +193,16 @@ def test_released_operations_leave_no_timers() -> None:
         purgatory.park(waiting := Parked(purgatory), wait_ms)
         purgatory.release(waiting)
     assert not loop.timers
+
+
+async def test_long_round_of_retries_pauses_and_ends_before_the_next(purgatory: Purgatory) -> None:
+    operations = [Parked(purgatory) for _ in range(3)]
+    with slices_of(0):
+        for operation in operations:
+            purgatory.park(operation, 60_000)
+            purgatory.try_soon(operation)
+        for expected in ([0, 0, 1], [0, 1, 1], [1, 1, 1], [1, 1, 2]):
+            await asyncio.sleep(0)
+            assert [len(each.events) for each in operations] == expected
+            purgatory.try_soon(operations[-1])
+    purgatory.expire_all()
