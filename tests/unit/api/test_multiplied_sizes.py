@@ -11,7 +11,8 @@ from harness.work import CountedText, calls_of, calls_of_longest_turn
 from unit.api.conftest import ClientConnection, OneExchange, request_frame
 
 from minikafka.protocol.messages import add_partitions_to_txn as adding
-from minikafka.protocol.messages import consumer_group_describe
+from minikafka.protocol.messages import consumer_group_describe, delete_records
+from minikafka.protocol.messages import describe_share_group_offsets as progress
 from minikafka.protocol.messages.describe_acls import DescribeAclsRequest
 from minikafka.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 from minikafka.protocol.messages.describe_delegation_token import DescribeDelegationTokenRequest
@@ -32,6 +33,7 @@ from minikafka.protocol.records.transaction.transaction_log_key import Transacti
 from minikafka.protocol.records.transaction.transaction_log_value import TransactionLogValue
 from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.dispatch.long_responses import encode_elements
+from minikafka.server.metadata.features import SHARE_VERSION
 from minikafka.server.metadata.image import GROUP_RESOURCE
 from minikafka.server.settings.alter import Operation, apply_operations
 from minikafka.server.settings.declare import SettingError
@@ -91,6 +93,26 @@ def coordinator_keys(cluster):
     return FindCoordinatorRequest(coordinator_keys=NAMES[:150]), 4
 
 
+def deletions(cluster):
+    cluster.add_topic("t", COUNT, replicas=(2,))
+    partitions = [delete_records.DeleteRecordsPartition(partition_index=n) for n in range(150)]
+    topics = [delete_records.DeleteRecordsTopic(name="t", partitions=partitions)]
+    return delete_records.DeleteRecordsRequest(topics=topics), 2
+
+
+def share_offsets(cluster):
+    cluster.image.features[SHARE_VERSION] = 1
+    cluster.add_topic("t", 20, replicas=(2,))
+    cluster.add_topic("__share_group_state")
+    cluster.services.share_coordinators.start()
+    topic = progress.DescribeShareGroupOffsetsRequestTopic(topic_name="t", partitions=[*range(20)])
+    groups = [
+        progress.DescribeShareGroupOffsetsRequestGroup(group_id=name, topics=[topic])
+        for name in NAMES[:3]
+    ]
+    return progress.DescribeShareGroupOffsetsRequest(groups=groups), 0
+
+
 def _add_transactional_id(cluster, name):
     cluster.add_topic("__transaction_state")
     cluster.services.transactions.start()
@@ -128,6 +150,8 @@ def additions(cluster):
         config_resources,
         producers,
         coordinator_keys,
+        deletions,
+        share_offsets,
         pattern,
         additions,
     ],

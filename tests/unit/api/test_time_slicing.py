@@ -104,3 +104,8 @@ async def test_offsets_of_a_deleted_topic_are_removed_in_steps(full: Any) -> Non
     assert not coordinator.shard.state.offsets
     fetched = await full.ask(OffsetFetchRequest(groups=EVERY_GROUP), 8)
     assert not any(group.topics for group in fetched.groups)
+
+
+async def test_check_for_expired_offsets_pauses_after_each_group(full: Any) -> None:
+    (coordinator,) = full.services.groups.contexts()
+    assert len(list(coordinator.remove_expired())) == len(GROUPS)

@@ -11,6 +11,7 @@ By then each replica has checkpointed its log start offset, so a crash does not 
 from __future__ import annotations
 
 import logging
+from functools import partial
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -19,14 +20,14 @@ from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartitionResult,
     DeleteRecordsRequest,
     DeleteRecordsResponse,
-    DeleteRecordsTopic,
     DeleteRecordsTopicResult,
 )
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.types import ZERO_UUID
+from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.broker_services.node_services import BrokerServices
 from minikafka.server.dispatch.context import RequestContext
-from minikafka.server.dispatch.handlers import error_response, handles, per_item
+from minikafka.server.dispatch.handlers import error_response, handles, per_item_in_steps
 from minikafka.server.replication.leader.follower_state import low_watermark
 from minikafka.server.replication.partition import Partition
 from minikafka.server.security.authorizer.permissions import Permission
@@ -69,17 +70,16 @@ async def delete_records(
     replicas = context.services.replicas
     deleted: list[Wait] = []
 
-    def delete(topic: DeleteRecordsTopic) -> DeleteRecordsTopicResult:
-        return DeleteRecordsTopicResult(
-            name=topic.name,
-            partitions=per_item(
-                {p.partition_index: p for p in topic.partitions}.values(),
-                lambda wanted: _delete(context, topic.name, wanted, deleted),
-                _failed,
-            ),
-        )
+    response = DeleteRecordsResponse()
 
-    response = DeleteRecordsResponse(topics=[delete(topic) for topic in request.topics])
+    def delete() -> Steps[None]:
+        for topic in request.topics:
+            wanted = {p.partition_index: p for p in topic.partitions}.values()
+            serve = partial(_delete, context, topic.name, deleted=deleted)
+            results = yield from per_item_in_steps(wanted, serve, _failed)
+            response.topics.append(DeleteRecordsTopicResult(name=topic.name, partitions=results))
+
+    await in_slices(delete())
     for partition, _, done in deleted:
         try:
             await replicas.log_manager.keep_log_starts([partition])

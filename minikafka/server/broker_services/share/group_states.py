@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from weakref import WeakValueDictionary
 
 from minikafka.protocol.errors import KafkaError, error_code
+from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.coordinators.group.offsets.expiry import delete_group
 from minikafka.server.coordinators.group.share import partition_states
 from minikafka.server.coordinators.group.share.group import ShareGroup
@@ -273,8 +274,13 @@ async def _results(
     Return the result of each call, keyed by share partition.
     """
     outcomes = {key: _Outcome() for key in calls}
-    for key, call in calls.items():
-        call(outcomes[key].answer)
+
+    def start() -> Steps[None]:
+        for key, call in calls.items():
+            call(outcomes[key].answer)  # A coordinator on this broker does its work at once.
+            yield
+
+    await in_slices(start())
     return {key: await outcome.result() for key, outcome in outcomes.items()}
 
 

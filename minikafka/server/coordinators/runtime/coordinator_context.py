@@ -224,7 +224,8 @@ class CoordinatorContext(Generic[ShardT]):
             decision, now = Decision(), self.now()
             for key in chain([first], islice(keys, _KEYS_PER_STEP - 1)):
                 self._shard.remove_expired(decision, now, [key])
-                if len(decision.records) >= MAX_TOMBSTONES_PER_STEP:
+                # A group can have thousands of offsets, so keys share a step only to share a batch.
+                if not 0 < len(decision.records) < MAX_TOMBSTONES_PER_STEP:
                     break
             self._apply(decision, now)
             yield
