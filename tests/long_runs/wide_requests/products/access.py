@@ -25,6 +25,7 @@ from minikafka.protocol.messages.describe_user_scram_credentials import (
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.protocol.messages.renew_delegation_token import RenewDelegationTokenRequest
+from minikafka.server.broker_services.audit_log import MAX_LINES_PER_WINDOW
 
 _ANY_ACL: dict[str, Any] = {
     "resource_type_filter": ResourceType.ANY,
@@ -58,6 +59,9 @@ def _host(number: int) -> str:
 
 def _ask_for_names(stage: Stage, names: list[str]) -> None:
     topics = [MetadataRequestTopic(name=name) for name in names]
+    with stage.node.log_in("nobody") as peer:  # Logging the first denials is a fixed cost.
+        others = [MetadataRequestTopic(name=str(n)) for n in range(MAX_LINES_PER_WINDOW)]
+        peer.call(MetadataRequest(topics=others), 12)
     stage.ask(MetadataRequest(topics=topics), 12, users=["nobody"])
 
 

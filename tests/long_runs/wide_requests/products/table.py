@@ -16,7 +16,7 @@ from long_runs.wide_requests.products.stage import MAX_TURN_S, Stage
 from long_runs.wide_requests.run import running
 
 _ONE_STEP_S = 0.5
-"""The bound for a controller's decision and its replay, which are never split (ADR 41)."""
+"""The bound for work that is never split, such as a controller's decision (ADR 41)."""
 _SETTINGS = {
     "offsets.topic.num.partitions": "1",
     "offsets.retention.check.interval.ms": str(coordinators.EXPIRY_INTERVAL_S * 1000),
@@ -55,7 +55,7 @@ _TABLE = (
     Product(coordinators.patterns_and_transactional_ids, "1,000 instructions x 5,000 characters"),
     Product(coordinators.keys_and_characters, "2,900 coordinator keys x 250 characters"),
     Product(coordinators.joins_and_protocols, "100 joins x 2,900 new protocols"),
-    Product(coordinators.classic_members_and_topics, "100 members x 20,000 topics"),
+    Product(coordinators.classic_members_and_topics, "100 members x 20,000 topics", _ONE_STEP_S),
     Product(coordinators.consumer_members_and_topics, "200 members x 1,000 topics"),
     Product(coordinators.share_members_and_topics, "200 members x 1,000 topics"),
     Product(coordinators.share_groups_and_partitions, "20 share groups x 500 partitions"),
