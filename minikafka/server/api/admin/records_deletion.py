@@ -69,7 +69,6 @@ async def delete_records(
     """
     replicas = context.services.replicas
     deleted: list[Wait] = []
-
     response = DeleteRecordsResponse()
 
     def delete() -> Steps[None]:
