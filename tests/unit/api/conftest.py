@@ -170,6 +170,13 @@ class TestController:
         )
 
 
+class Repairs(list[DamagedReplica]):
+    """The damaged replicas that a test has added. None of them has lost its first records."""
+
+    def has_lost_all_before(self, partition: Partition | None, offset: int) -> bool:
+        return False
+
+
 class Replicas:
     """A minimal replica manager whose partitions have real logs."""
 
@@ -190,7 +197,7 @@ class Replicas:
         self.disk = LocalDisk()
         self.partitions: dict[tuple[str, int], Partition] = {}
         self.failed: list[tuple[Partition, OSError]] = []
-        self.repairs: list[DamagedReplica] = []
+        self.repairs = Repairs()
         self.uncleanable: dict[PartitionLog, str] = {}
         wall_clock = WallClock()
         self.log_manager = LogManager(
