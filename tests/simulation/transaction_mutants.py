@@ -20,7 +20,7 @@ from minikafka.server.broker_services.transactions.marker_channel_manager import
 )
 from minikafka.server.controller_core import partitions
 from minikafka.server.coordinators.group.modern import membership as modern_membership
-from minikafka.server.coordinators.group.modern import target_assignment
+from minikafka.server.coordinators.group.modern import pending_assignment
 from minikafka.server.coordinators.group.modern import timers as modern_timers
 from minikafka.server.coordinators.group.offsets import transactional_commits
 from minikafka.server.coordinators.group.offsets.pending import PendingOffsets
@@ -142,7 +142,7 @@ def raise_in_a_handler(original: Any, *args: Any) -> Any:
     raise LookupError("planted")
 
 
-@wrap(target_assignment, "_successor")
+@wrap(pending_assignment, "_successor")
 def assign_to_former_members(original: Any, group: Any, former: Any) -> Any:
     return original(group, former) or former
 

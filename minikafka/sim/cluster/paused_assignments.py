@@ -8,6 +8,7 @@ from unittest.mock import patch
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.server.coordinators.group.modern import target_assignment
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.server.coordinators.group.modern.pending_assignment import PendingAssignment
 from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import pick
@@ -28,11 +29,11 @@ def pause_assignments(cluster: SimCluster) -> Iterator[AbstractContextManager[ob
         return
     paused: set[str] = set()
 
-    def advance(original: Any, pending: Any, state: Any, draft: Any, *args: Any) -> bool:
+    def advance(original: Any, pending: Any, draft: Any, *args: Any) -> bool:
         group = draft.group
         if group.epoch > pending.epoch:
             findings.reach("group changed during a paused assignment")
-        is_done: bool = original(pending, state, draft, *args)
+        is_done: bool = original(pending, draft, *args)
         if is_done:
             paused.discard(group.group_id)
         elif group.group_id not in paused:
@@ -56,6 +57,6 @@ def pause_assignments(cluster: SimCluster) -> Iterator[AbstractContextManager[ob
         STEP_EFFORT=pick(random, (10, 50)),
         STEP_INTERVAL_MS=pick(random, (1, 10, 30)),
     )
-    yield wrap(target_assignment.PendingAssignment, "advance", advance)
+    yield wrap(PendingAssignment, "advance", advance)
     yield wrap(GroupCoordinatorShard, "on_loaded", on_loaded)
     yield wrap(GroupDraft, "set_target", set_target)

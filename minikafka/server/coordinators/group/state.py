@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.consumer.pattern_search import PatternSearch
     from minikafka.server.coordinators.group.modern.group import ModernGroup
     from minikafka.server.coordinators.group.modern.member import ModernMember
-    from minikafka.server.coordinators.group.modern.target_assignment import PendingAssignment
+    from minikafka.server.coordinators.group.modern.pending_assignment import PendingAssignment
     from minikafka.server.coordinators.group.streams.announcements import Announcements
     from minikafka.server.coordinators.group.streams.task_offsets import TaskOffsets
     from minikafka.server.metadata.image import MetadataImage

@@ -185,16 +185,30 @@ def test_no_partition_moves_while_the_targets_are_incomplete(bench, fails_over):
     assert (len(a.partitions), len(b.partitions)) == (4, 4)
 
 
+def test_members_get_time_to_move_before_the_next_targets_are_recorded(bench, monkeypatch):
+    a = ConsumerMember(bench, "a")
+    a.beat()
+    for name in "bcd":
+        ConsumerMember(bench, name).beat()
+    bench.wait(100)
+    a.beat()
+    wait_until(bench, lambda: bench.state()[0] != "Assigning")
+    # The next heartbeat would already record some targets, and so make all members wait again.
+    monkeypatch.setattr(target_assignment, "HEARTBEAT_EFFORT", 90)
+    ConsumerMember(bench, "e").beat()
+    a.beat(topic_partitions=[])
+    assert len(a.partitions) == 2
+
+
 def test_constant_joins_and_leaves_do_not_starve_the_group(bench):
-    a, guest = ConsumerMember(bench, "a"), None
-    epochs = set()
-    for number in range(300):
-        former, guest = guest, ConsumerMember(bench, f"guest{number}")
-        guest.beat()
-        if former is not None:
-            former.beat(member_epoch=-1)
+    a, guests = ConsumerMember(bench, "z"), []
+    for number in range(150):
+        guests.append(ConsumerMember(bench, f"guest{number}", server_assignor="range"))
+        guests[-1].beat()
+        if len(guests) > 4:
+            guests.pop(0).beat(member_epoch=-1)
+        if number > 10:
+            a.beat()
         bench.wait(1)
-        a.beat()
-        epochs.add(a.epoch)
-    assert len(epochs) > 5
+    assert a.epoch > 200
     assert a.partitions

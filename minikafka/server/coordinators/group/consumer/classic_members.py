@@ -32,6 +32,7 @@ from minikafka.server.coordinators.group.modern.member import MemberState
 from minikafka.server.coordinators.group.modern.membership import (
     require_capacity,
     schedule_rebalance_timeout,
+    target_of,
 )
 from minikafka.server.coordinators.group.state import REBALANCE
 
@@ -181,7 +182,7 @@ def _must_join_again(
         return True
     if member.assignment.state is not MemberState.UNRELEASED_PARTITIONS:
         return member.assignment.state is MemberState.UNREVOKED_PARTITIONS
-    target = group.target_of(member)
+    target = target_of(group, member)
     return all(
         group.is_free_for(member, topic_id, index)
         for topic_id, indexes in target.items()

@@ -13,10 +13,9 @@ from minikafka.protocol.records.group.consumer_group_regular_expression_key impo
 from minikafka.server.coordinators.group.consumer.member import ConsumerMember
 from minikafka.server.coordinators.group.consumer.records import CONSUMER
 from minikafka.server.coordinators.group.modern.group import ModernGroup
-from minikafka.server.coordinators.group.modern.reference_counts import ReferenceCounts
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence, Set
+    from collections.abc import Iterator, Set
 
     from minikafka.protocol.records.group.consumer_group_regular_expression_value import (
         ConsumerGroupRegularExpressionValue,
@@ -30,7 +29,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     subscriptions.
     """
 
-    __slots__ = ("_used_patterns", "patterns")
+    __slots__ = ("patterns",)
 
     kind = CONSUMER
     member_type = ConsumerMember
@@ -41,7 +40,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         """The topics that match each regular expression that a member subscribes to. An expression
         has no entry until it has been matched against the topic names.
         """
-        self._used_patterns: ReferenceCounts[str] = ReferenceCounts()
 
     # -- subscriptions ----------------------------------------------------------------------------
 
@@ -52,30 +50,12 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         """
         metadata = member.metadata
         names = frozenset(metadata.subscribed_topic_names)
-        matches = self._matches(metadata.subscribed_topic_regex)
-        return names.union(matches) if matches else names
+        resolved = self.patterns.get(metadata.subscribed_topic_regex or "")
+        return names if resolved is None else names.union(resolved.topics)
 
     def used_patterns(self) -> Set[str]:
         """Return the regular expressions that the members of the consumer group subscribe to."""
-        return self._used_patterns.current()
-
-    def _subscribe(self, metadata: Any) -> None:
-        super()._subscribe(metadata)
-        if pattern := metadata.subscribed_topic_regex:
-            if pattern not in self.used_patterns():
-                self._topics.add(self._matches(pattern))
-            self._used_patterns.add([pattern])
-
-    def _unsubscribe(self, metadata: Any) -> None:
-        super()._unsubscribe(metadata)
-        if pattern := metadata.subscribed_topic_regex:
-            self._used_patterns.remove([pattern])
-            if pattern not in self.used_patterns():
-                self._topics.remove(self._matches(pattern))
-
-    def _matches(self, pattern: str | None) -> Sequence[str]:
-        resolved = self.patterns.get(pattern or "")
-        return () if resolved is None else resolved.topics
+        return self.subscriptions.patterns()
 
     # -- records ----------------------------------------------------------------------------------
 
@@ -86,9 +66,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
             super().replay(record)
             return
         pattern = key.regular_expression
-        if pattern in self.used_patterns():
-            self._topics.remove(self._matches(pattern))
-            self._topics.add(() if value is None else value.topics)
+        self.subscriptions.set_matches(pattern, () if value is None else value.topics)
         if value is None:
             self.patterns.pop(pattern, None)
         else:

@@ -19,6 +19,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.coordinators.group.modern.member import CurrentAssignment, ModernMember
 from minikafka.server.coordinators.group.modern.reference_counts import ReferenceCounts
+from minikafka.server.coordinators.group.modern.subscriptions import Subscriptions
 
 if TYPE_CHECKING:
     from collections.abc import Hashable, Iterable, Iterator, Set
@@ -47,17 +48,17 @@ class ModernGroup(Generic[MemberT]):
     """
 
     __slots__ = (
-        "_has_newer_targets",
-        "_topics",
         "assignment_epoch",
         "assignment_wall_ms",
         "checked_version",
         "epoch",
         "group_id",
+        "has_newer_targets",
         "members",
         "metadata_hash",
         "owners",
         "static_members",
+        "subscriptions",
         "targets",
     )
 
@@ -84,15 +85,15 @@ class ModernGroup(Generic[MemberT]):
         """The id of the member that owns each partition or task, keyed by the values that `claims`
         returns. A member still owns a partition that it has been asked to revoke.
         """
-        self._topics: ReferenceCounts[str] = ReferenceCounts()
-        self._has_newer_targets = False
+        self.subscriptions = Subscriptions()
+        self.has_newer_targets = False
         """Whether a member's target was recorded after the assignment epoch."""
 
     def copy(self) -> Self:
         """Return a copy of the group that can be changed without affecting the original."""
         made = copy(self)
         for name in (*ModernGroup.__slots__, *self.__slots__):
-            if isinstance(value := getattr(self, name), (dict, ReferenceCounts)):
+            if isinstance(value := getattr(self, name), (dict, ReferenceCounts, Subscriptions)):
                 setattr(made, name, value.copy())
         return made
 
@@ -150,16 +151,10 @@ class ModernGroup(Generic[MemberT]):
 
     def all_subscribed_topics(self) -> Set[str]:
         """Return the topics that any member subscribes to. The result may change with the group."""
-        return self._topics.current()
+        return self.subscriptions.topics()
 
     def is_subscribed_to(self, topic: str) -> bool:
         return topic in self.all_subscribed_topics()
-
-    def _subscribe(self, metadata: Any) -> None:
-        self._topics.add(metadata.subscribed_topic_names)
-
-    def _unsubscribe(self, metadata: Any) -> None:
-        self._topics.remove(metadata.subscribed_topic_names)
 
     def hash_topics(self, topics: TopicsView) -> int:
         """Compute the hash of the current metadata of the group's topics."""
@@ -171,19 +166,6 @@ class ModernGroup(Generic[MemberT]):
         The key is the topic id, except in streams groups, which override this method.
         """
         return topic_id
-
-    # -- targets ----------------------------------------------------------------------------------
-
-    def target_of(self, member: MemberT) -> Target:
-        """Return the partitions that a member should move towards now.
-
-        A large target assignment is recorded in several steps, and a failover can interrupt them.
-        Until it is complete, members keep what they have. Otherwise a partition could change its
-        owner within one epoch.
-        """
-        if self._has_newer_targets and self.epoch > self.assignment_epoch:
-            return {source: list(held) for source, held in member.assignment.partitions.items()}
-        return self.targets.get(member.member_id, {})
 
     def valid_part(self, member: MemberT, target: Target, topics: TopicsView) -> Target:
         """Return `target` without the topics that were deleted or that the member has left."""
@@ -210,10 +192,6 @@ class ModernGroup(Generic[MemberT]):
         own = member.member_id
         return all(self.owners.get(each, own) == own for each in self.claims(member, source, index))
 
-    def _all_claims(self, member: MemberT) -> Iterator[Hashable]:
-        for source, index in member.assignment.held():
-            yield from self.claims(member, source, index)
-
     # -- records ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord) -> None:
@@ -231,28 +209,25 @@ class ModernGroup(Generic[MemberT]):
         elif type(key) is types.current_key:
             self._set_assignment(key.member_id, value)
         elif type(key) is types.target_key:
-            self._set_target(key.member_id, None if value is None else types.read_target(value))
+            if value is None:
+                self.targets.pop(key.member_id, None)
+            else:
+                self.targets[key.member_id] = types.read_target(value)
+                self.has_newer_targets = True
         elif type(key) is types.epoch_key and value is not None:
             self.epoch, self.metadata_hash = value.epoch, value.metadata_hash
         elif type(key) is types.target_epoch_key:
             self.assignment_epoch = FIRST_EPOCH if value is None else value.assignment_epoch
             self.assignment_wall_ms = 0 if value is None else value.assignment_timestamp
-            self._has_newer_targets = False
-
-    def _set_target(self, member_id: str, target: Target | None) -> None:
-        if target is None:
-            self.targets.pop(member_id, None)
-        else:
-            self.targets[member_id] = target
-            self._has_newer_targets = True
+            self.has_newer_targets = False
 
     def _set_metadata(self, member_id: str, value: Message | None) -> None:
         member = self.members.pop(member_id, None)
         if member is not None:
             self._release(member)
-            self._unsubscribe(member.metadata)
+            self.subscriptions.remove(member.metadata)
         if value is not None:
-            self._subscribe(value)
+            self.subscriptions.add(value)
             assignment = CurrentAssignment() if member is None else member.assignment
             self._admit(self.member_type(member_id, value, assignment))
 
@@ -270,7 +245,7 @@ class ModernGroup(Generic[MemberT]):
 
     def _admit(self, member: MemberT) -> None:
         self.members[member.member_id] = member
-        self.owners.update(dict.fromkeys(self._all_claims(member), member.member_id))
+        self.owners.update(dict.fromkeys(_all_claims(self, member), member.member_id))
         if member.instance_id is not None:
             self.static_members[member.instance_id] = member.member_id
 
@@ -278,7 +253,7 @@ class ModernGroup(Generic[MemberT]):
         instance_id = member.instance_id
         if instance_id is not None and self.static_members.get(instance_id) == member.member_id:
             del self.static_members[instance_id]
-        for claim in self._all_claims(member):
+        for claim in _all_claims(self, member):
             if self.owners.get(claim) == member.member_id:
                 del self.owners[claim]
 
@@ -310,3 +285,8 @@ class ModernGroup(Generic[MemberT]):
         which Kafka deletes them.
         """
         raise NotImplementedError
+
+
+def _all_claims(group: ModernGroup[MemberT], member: MemberT) -> Iterator[Hashable]:
+    for source, index in member.assignment.held():
+        yield from group.claims(member, source, index)

@@ -64,6 +64,18 @@ def have_topics_changed(state: GroupsState, group: ModernGroup[Any]) -> bool:
     return False
 
 
+def target_of(group: ModernGroup[Any], member: ModernMember) -> Target:
+    """Return the partitions that a member should move towards now.
+
+    A large target assignment is recorded in several steps, and a failover can interrupt them. Until
+    it is complete, members keep what they have. Otherwise a partition could change its owner within
+    one epoch.
+    """
+    if group.has_newer_targets and group.epoch > group.assignment_epoch:
+        return {source: list(held) for source, held in member.assignment.partitions.items()}
+    return group.targets.get(member.member_id, {})
+
+
 def next_assignment(
     group: ModernGroup[Any], member: ModernMember, target: Target, owned: Owned
 ) -> CurrentAssignment:
@@ -88,7 +100,7 @@ def next_assignment_of_subscriber(
     """
     if not resubscribes and member.has_reached(group.assignment_epoch):
         return member.assignment  # This is the common case.
-    target = group.target_of(member)
+    target = target_of(group, member)
     if resubscribes or group.epoch > group.assignment_epoch:
         target = group.valid_part(member, target, state.topics)
     reached = next_assignment(group, member, target, owned)

@@ -90,7 +90,7 @@ class ShareGroup(ModernGroup[ModernMember]):
     on the share coordinator.
     """
 
-    __slots__ = ("_targeted", "partitions")
+    __slots__ = ("partitions", "targeted")
 
     kind = SHARE
     member_type = ModernMember
@@ -98,7 +98,7 @@ class ShareGroup(ModernGroup[ModernMember]):
     def __init__(self, group_id: str) -> None:
         super().__init__(group_id)
         self.partitions = PartitionStates({}, {}, ())
-        self._targeted: ReferenceCounts[tuple[int, int]] = ReferenceCounts()
+        self.targeted: ReferenceCounts[tuple[int, int]] = ReferenceCounts()
         """The partitions that are in any member's target."""
 
     @property
@@ -115,19 +115,6 @@ class ShareGroup(ModernGroup[ModernMember]):
         subscribed = sorted(topics.ids(self.all_subscribed_topics()).values())
         return {each: sorted(initialized[each]) for each in subscribed if each in initialized}
 
-    def has_unassigned_partitions(self, topics: TopicsView) -> bool:
-        """Return whether the current epoch's target assignment lacks a partition that has been
-        initialized since. The result is False while that assignment has yet to be computed.
-        """
-        if self.epoch > self.assignment_epoch:
-            return False
-        return not self._targeted.current() >= set(_partitions(self.assignable(topics)))
-
-    def _set_target(self, member_id: str, target: Target | None) -> None:
-        self._targeted.remove(_partitions(self.targets.get(member_id, {})))
-        self._targeted.add(_partitions(target or {}))
-        super()._set_target(member_id, target)
-
     def claims(self, member: ModernMember, source: UUID, index: int) -> Iterable[Hashable]:
         """Return no exclusive resources, because several members of a share group may read the same
         partition.
@@ -135,7 +122,13 @@ class ShareGroup(ModernGroup[ModernMember]):
         return ()
 
     def replay(self, record: CoordinatorRecord) -> None:
-        if not isinstance(record.key, ShareGroupStatePartitionMetadataKey):
+        key: Any = record.key
+        if type(key) is SHARE.records.target_key:
+            self.targeted.remove(_partitions(self.targets.get(key.member_id, {})))
+            super().replay(record)
+            self.targeted.add(_partitions(self.targets.get(key.member_id, {})))
+            return
+        if not isinstance(key, ShareGroupStatePartitionMetadataKey):
             super().replay(record)
             return
         value: Any = record.value or ShareGroupStatePartitionMetadataValue()
@@ -157,6 +150,15 @@ class ShareGroup(ModernGroup[ModernMember]):
         types = SHARE.records
         key_types = (types.target_epoch_key, ShareGroupStatePartitionMetadataKey, types.epoch_key)
         return [key_type(group_id=self.group_id) for key_type in key_types]
+
+
+def has_unassigned_partitions(group: ShareGroup, topics: TopicsView) -> bool:
+    """Return whether the current epoch's target assignment lacks a partition that has been
+    initialized since. The result is False while that assignment has yet to be computed.
+    """
+    if group.epoch > group.assignment_epoch:
+        return False
+    return not group.targeted.current() >= set(_partitions(group.assignable(topics)))
 
 
 def _partitions(target: Target) -> list[tuple[int, int]]:

@@ -29,7 +29,7 @@ from minikafka.server.coordinators.group.modern.heartbeat_validation import (
 )
 from minikafka.server.coordinators.group.modern.subscribers import subscribers_of
 from minikafka.server.coordinators.group.share import partition_states
-from minikafka.server.coordinators.group.share.group import ShareGroup
+from minikafka.server.coordinators.group.share.group import ShareGroup, has_unassigned_partitions
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -136,7 +136,7 @@ def _update_member(
     is_unchecked = draft.group.checked_version != state.topics.version
     begins_epoch = (
         resubscribes
-        or (is_unchecked and draft.group.has_unassigned_partitions(state.topics))
+        or (is_unchecked and has_unassigned_partitions(draft.group, state.topics))
         or membership.have_topics_changed(state, draft.group)
     )
     if begins_epoch:

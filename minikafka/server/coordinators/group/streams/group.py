@@ -109,11 +109,6 @@ class StreamsGroup(ModernGroup[ModernMember]):
     def all_subscribed_topics(self) -> Set[str]:
         return self.topology.input_topics if self.topology and self.members else frozenset()
 
-    def _subscribe(self, metadata: Any) -> None:
-        """Do nothing, because the members have no subscriptions of their own."""
-
-    _unsubscribe = _subscribe
-
     def valid_part(self, member: ModernMember, target: Target, topics: TopicsView) -> Target:
         """Return `target` without the tasks that no longer exist."""
         counts = self.configured(topics).task_counts

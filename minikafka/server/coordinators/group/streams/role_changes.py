@@ -31,7 +31,7 @@ def next_assignment(group: StreamsGroup, member: ModernMember, owned: Owned) -> 
     current = member.assignment
     if member.has_reached(group.assignment_epoch):
         return current
-    target = group.target_of(member)
+    target = membership.target_of(group, member)
     promoted = _changing_role(current.partitions, STANDBY, target, ACTIVE)
     interim = {source: list(indexes) for source, indexes in target.items()}
     for name, index in promoted:
