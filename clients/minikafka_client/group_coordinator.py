@@ -77,6 +77,8 @@ class GroupCoordinator(Coordinator):
         self.generation = -1
         self._joined = asyncio.Event()
         self._joined.set()
+        self._rejoining: tuple[float, float | None] = (0.0, None)
+        """The duration of the earlier rejoins, and the time at which the current one began."""
 
     @property
     def member(self) -> GroupMetadata:
@@ -89,6 +91,15 @@ class GroupCoordinator(Coordinator):
         requests.
         """
         return not self._joined.is_set()
+
+    @property
+    def rejoining_s(self) -> float:
+        """The total time that the member has waited for its group's next generation.
+
+        A consumer that joins as a new member does not add to it. Any thread may read this value.
+        """
+        total_s, since = self._rejoining
+        return total_s if since is None else total_s + self._cluster.deadline(0) - since
 
     def is_in_generation(self, generation: int) -> bool:
         """Return whether the consumer is still in the given generation of its group and is not
@@ -103,12 +114,15 @@ class GroupCoordinator(Coordinator):
         If the block is cancelled, close the connection to the coordinator.
         """
         self._joined.clear()
+        if self.generation >= 0:
+            self._rejoining = self.rejoining_s, self._cluster.deadline(0)
         try:
             yield
         except asyncio.CancelledError:
             self.disconnect()  # Otherwise later requests would queue behind the abandoned response.
             raise
         finally:
+            self._rejoining = self.rejoining_s, None
             self._joined.set()
 
     async def until_joined(self) -> None:

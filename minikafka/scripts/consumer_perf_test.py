@@ -159,7 +159,9 @@ class _Measurement:
         return _Totals(perf_counter(), records, size_bytes, self._rebalancing_s)
 
     async def _on_revoked(self, partitions: list[TopicPartition]) -> None:
-        self._rebalancing_since_s = perf_counter()
+        # After a partial revocation, the consumer keeps reading and `on_assigned` is not called.
+        if set(partitions).issuperset(self._consumer.assignment):
+            self._rebalancing_since_s = perf_counter()
 
     async def _on_assigned(self, partitions: list[TopicPartition]) -> None:
         if self._rebalancing_since_s is not None:

@@ -13,7 +13,7 @@ from harness.blocking_clients import Stage
 from harness.waiting import wait_until
 
 from minikafka.runtime.threads import Waiter
-from minikafka_client import DeserializationError
+from minikafka_client import BrokerError, DeserializationError
 from minikafka_client.blocking import Admin, Consumer, consumer_driver, offers, relay
 
 
@@ -108,6 +108,55 @@ def test_a_hanging_member_leaves_and_later_joins_again(stage, monkeypatch, proto
         assert next(records).offset == 11
         assert not driver.runtime.reader.joining.suspends_timeouts(0)
         assert lost == [stage.partition]
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_commit_raises_between_leaving_and_the_next_read(stage, monkeypatch, protocol):
+    stage.fill(3)
+    now_s, options = 0, {"group_protocol": protocol, "rebalance_timeout_ms": 30_000}
+    monkeypatch.setattr(consumer_driver, "monotonic_s", lambda: now_s)
+    options |= {"auto_commit_ms": None, "on_revoked": lambda _: consumer.commit()}
+    with stage.member(max_poll_interval_ms=50, **options) as consumer:
+        assert len(consumer.poll()) == 3
+        now_s += 1
+        wait_until(lambda: not consumer.assignment)
+        for given in (None, None, {stage.partition: 3}):
+            with pytest.raises(BrokerError, match=r"max_poll_interval_ms.*max_records") as raised:
+                consumer.commit(given)
+            assert not raised.value.retriable
+        assert stage.committed() is None
+        assert len(consumer.poll()) == 3  # The commit in the hook does not fail this read.
+        consumer.commit()
+        assert stage.committed() == 3
+
+
+def test_waiting_for_a_slow_member_does_not_count_towards_the_poll_interval(stage):
+    stage.fill(1)
+    options = {"heartbeat_interval_ms": 20, "rebalance_timeout_ms": 30_000, "auto_commit_ms": None}
+    other, lost, is_read = Stage(stage.bootstrap), [], threading.Event()
+    other.fill(1)
+    with (
+        Consumer(
+            stage.bootstrap, other.topic, group=stage.topic, start="earliest",
+            assignors=["cooperative-sticky", "range"], **options,
+        ) as slow,
+        ThreadPoolExecutor(1) as slow_thread,
+        stage.member(max_poll_interval_ms=1000, on_lost=lost.extend, **options) as fast,
+    ):  # fmt: skip
+        joined = slow_thread.submit(
+            wait_until,
+            lambda: not slow.poll(timeout_ms=10) and slow.assignment and is_read.is_set(),
+        )
+        fast.poll()
+        is_read.set()
+        joined.result()
+        coordinator = fast._driver.runtime.committer.coordinator
+        fast.subscribe(stage.topic, other.topic)
+        wait_until(lambda: coordinator.is_joining)
+        slow_thread.submit(wait_until, lambda: coordinator.rejoining_s > 1.2)
+        slow_thread.submit(slow.close)
+        fast.commit()
+        assert (stage.committed(), lost, coordinator.rejoining_s > 1.2) == (1, [], True)
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer", None])

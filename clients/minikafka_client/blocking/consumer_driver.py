@@ -25,6 +25,7 @@ from minikafka_client.consumer.hooks import QueuedHook
 from minikafka_client.consumer.leases import Lease
 from minikafka_client.consumer.runtime import ConsumerRuntime
 from minikafka_client.errors import ClientError
+from minikafka_client.group_coordinator import GroupCoordinator
 
 T = TypeVar("T")
 
@@ -32,6 +33,7 @@ logger = logging.getLogger(__name__)
 
 _HOOKS: Final = ("on_assigned", "on_revoked", "on_lost", "on_deserialization_error")
 _READER_CHECK_S: Final = 0.1
+_SHORTEST_SLEEP_S: Final = 0.01
 
 
 class ConsumerDriver(Driver[Consumer[Any, Any]]):
@@ -60,6 +62,14 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         self._poll_interval_s = max_poll_interval_ms / 1000
         self._busy_since: float | None = None
         self._has_returned = asyncio.Event()
+        self._coordinator: GroupCoordinator | None = None
+
+    def _now(self) -> float:
+        """Read the clock of the poll interval, which stops while the group waits for others.
+
+        A `commit` has to wait during that time, and this member delays nobody.
+        """
+        return monotonic_s() - (0 if self._coordinator is None else self._coordinator.rejoining_s)
 
     # --- in the application's threads
 
@@ -101,7 +111,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                 result: T = self._run(partial(self.perform, begin), self._serve, is_read=True)
                 return result
             finally:
-                self._busy_since = monotonic_s()
+                self._busy_since = self._now()
         finally:
             self._reads.pop()
 
@@ -172,7 +182,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     def _run_hook(self, job: Job) -> None:
         caller, busy_since = threading.get_ident(), self._busy_since
-        self._hook_contexts[caller], self._busy_since = job.context, monotonic_s()
+        self._hook_contexts[caller], self._busy_since = job.context, self._now()
         try:
             job.run()
         finally:
@@ -218,7 +228,9 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         if not hasattr(self, "runtime"):
             self.runtime = self.client._open
             self.runtime.reader.leases.thread_is_idle = self._is_idle
-            self._busy_since = None if self._reads else monotonic_s()
+            if self.client._settings.group_id is not None:
+                self._coordinator = self.runtime.committer.coordinator
+            self._busy_since = None if self._reads else self._now()
             self.runtime.cluster.scope.spawn(self._watch_poll_interval(), "poll interval")
         if self.is_stopped:
             self.client.stop()
@@ -251,9 +263,9 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
     async def _watch_poll_interval(self) -> None:
         while not self.is_closed:
             since, member = self._busy_since, self.runtime.subscriber.member
-            busy_s = 0 if since is None or member is None else monotonic_s() - since
+            busy_s = 0 if since is None or member is None else self._now() - since
             if member is None or busy_s < self._poll_interval_s:
-                await asyncio.sleep(self._poll_interval_s - busy_s)
+                await asyncio.sleep(max(self._poll_interval_s - busy_s, _SHORTEST_SLEEP_S))
                 continue
             logger.warning(
                 "group %s: leaving the group until the next read, because the application has not "
@@ -261,11 +273,17 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                 self.client._settings.group_id,
                 1000 * self._poll_interval_s,
             )
+            self.runtime.committer.absence = (
+                "the consumer has left the group because the application did not read within "
+                f"max_poll_interval_ms ({1000 * self._poll_interval_s:g}); raise that option, or "
+                "lower max_poll_records or the max_records of poll()"
+            )
             self._has_returned.clear()
             member.leave_until(self._has_returned)
             # The next read checks the time limit for joining before this task runs again.
             self.runtime.reader.joining.extend(inf)
             await self._has_returned.wait()
+            self.runtime.committer.absence = None
             self.runtime.reader.joining.extend(self.runtime.cluster.deadline())
 
 

@@ -5,20 +5,20 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Container, Iterable, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Container, Iterable, Mapping
 from enum import Enum, auto
 from typing import Final, NamedTuple
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client.cluster import Cluster
+from minikafka_client.consumer.commit_deadline import CommitDeadline
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.leases import Task
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState, as_topic_partition
-from minikafka_client.errors import BrokerError, ClientError, ConfigError, Timeout
+from minikafka_client.errors import BrokerError, ClientError, ConfigError
 from minikafka_client.fetched import TopicPartition, describe
 from minikafka_client.group_coordinator import GroupCoordinator, OffsetAndEpoch
 from minikafka_client.offsets import LATEST, raise_worst
@@ -90,6 +90,9 @@ class OffsetCommitter:
         errors: ErrorQueue,
     ) -> None:
         self.coordinator = coordinator
+        self.absence: str | None = None
+        """Why the member has left its group until the application's next read, if it has."""
+        self._join_timeout_s = settings.group.join_timeout_s
         self._cluster = cluster
         self._subscriptions = subscriptions
         self._errors = errors
@@ -108,10 +111,16 @@ class OffsetCommitter:
 
     def set_membership(self, *, is_member: bool) -> None:
         """Forget earlier partitions when the consumer is about to join or has left its group."""
-        self._is_member = is_member
+        self._is_member, self.absence = is_member, None
         self._once_owned, self._unassigned = set(), {}
         coordinator = self.coordinator
         coordinator.member_id, coordinator.generation, coordinator.instance_id = "", -1, None
+
+    def check_is_present(self) -> None:
+        """Raise BrokerError if the member has left its group because the application was slow."""
+        if self.absence is not None:
+            self._failures.value += 1
+            raise self._not_owned((), "the uncommitted records will be delivered again")
 
     # --- choosing offsets
 
@@ -305,11 +314,13 @@ class OffsetCommitter:
                 if saved is not pending.get(key)
             }
 
-    async def commit(self, pending: PendingOffsets, deadline: float) -> None:
+    async def commit(
+        self, pending: PendingOffsets, deadline: float, *, outlasts_rebalance: bool = False
+    ) -> None:
         """Commit as many of the given offsets as possible, retrying after transient errors.
 
         Afterwards, raise BrokerError if any offset was rejected. Raise Timeout if `deadline`
-        passes.
+        passes. With `outlasts_rebalance`, the wait for other members to rejoin does not count.
         """
         if not pending:
             return
@@ -318,10 +329,12 @@ class OffsetCommitter:
             if self._unassigned[topic_partition] is not pending[topic_partition]:
                 del self._unassigned[topic_partition]
         began, pending = self._cluster.deadline(0), dict(pending)
+        grace_s = self._join_timeout_s if outlasts_rebalance else 0.0
+        limit = CommitDeadline(self._cluster, self.coordinator, deadline, grace_s)
         try:
-            await self._wait_in_queue(pending, deadline)
+            await self._wait_in_queue(pending, limit)
             try:
-                await self._commit_with_retries(pending, deadline)
+                await self._commit_with_retries(pending, limit)
             finally:
                 self._commit_lock.release()
         except ClientError:
@@ -330,39 +343,30 @@ class OffsetCommitter:
         self._commits.value += 1
         self._latency.record(self._cluster.deadline(0) - began)
 
-    async def _wait_in_queue(self, pending: PendingOffsets, deadline: float) -> None:
+    async def _wait_in_queue(self, pending: PendingOffsets, deadline: CommitDeadline) -> None:
         """Acquire the commit lock. Earlier commits may meanwhile remove offsets from `pending`."""
         self._queued[id(pending)] = pending
         try:
-            async with self._until(deadline, "an earlier commit"):
+            async with deadline.waiting_for("an earlier commit"):
                 await self._commit_lock.acquire()
         finally:
             del self._queued[id(pending)]
 
-    @asynccontextmanager
-    async def _until(self, deadline: float, obstacle: str) -> AsyncIterator[None]:
-        try:
-            async with asyncio.timeout_at(deadline):
-                yield
-        except TimeoutError:
-            text = f"group {self.coordinator.group_id}: the commit is still waiting for {obstacle}"
-            raise Timeout(self._cluster.explain(text)) from None
-
-    async def _commit_with_retries(self, pending: PendingOffsets, deadline: float) -> None:
+    async def _commit_with_retries(self, pending: PendingOffsets, deadline: CommitDeadline) -> None:
         coordinator, backoff = self.coordinator, self._cluster.backoff()
         refusals: list[ClientError] = []
         unknown_topic_attempts: Counter[TopicPartition] = Counter()
         compared: set[PartitionState] = set()
         while True:
-            async with self._until(deadline, "a rebalance"):
+            async with deadline.waiting_for("a rebalance"):
                 await coordinator.until_joined()
             refusals += self._drop_revoked(pending, unknown_topic_attempts)
             refusals += self._drop_recreated(pending)
             self._drop_outdated(pending)
             generation = coordinator.generation
             if not (regained := [each for each in self._regained(pending) if each not in compared]):
-                failures = await self._attempt(pending, deadline)
-            elif not (failures := await self._drop_overtaken(pending, regained, deadline)):
+                failures = await self._attempt(pending, deadline.at)
+            elif not (failures := await self._drop_overtaken(pending, regained, deadline.at)):
                 compared.update(regained)
                 continue
             has_moved_on = not coordinator.is_in_generation(generation)
@@ -377,7 +381,7 @@ class OffsetCommitter:
                     del pending[topic_partition]
             if not pending:
                 break
-            await self._cluster.pause(backoff, deadline, failures.get(next(iter(pending))))
+            await self._cluster.pause(backoff, deadline.at, failures.get(next(iter(pending))))
         raise_worst(refusals)
 
     async def _attempt(
@@ -507,11 +511,9 @@ class OffsetCommitter:
         return []
 
     def _not_owned(self, partitions: Iterable[TopicPartition], consequence: str) -> BrokerError:
-        return BrokerError(
-            ErrorCode.ILLEGAL_GENERATION,
-            f"group {self.coordinator.group_id}",
-            f"a rebalance has revoked {describe(partitions)} from this member: {consequence}",
-        )
+        cause = self.absence or f"a rebalance has revoked {describe(partitions)} from this member"
+        where = f"group {self.coordinator.group_id}"
+        return BrokerError(ErrorCode.ILLEGAL_GENERATION, where, f"{cause}: {consequence}")
 
 
 def _to_send(pending: PendingOffset) -> OffsetAndEpoch:

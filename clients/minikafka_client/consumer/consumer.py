@@ -121,12 +121,13 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             of the session timeout. Only for the classic protocol.
         rebalance_timeout_ms: The time limit for handing partitions over, and for `on_assigned`.
         drain_timeout_ms: How long to wait for unfinished records before partitions are revoked. It
-            is capped at half of the rebalance timeout or close timeout. Defaults to 1,000 in a
-            rebalance and to the cap in `close`.
+            is capped at half of the rebalance timeout or close timeout. Defaults to the cap in
+            `close` and for a list from `poll`, and otherwise to 1,000.
         auto_commit_ms: The interval between automatic commits. The consumer also commits before
             partitions are revoked and in `close`. None turns all of this off.
         on_assigned: A `RebalanceHook` that completes before the first record of newly assigned
             partitions is returned. If it raises an error that is not retriable, the consumer fails.
+            Only the first call can receive an empty list.
         on_revoked: A `RebalanceHook` that runs before partitions pass to another member.
         on_lost: A `RebalanceHook` that runs when partitions may already have another owner, so that
             committing is no longer possible. Defaults to `on_revoked`.
@@ -610,7 +611,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
                 processed offset plus one. By default, all records returned so far are committed,
                 except those that other tasks are still processing.
             timeout_ms: The time limit for the call, including retries. Defaults to
-                `api_timeout_ms`.
+                `api_timeout_ms` plus the time for which a rebalance waits for other members.
 
         Returns:
             A coroutine that sends the commit.
@@ -618,17 +619,21 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         Raises:
             ConfigError: The consumer has no group, or `offsets` is malformed.
             BrokerError: The commit was rejected. The error is not `retriable` if a rebalance has
-                revoked a partition. The offsets of the other partitions are still stored.
+                revoked a partition. The offsets of the other partitions are still stored. A
+                blocking consumer also raises it after exceeding `max_poll_interval_ms`.
             Timeout: The call did not finish within `timeout_ms`.
         """
         committer = self._open.committer
+        if not self._open.in_hook:  # `on_revoked` often commits, and it also serves as `on_lost`.
+            committer.check_is_present()
         if offsets is not None:
             pending = committer.explicit(offsets)
         else:
             # A thread that passes the result to `run_coroutine_threadsafe` has no running loop.
             in_task = asyncio._get_running_loop() is not None and not self._open.in_hook
             pending = committer.finished(asyncio.current_task() if in_task else None)
-        return committer.commit(pending, self._deadline(timeout_ms))
+        deadline = self._deadline(timeout_ms)
+        return committer.commit(pending, deadline, outlasts_rebalance=timeout_ms is None)
 
     @accepts_old_keyword("places", "partitions")
     async def committed(

@@ -33,7 +33,8 @@ logger = logging.getLogger(__name__)
 
 _DEFAULT_DRAIN_S: Final = 1.0
 """How long a rebalance waits by default for records that are still being processed. The time is
-short, because a classic group waits for its slowest member.
+short, because a classic group waits for its slowest member. It does not apply to a list from
+`poll`, which two members would otherwise process at the same time in most rebalances.
 """
 
 # Each step may use this fraction of the remaining time, which leaves some for later steps.
@@ -70,6 +71,7 @@ class PartitionHandover:
         self._errors = errors
         self._timeout_s = settings.group.rebalance_timeout_ms / 1000
         self._announced: set[TopicPartition] = set()
+        self._is_first_assignment = True
         self._rebalances = cluster.metrics.counter("rebalance-total")
         self._assign_latency = cluster.metrics.latency("partition-assigned-latency")
         self._revoke_latency = cluster.metrics.latency("partition-revoked-latency")
@@ -88,6 +90,9 @@ class PartitionHandover:
         self._subscriptions.set_held(states, True)
         owned = dict(self._subscriptions.assigned)
         hook, deadline = self._settings.on_assigned, began + self._timeout_s
+        if not (partitions or self._is_first_assignment):
+            hook = None  # In a hook, `seek_to_end(*partitions)` would move all retained partitions.
+        self._is_first_assignment = False
         while error := await self.hooks.run(
             "on_assigned", hook, partitions, self._left_s(deadline)
         ):
@@ -123,13 +128,14 @@ class PartitionHandover:
     async def _drain(self, states: list[PartitionState]) -> None:
         leases, wanted_ms = self._subscriptions.leases, self._settings.drain_timeout_ms
         drain_s = _DEFAULT_DRAIN_S if wanted_ms is None else wanted_ms / 1000
-        drain_s = min(drain_s, DRAIN_SHARE * self._timeout_s)
+        drain_s = min(drain_s, longest_s := DRAIN_SHARE * self._timeout_s)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(None if wanted_ms is None else drain_s):
                 if leases.thread_is_idle is not None:
                     # `max_poll_interval_ms` also ends this wait, by making the member leave.
                     await leases.thread_is_idle.wait()
                 await leases.drain(states, drain_s)
+                await leases.drain(states, longest_s - drain_s, only_lists=True)
 
     async def give_up(
         self, partitions: list[TopicPartition], deadline: float

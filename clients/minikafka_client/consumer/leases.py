@@ -57,6 +57,8 @@ class Lease:
     """Whether the consumer has raised DeserializationError for this record. Such a record must not
     be delivered again.
     """
+    is_in_list: bool = False
+    """Whether the asyncio consumer's `poll` has returned these records."""
     reported_overdue: bool = False
 
     @property
@@ -235,17 +237,20 @@ class Leases:
                 offset = min(offset, lease.offset)
         return offset
 
-    async def drain(self, states: Collection[PartitionState], timeout_s: float) -> None:
+    async def drain(
+        self, states: Collection[PartitionState], timeout_s: float, *, only_lists: bool = False
+    ) -> None:
         """Wait up to `timeout_s` for tasks to finish processing records of the given partitions.
 
         Tasks that have ended or have left their `async for` loop over the consumer are not waited
-        for.
+        for. With `only_lists`, neither are records that did not come from `poll`.
         """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 while any(
                     lease.state in states and not (lease.loop_left or lease.task.done())
                     for lease in self._all()
+                    if lease.is_in_list or not only_lists
                 ):
                     self._changed.clear()
                     await self._changed.wait()

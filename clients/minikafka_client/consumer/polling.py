@@ -40,6 +40,8 @@ class Poller:
             if error is not None:
                 self.keep_first(len(records) or 1, raw)
             if records:
+                for each in self._leases.of(lease.task):
+                    each.is_in_list = True
                 return records
             if error is not None:
                 await reader.skip_unreadable(lease, error)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Collection, Mapping
+from itertools import chain
 
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
@@ -147,9 +148,13 @@ class Subscriber:
         deadline, drain_s = self._cluster.deadline(timeout_s), DRAIN_SHARE * timeout_s
         if (wanted_ms := self.topics.settings.drain_timeout_ms) is not None:
             drain_s = min(drain_s, wanted_ms / 1000)
-        await self._subscriptions.leases.drain(list(self._subscriptions.assigned.values()), drain_s)
-        if (thread_is_idle := self._subscriptions.leases.thread_is_idle) is not None:
-            thread_is_idle.set()  # A rebalance in progress must not wait for another read.
+        leases, states = self._subscriptions.leases, self._subscriptions.assigned.values()
+        await leases.drain(list(states), drain_s)
+        # A rebalance in progress must not wait for another read.
+        for lease in chain.from_iterable(map(leases.on, states)):
+            leases.leave_loop(lease)
+        if leases.thread_is_idle is not None:
+            leases.thread_is_idle.set()
         if self.member is not None:
             return await self.member.leave(deadline)
         await self._committer.auto_commit(deadline)

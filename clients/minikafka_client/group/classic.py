@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterable
-from typing import Final, TypeVar
+from contextlib import suppress
+from typing import TypeVar
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -32,7 +33,7 @@ from minikafka.protocol.messages.sync_group import (
 from minikafka.protocol.types import Message
 from minikafka_client.assignors import Assignment, Assignor, Subscription, run_assignor
 from minikafka_client.cluster import Cluster
-from minikafka_client.errors import BrokerError, ClientError
+from minikafka_client.errors import BrokerError, ClientError, Timeout
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.group.consumer_protocol import (
     PROTOCOL_TYPE,
@@ -46,8 +47,6 @@ from minikafka_client.group.settings import GroupSettings
 from minikafka_client.group_coordinator import GroupCoordinator
 
 R = TypeVar("R", bound=Message)
-
-_JOIN_SLACK_S: Final = 5.0
 
 
 class ClassicMembership(Membership):
@@ -150,6 +149,11 @@ class ClassicMembership(Membership):
                 assignment = await self._join_and_sync()
         except ClientError as error:
             self._must_join = True
+            if isinstance(error, Timeout):
+                # The group waits for the longest rebalance timeout of all its members, so the
+                # session may still be alive. A successful heartbeat renews it.
+                with suppress(ClientError):
+                    await self._heartbeat(self._heartbeat_deadline())
             self._recover_from(error)
             await asyncio.sleep(self._join_backoff.next_delay_s())
             return True
@@ -258,7 +262,7 @@ class ClassicMembership(Membership):
 
         The coordinator may not respond until the slowest member of the group has joined.
         """
-        timeout_s = self._settings.rebalance_timeout_ms / 1000 + _JOIN_SLACK_S
+        timeout_s = self._settings.join_timeout_s
         deadline = self._cluster.deadline(timeout_s)
         return await self._coordinator.ask(
             request, response, deadline, at_most, response_timeout_s=timeout_s

@@ -142,17 +142,19 @@ class Membership(ABC):
         needed.
         """
         backoff = self._cluster.backoff()
-        # Give up on an unresponsive coordinator while there is still time to find its successor.
-        timeout_s = self._settings.session_timeout_ms / 3000
         while True:
             try:
-                await self._heartbeat(self._cluster.deadline(timeout_s))
+                await self._heartbeat(self._heartbeat_deadline())
             except ClientError as error:
                 self._recover_from(error)
                 await asyncio.sleep(min(self._heartbeat_interval_s, backoff.next_delay_s()))
             else:
                 backoff.reset()
                 await self._heartbeat_due.wait(self._heartbeat_interval_s)
+
+    def _heartbeat_deadline(self) -> float:
+        # Give up on an unresponsive coordinator while there is still time to find its successor.
+        return self._cluster.deadline(self._settings.session_timeout_ms / 3000)
 
     def _renew_session(self) -> None:
         self._session_end = self._cluster.deadline(self._settings.session_timeout_ms / 1000)

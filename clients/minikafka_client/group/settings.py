@@ -16,6 +16,7 @@ GroupProtocol = Literal["classic", "consumer"]
 
 _SESSION_TIMEOUT_MS: Final = 45_000
 _HEARTBEAT_INTERVAL_MS: Final = 3_000
+_JOIN_SLACK_S: Final = 5.0
 
 
 class GroupSettings(NamedTuple):
@@ -33,6 +34,11 @@ class GroupSettings(NamedTuple):
     heartbeat_interval_ms: int
     assignors: tuple[Assignor, ...]
     server_assignor: str | None
+
+    @property
+    def join_timeout_s(self) -> float:
+        """How long the member waits for the response to one JoinGroup or SyncGroup request."""
+        return self.rebalance_timeout_ms / 1000 + _JOIN_SLACK_S
 
 
 def group_settings(

@@ -201,24 +201,6 @@ async def test_fencing_during_on_assigned_skips_no_record(world, monkeypatch, en
 
 
 @scenario(simulated="1")
-async def test_fencing_during_on_assigned_is_not_fatal_if_no_partition_was_added(world: World):
-    async def assigned(partitions):
-        if not partitions and consumer.assignment:
-            await other.close()
-            await world.cut_off(7)
-            consumer.resume(world.first)
-
-    await world.create()
-    consumer = await world.member(on_assigned=assigned)
-    await eventually(lambda: consumer.assignment)
-    other = await world.member()
-    with pytest.raises(ConfigError, match="not assigned"):
-        await take(consumer, 1)
-    await world.write(0)
-    assert await take(consumer, 1) == [0]
-
-
-@scenario(simulated="1")
 async def test_a_record_of_an_earlier_assignment_is_not_committed(world: World, caplog):
     await world.create(records=3)
     consumer = await world.member(auto_commit_ms=None)

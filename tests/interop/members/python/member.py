@@ -222,6 +222,9 @@ async def run_sdk(given: dict[str, str], commands: Commands) -> None:
     async def owns(_: object) -> None:
         say_owns(consumer.assignment)
 
+    async def gives_up(partitions: list[Any]) -> None:
+        say_owns([each for each in consumer.assignment if each not in partitions])
+
     consumer = Consumer(
         given["bootstrap"],
         given["topic"],
@@ -233,7 +236,7 @@ async def run_sdk(given: dict[str, str], commands: Commands) -> None:
         start="earliest",
         auto_commit_ms=None,
         on_assigned=owns,
-        on_revoked=owns,
+        on_revoked=gives_up,
         **sdk_security(given),
     )
     async with consumer:
