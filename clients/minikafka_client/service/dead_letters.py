@@ -12,12 +12,14 @@ import asyncio
 import logging
 from collections.abc import Iterator, Mapping
 from contextvars import Context
+from math import inf
 from traceback import TracebackException
 from typing import Any, Final
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records.compression import best_codec
 from minikafka.records.limits import CONSUMER_LIMITS
+from minikafka_client.admin import Admin, NewTopic
 from minikafka_client.config import ConnectionOptions
 from minikafka_client.errors import BrokerError, ClientError
 from minikafka_client.fetched import ConsumerRecord
@@ -30,6 +32,8 @@ _MESSAGE_MAX_CHARACTERS: Final = 1000
 _ORIGIN: Final = ("topic", "partition", "offset")
 _LOOKUP_TIMEOUT_MS: Final = 2000
 _RECHECK_INTERVAL_S: Final = 2.0
+_REASON_VALID_S: Final = 30.0
+"""How long the reason for a missing topic is reused. Asking for it involves the controller."""
 
 
 class DeadLetters:
@@ -46,6 +50,7 @@ class DeadLetters:
         """Why the topic cannot be used, as found by `watch`. Any thread may read this."""
         self._bootstrap = bootstrap
         self._group = group
+        self._reason, self._reason_expires = "", -inf
         # The service already limits the records in progress, so the buffer needs no tighter limit.
         self._options = {**options, "buffer_bytes": CONSUMER_LIMITS.bytes}
         self.producer = self._new_producer(compression="gzip")
@@ -66,9 +71,7 @@ class DeadLetters:
         """
         if topic is None:
             return None
-        shared = {
-            k: v for k, v in consumer_options.items() if k in ConnectionOptions.__annotations__
-        }
+        shared = _connection_options(consumer_options)
         return cls(bootstrap, topic, group, shared | {"max_request_bytes": max_request_bytes})
 
     async def watch(self) -> None:
@@ -94,10 +97,36 @@ class DeadLetters:
             if cause.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 return (
                     f"the dead-letter topic {self.topic} does not exist, so records that fail "
-                    "cannot be finished: check its name, or create it"
+                    f"cannot be finished: check its name, or create it{await self._why_missing()}"
                 )
             return f"the dead-letter topic {self.topic} cannot be used: {cause}"
         return None
+
+    async def _why_missing(self) -> str:
+        """Return a remark on why the topic was not created automatically, or an empty string.
+
+        A Metadata response omits the reason, so a CreateTopics request is validated to obtain it.
+        """
+        if not self._options.get("allow_auto_create_topics", True):
+            return " (allow_auto_create_topics is off)"
+        now = asyncio.get_running_loop().time()
+        if now < self._reason_expires:
+            return self._reason
+        options = _connection_options(self._options)
+        try:
+            async with Admin(self._bootstrap, **options) as admin:
+                topic = NewTopic(self.topic)
+                await admin.create_topic(topic, validate_only=True, timeout_ms=_LOOKUP_TIMEOUT_MS)
+        except BrokerError as refusal:
+            self._reason = (
+                f" (the cluster cannot create it: {refusal.code.name}: {refusal.message})"
+            )
+        except ClientError as error:
+            logger.debug("could not find out why %s is missing: %s", self.topic, error)
+        else:
+            self._reason = " (check auto.create.topics.enable and the broker's log)"
+        self._reason_expires = now + _REASON_VALID_S
+        return self._reason
 
     async def send(
         self, record: ConsumerRecord, attempts: int, error: BaseException, trace: Context
@@ -193,6 +222,10 @@ def leaves(error: BaseException) -> Iterator[BaseException]:
             yield from leaves(each)
     else:
         yield error
+
+
+def _connection_options(options: Mapping[str, Any]) -> dict[str, Any]:
+    return {k: v for k, v in options.items() if k in ConnectionOptions.__annotations__}
 
 
 def _message(error: BaseException) -> str:

@@ -18,6 +18,7 @@ from minikafka_client import (
     Producer,
     ResourceType,
     Retry,
+    Service,
     ShareConsumer,
     ShareRecord,
     ShareService,
@@ -72,8 +73,30 @@ async def test_missing_topics_are_reported_until_they_exist(
         await within(6, lambda: "topic dead does not exist" in (service.health().problem or ""))
         assert f"topic {world.name}" in caplog.text
         assert "topic dead does not exist" in caplog.text
+        assert "auto.create.topics.enable" in service.health().problem
         await world.create(topic="dead")
         await within(6, lambda: service.health().healthy)
+
+
+@pytest.mark.parametrize("kind", [Service, ShareService])
+@scenario(
+    simulated="1",
+    settings={
+        **QUEUE_SETTINGS,
+        "auto.create.topics.enable": "true",
+        "default.replication.factor": "3",
+    },
+)
+async def test_a_service_says_why_its_dead_letter_topic_is_not_created(world, caplog, kind) -> None:
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic(world.name, 1, 1))
+        options = {"group": world.name, "dead_letter_topic": "dead"}
+        async with kind(print, world.bootstrap, world.name, **options) as service:
+            await within(6, lambda: "dead does not exist" in (service.health().problem or ""))
+            assert "INVALID_REPLICATION_FACTOR" in service.health().problem
+            assert service.health().problem in caplog.text
+            await admin.create_topic(NewTopic("dead", 1, 1))
+            await within(6, lambda: service.health().healthy)
 
 
 @pytest.mark.parametrize("timeout_ms", [None, 60_000])
