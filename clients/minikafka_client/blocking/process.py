@@ -14,7 +14,7 @@ from typing import ClassVar, Final, Protocol
 
 from minikafka.runtime.loop_thread import LoopThread
 from minikafka.runtime.system import after_fork, around_fork
-from minikafka.runtime.threads import Waiter, real_lock
+from minikafka.runtime.threads import Waiter
 from minikafka.runtime.unpatched import monotonic_s
 from minikafka_client.blocking.log_handlers import AfterLoggingShutdown, guard_calling_handlers
 from minikafka_client.errors import ClientError, Closed, ConfigError, Timeout
@@ -105,7 +105,7 @@ class Process:
         self._successors: dict[int, Process] = {}
         # The parent's clients must never be finalized here, because they share its sockets.
         self._parent = parent
-        self._starting = real_lock()
+        self._first_thread: dict[None, ClientThread] = {}
         self._thread: ClientThread | None = None
         self._resumed: SimpleQueue[None] = SimpleQueue()
 
@@ -132,10 +132,13 @@ class Process:
         The clients share it because a transaction or a schema registry can involve several of them.
         """
         if self._thread is None:
-            with self._starting:
-                if self._thread is None:
-                    self._thread = ClientThread(self)
-                    self._watch_multiprocessing()
+            # Ctrl-C could leave a lock held, so racing callers agree on the first thread instead.
+            started = ClientThread(self)
+            self._thread = self._first_thread.setdefault(None, started)
+            if self._thread is started:
+                self._watch_multiprocessing()
+            else:
+                started.close()
         return self._thread
 
     def _watch_multiprocessing(self) -> None:

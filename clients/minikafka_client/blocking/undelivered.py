@@ -8,7 +8,7 @@ from _queue import SimpleQueue
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from minikafka.runtime.threads import Waiter, real_lock, start_thread
+from minikafka.runtime.threads import Waiter, start_thread
 from minikafka.runtime.unpatched import monotonic_s
 from minikafka_client.errors import BufferFull, ClientError, Timeout
 from minikafka_client.producer import Delivery, HeadersLike
@@ -50,20 +50,19 @@ class UndeliveredReporter:
         self._callback = callback
         self._pending: dict[ProduceResult, list[tuple[QueuedRecord, int, Delivery]]] = {}
         self._jobs: SimpleQueue[tuple[UndeliveredRecord, int] | None] = SimpleQueue()
-        self._starting = real_lock()
+        self._first_thread: dict[None, object] = {}
         self._has_thread = False
         self._thread_id: int | None = None
         self._failed_bytes = self._reported_bytes = 0  # Each is written by one thread only.
 
     def start(self) -> None:
         """Start the thread before any failure, because Python 3.12 starts none while it exits."""
-        with self._starting:
-            if not self._has_thread:
-                try:
-                    start_thread(self._work, "minikafka-undelivered")
-                except RuntimeError:  # The threads that wait for the calls then make them.
-                    return
-                self._has_thread = True
+        if not self._has_thread:
+            try:
+                start_thread(self._work_if_first, "minikafka-undelivered")
+            except RuntimeError:  # The threads that wait for the calls then make them.
+                return
+            self._has_thread = True
 
     def watch(self, record: QueuedRecord, size_bytes: int, delivery: Delivery) -> None:
         """Report the record if its delivery fails. This method runs in the loop thread."""
@@ -108,6 +107,11 @@ class UndeliveredReporter:
     def _review(self, batch: ProduceResult) -> None:
         for each in self._pending.pop(batch):
             self.watch(*each)
+
+    def _work_if_first(self) -> None:
+        # Ctrl-C could leave a lock in `start` held, so several threads may have been started.
+        if self._first_thread.setdefault(None, claim := object()) is claim:
+            self._work()
 
     def _work(self) -> None:
         self._thread_id = threading.get_ident()
