@@ -142,6 +142,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/*/quorum_controller.py", rules.imports, "quota_hosts", _NOT_AT_START),
     ("minikafka/testing/http_api.py", rules.repeatable, "time.", "clients send in real time"),
     ("minikafka/testing/client_loop.py", rules.supervised, "threads", "a loop beside the test's"),
+    ("minikafka/testing/client_hooks.py", rules.supervised, "threads", "a hook may block"),
     ("minikafka/testing/client_*.py", rules.sizes, "methods", "they inherit the SDK's"),
     ("tests/testing/test_clients.py", rules.sizes, "Topics", "it inherits those of Admin"),
     ("minikafka/testing/client_types.py", rules.supervised, "futures", "they wait for that loop"),

@@ -1,8 +1,8 @@
 """Adapts the drivers of the SDK's blocking clients to the clients of a test.
 
 Synchronous fixtures and async code may use one client side by side. The drivers therefore keep no
-records in the calling thread, and run each call in a task of its own. Hooks run in the background
-thread, so a rebalance does not wait for a test that is doing something other than reading.
+records in the calling thread, and run each call in a task of its own. A rebalance does not wait for
+a test that is doing something other than reading.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.unpatched import real_time_ns
+from minikafka.testing.client_hooks import HookThreads
 from minikafka.testing.client_loop import ClientLoop
 from minikafka_client import Delivery, HeadersLike, Producer
 from minikafka_client.blocking.client import Driver
@@ -34,6 +35,7 @@ class KitThread(ClientThread, ClientLoop):
 
     def __init__(self) -> None:
         super().__init__(Process.current())
+        self.hooks = HookThreads(self)
 
 
 class KitDriver(Driver[Any]):
@@ -62,6 +64,11 @@ class KitDriver(Driver[Any]):
         if WALL_TIME_NS.get(None) is None:
             WALL_TIME_NS.set(_limit_clock_skew(WALL_TIME_NS.get()))
         return await super().perform(function)
+
+    def call_with_hooks(self, function: Callable[[], Any]) -> Any:
+        """Do the same as `call`, and run the consumer's hooks in this thread meanwhile."""
+        self.thread.check_may_block()
+        return self.thread.hooks.run_during(partial(self.perform, function))
 
     def evaluate(self, function: Callable[[], Any]) -> Any:
         """Call `function` in the background thread, and return its result without awaiting it."""

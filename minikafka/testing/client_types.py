@@ -60,7 +60,7 @@ class KitClient:
         return entered
 
     def __exit__(self, *error: object) -> None:
-        self._driver.call(partial(self._target.__aexit__, *error))
+        self._driver.call_with_hooks(partial(self._target.__aexit__, *error))
 
     def __aenter__(self) -> Any:
         return self._call(self._target.__aenter__)
@@ -92,8 +92,10 @@ class KitClient:
             return result
         if not inspect.isawaitable(result):
             return self._wrap(result, reader)
-        finish = partial(driver.perform, partial(self._finish, result, reader))
-        return _Pending(thread.submit(finish)) if running_library() else driver.wait(finish)
+        finish = partial(self._finish, result, reader)
+        if running_library():
+            return _Pending(thread.submit(partial(driver.perform, finish)))
+        return driver.call_with_hooks(finish)
 
     async def _finish(self, call: Any, reader: KitClient | None) -> Any:
         if reader is not None:
@@ -128,7 +130,9 @@ class _Reads(KitClient):
 
     def __next__(self) -> Any:
         try:
-            return self._driver.call(lambda: self._finish(anext(self._target), self._reader))
+            return self._driver.call_with_hooks(
+                lambda: self._finish(anext(self._target), self._reader)
+            )
         except StopAsyncIteration:
             raise StopIteration from None
 
@@ -157,7 +161,8 @@ class BlockingProducer(KitClient, blocking.Producer[K, V], awaited_as=Producer):
 class BlockingConsumer(KitClient, blocking.Consumer[K, V], awaited_as=Consumer):
     """The `minikafka_client.blocking.Consumer` of a test.
 
-    It takes part in rebalances and runs its hooks even while the test is not reading.
+    Plain hooks run in the thread that reads or closes the consumer. If the test is doing something
+    else, they run in another thread, so that rebalances need not wait for the test.
 
     Attributes:
         read_timeout: How long a read without `timeout_ms` waits for each record before it raises
@@ -200,6 +205,8 @@ def create_client(create: Callable[[], Any], until: ExitStack) -> Any:
             "connect() opens the asyncio clients of minikafka_client: pass such a class, or use "
             f"the blocking {type(target).__name__} in a `with` statement without connect()"
         )
+    if isinstance(target, Consumer) and not running_library():
+        thread.hooks.adopt(target)
     client = _counterpart(thread, target)
     until.callback(client._latest.release)
     return client

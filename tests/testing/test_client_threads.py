@@ -8,7 +8,7 @@ from queue import SimpleQueue
 import pytest
 from testing.foreign_clients import PATIENCE_S
 
-from minikafka.testing import connect
+from minikafka.testing import client_hooks, connect
 from minikafka_client import Admin, ConfigError, Consumer, Producer, blocking
 
 GROUP = {"group": "g", "start": "earliest", "auto_commit_ms": None}
@@ -53,6 +53,53 @@ def test_a_hook_may_wait_for_a_blocking_client(one, producer):
     ):
         assert next(iter(consumer)).value == b"first"
     one.assert_values("audit", [b"assigned"])
+
+
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_a_plain_hook_commits_in_the_thread_that_closes(one, producer, monkeypatch, in_transaction):
+    def commit(partitions):
+        if in_transaction:
+            copier.send_offsets(consumer)
+            copier.commit_transaction()
+        else:
+            consumer.commit()
+        seen.append((threading.current_thread(), consumer.committed(partitions)))
+
+    seen = []
+    monkeypatch.setattr(client_hooks, "_WAIT_FOR_READER_S", PATIENCE_S)
+    with (
+        connect(Producer, one.bootstrap, transactional_id="x") as copier,
+        connect(Consumer, one.bootstrap, "t", on_revoked=commit, **GROUP) as consumer,
+    ):
+        copier.begin_transaction()
+        assert len(consumer.poll()) == 1
+        assert consumer.poll(timeout_ms=0) == []
+    assert seen == [(threading.current_thread(), {("t", 0): 1})]
+
+
+def test_a_plain_hook_commits_while_the_test_is_not_reading(one, producer):
+    def commit(partitions):
+        consumer.commit()
+        stored.put(consumer.committed(partitions))
+
+    stored = SimpleQueue()
+    producer.send("t", b"in hand")
+    with connect(Consumer, one.bootstrap, "t", on_revoked=commit, **GROUP) as consumer:
+        assert [consumer.poll(max_records=1)[0].offset for _ in range(2)] == [0, 1]
+        consumer.subscribe(one.create_topic("other"))
+        assert stored.get(timeout=PATIENCE_S) == {("t", 0): 1}
+
+
+async def test_a_plain_hook_of_an_async_test_runs_on_the_event_loop(one):
+    def assigned(_):
+        loops.append(asyncio.get_running_loop())
+
+    loops = []
+    async with connect(Producer, one.bootstrap) as producer:
+        await producer.send("t", b"first")
+    async with connect(Consumer, one.bootstrap, "t", on_assigned=assigned, **GROUP) as consumer:
+        await consumer.poll()
+    assert loops
 
 
 def test_the_thread_and_its_tasks_end_with_the_block(one):

@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 logger = logging.getLogger(__name__)
 
-_HOOKS: Final = ("on_assigned", "on_revoked", "on_lost", "on_deserialization_error")
+HOOKS: Final = ("on_assigned", "on_revoked", "on_lost", "on_deserialization_error")
 _READER_CHECK_S: Final = 0.1
 _SHORTEST_SLEEP_S: Final = 0.01
 
@@ -45,7 +45,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
     def __init__(
         self, arguments: tuple[Any, ...], options: dict[str, Any], max_poll_interval_ms: float
     ) -> None:
-        hooks = {name: self._relayed(name, options[name]) for name in _HOOKS}
+        hooks = {name: self._relayed(name, options[name]) for name in HOOKS}
         super().__init__(Consumer(*arguments, **options | hooks))
         self.is_stopped = self._is_abandoned = False
         self.unreceived: Lease | None = None
