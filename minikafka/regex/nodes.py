@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import IntFlag
 from typing import NamedTuple, TypeAlias
 
-from minikafka.regex.characters import CharacterSet
+from minikafka.regex.characters import CharacterSet, Union
 
 
 class Assertion(IntFlag):
@@ -62,3 +62,6 @@ class Repeat(NamedTuple):
 
 
 Node: TypeAlias = Character | Anchor | Sequence | Choice | Repeat
+
+ANY_TEXT = Repeat(Character(Union([], is_negated=True)), 0, None)
+"""The prefix that turns a match at the start of a text into a search."""

@@ -34,7 +34,7 @@ cleared when it exceeds this limit.
 _WORD = frozenset("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz")
 
 
-class _Instruction(NamedTuple):
+class Instruction(NamedTuple):
     """One instruction of a compiled regular expression. Matching continues at all instructions
     whose indexes are in `after`.
 
@@ -56,7 +56,7 @@ class Automaton:
         """Compile `tree`. Raises `PatternError`, which quotes `pattern`, if that takes more than
         `program_max` instructions.
         """
-        compiled = _Compiler(tree, program_max, pattern)
+        compiled = Compiler(tree, program_max, pattern)
         self._program, self._roles = compiled.program, compiled.roles
         self._start = frozenset((compiled.start,))
         # Maps (state, conditions, next character or "" at the end) to the next state.
@@ -172,7 +172,7 @@ class Pattern(Automaton):
         return True
 
 
-class _Compiler:
+class Compiler:
     """Compiles a regular expression into automaton instructions, working backwards from the end of
     the expression.
 
@@ -183,11 +183,11 @@ class _Compiler:
     def __init__(self, tree: Node, program_max: int, pattern: str) -> None:
         self._program_max = program_max
         self._pattern = pattern
-        self.program: list[_Instruction] = []
+        self.program: list[Instruction] = []
         self.roles: dict[int, list[object]] = {}
-        self.start = self._add(tree, self._emit(_Instruction(())))
+        self.start = self._add(tree, self._emit(Instruction(())))
 
-    def _emit(self, instruction: _Instruction) -> int:
+    def _emit(self, instruction: Instruction) -> int:
         if len(self.program) >= self._program_max:
             raise PatternError("expression too large", self._pattern)
         self.program.append(instruction)
@@ -201,30 +201,30 @@ class _Compiler:
         """
         match node:
             case Character(characters):
-                return self._emit(_Instruction((after,), characters))
+                return self._emit(Instruction((after,), characters))
             case Anchor(assertion):
-                return self._emit(_Instruction((after,), assertion=assertion))
+                return self._emit(Instruction((after,), assertion=assertion))
             case Sequence(parts):
                 for part in reversed(parts):
                     after = self._add(part, after)
                 return after
             case Choice(branches):
-                return self._emit(_Instruction(tuple(self._add(each, after) for each in branches)))
+                return self._emit(Instruction(tuple(self._add(each, after) for each in branches)))
             case Repeat(repeated, least, most):
                 return self._add_repeat(repeated, least, most, after)
 
     def _add_repeat(self, repeated: Node, least: int, most: int | None, after: int) -> int:
         start = after
         if most is None:
-            loop = self._emit(_Instruction(()))
+            loop = self._emit(Instruction(()))
             body = self._add(repeated, loop)
-            self.program[loop] = _Instruction((body, after))
+            self.program[loop] = Instruction((body, after))
             start, least = (body, least - 1) if least else (loop, 0)
         else:
             repetition = object()
             for _ in range(most - least):
                 first = len(self.program)
-                start = self._emit(_Instruction((self._add(repeated, start), after)))
+                start = self._emit(Instruction((self._add(repeated, start), after)))
                 for number in range(first, start + 1):
                     self.roles.setdefault(number, []).append((repetition, number - first))
         for _ in range(least):

@@ -1,6 +1,7 @@
 """The safe search agrees with `re.search`, and ends for patterns on which `re` would not."""
 
 import re
+import sys
 
 import pytest
 from hypothesis import given
@@ -8,7 +9,8 @@ from hypothesis import strategies as st
 
 from minikafka.regex.errors import PatternError
 from minikafka.regex.pattern import Pattern
-from minikafka.regex.python_search import linear_searcher, search
+from minikafka.regex.python_engines import linear_searcher
+from minikafka.regex.python_search import search, searcher
 
 CLASSES = r"a b k S é ß İ . \n \w \W \d \D \s \S [a-k] [^a] [^\W\d] [é-ſ\s]"
 ANCHORS = r"^ $ \A \Z \b \B (?<=a) (?<!\w) (?<=^..|\sb) (?<!a(?=b)) (?!) (?:)"
@@ -57,6 +59,57 @@ def test_the_automaton_agrees_with_re(flags: str, body: str, form: str, texts: l
 def test_ambiguous_patterns_end(pattern: str) -> None:
     assert search(pattern, "a" * 60 + "\n")
     assert not search(pattern, "a" * 60 + "!")
+
+
+def uses_re(pattern: str, is_ascii: bool) -> bool:
+    return searcher.__wrapped__(pattern, 1 << 20, is_ascii) == re.compile(pattern).search
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        r"^[a-zA-Z0-9._%+-]+@[a-zA-Z0-9.-]+\.[a-zA-Z]{2,}$",
+        r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$",
+        r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$",
+        r"^\+?\d+([ -]\d+)*$",
+        r"^(?=.{1,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]{2,}$",
+        r"^((?!-)[a-z0-9-]{1,63}(?<!-)\.)+[a-z]{2,6}$",
+        r"^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$",
+        r"^(?=.*[a-z])(?=.*\d)(?!.*\s).{8,}$",
+        r"^((?!secret).)*$",
+        r"^a+$|^b+$",
+        r"[a-z]+",
+    ],
+)
+def test_safe_patterns_use_re_for_long_texts(pattern: str) -> None:
+    assert uses_re(pattern, True)
+    assert uses_re(pattern, False)
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        r"^([éa]|[éb]c?)*$",
+        r"(?i)^(k|\u212ab?)*$",
+        r"a(?:(b+)+c)?",
+        r"^(a+b|a)*",
+        r"(a+)+(?=b)",
+        r"(?m)^\s+$",
+        r"^(a(?=a*$))*$",
+        r"(?<=(?:a|[ab]|.(?=a)){40})b",
+        r"^(|){60}a",
+        r"((((){1000}){1000}){1000}){1000}",
+    ],
+)
+def test_slow_patterns_do_not_use_re(pattern: str) -> None:
+    assert not uses_re(pattern, False)
+
+
+def test_a_python_without_the_private_parser_uses_re(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delitem(sys.modules, "minikafka.regex.python_engines")
+    monkeypatch.setitem(sys.modules, "re._parser", None)
+    monkeypatch.delattr(re, "_parser")
+    assert uses_re(r"^(a+)+$", True)
 
 
 def test_long_texts_take_linear_time() -> None:
