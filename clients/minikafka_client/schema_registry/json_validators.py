@@ -1,28 +1,42 @@
-"""The validator classes of `jsonschema`, changed so that a schema's patterns cannot freeze them.
+"""The validator classes of `jsonschema`, extended so that a schema's patterns cannot freeze them.
 
-`jsonschema` has no option for the regular expression engine, and calls `re.search` for `pattern`,
-`patternProperties`, `additionalProperties` and `unevaluatedProperties`. The classes here use copies
-of its functions in which the name `re` stands for a safe search. That avoids implementing those
-keywords again, and leaves the package unchanged for the application's own validators.
+`jsonschema` has no option for the regular expression engine, so the classes here replace the four
+keywords that match patterns. The package stays unchanged for the application's own validators.
 """
 
-from functools import cache
-from types import FunctionType, SimpleNamespace
-from typing import Any
+from collections import deque
+from collections.abc import Callable, Container, Iterable, Iterator
+from functools import cache, partial
+from typing import Any, Final, TypeAlias
 
 from minikafka.regex.python_search import search
 from minikafka_client.extras import requires_extra
 
 with requires_extra("json-schema"):
     import attrs
+    from jsonschema.exceptions import ValidationError
     from jsonschema.validators import extend
+
+_Errors: TypeAlias = Iterable[ValidationError]
+_Keyword: TypeAlias = Callable[[Any, Any, Any, Any], _Errors]
+_Object: TypeAlias = dict[str, Any]
+
+_EVALUATING: Final = (
+    *("properties", "patternProperties", "additionalProperties", "unevaluatedProperties"),
+    *("allOf", "anyOf", "oneOf", "not", "if", "dependentSchemas"),
+)
+"""The keywords that evaluate an object's properties or apply subschemas to the object itself."""
 
 
 @cache
 def with_safe_patterns(original: Any) -> Any:
     """Return a replacement for one of `jsonschema`'s validator classes."""
-    namespaces: dict[str, dict[str, Any]] = {}
-    keywords = {name: _copy(check, namespaces) for name, check in original.VALIDATORS.items()}
+    keywords = {**original.VALIDATORS, "pattern": _pattern, "patternProperties": _by_pattern}
+    for name, leftovers in (("additional", _additional), ("unevaluated", _unevaluated)):
+        if check := keywords.get(f"{name}Properties"):
+            keywords[f"{name}Properties"] = partial(leftovers, check)
+    for name in keywords.keys() & _EVALUATING:
+        keywords[name] = partial(_validate_or_collect, name, keywords[name])
     safe: Any = extend(original, keywords)  # type: ignore[no-untyped-call]  # The stub is untyped.
     inherited_evolve = safe.evolve
 
@@ -40,16 +54,86 @@ def with_safe_patterns(original: Any) -> Any:
     return safe
 
 
-def _copy(value: Any, namespaces: dict[str, dict[str, Any]]) -> Any:
-    """Copy a function of `jsonschema` together with those that it can call. Return any other value
-    unchanged. `namespaces` holds the copied global names of each module.
+def _pattern(_validator: Any, pattern: str, value: Any, _schema: Any) -> _Errors:
+    if isinstance(value, str) and not search(pattern, value):
+        yield ValidationError(f"{value!r} does not match {pattern!r}")
+
+
+def _by_pattern(validator: Any, subschemas: _Object, value: Any, _schema: Any) -> _Errors:
+    for pattern, name in _matches(subschemas, value if isinstance(value, dict) else ()):
+        yield from validator.descend(value[name], subschemas[pattern], name, pattern)
+
+
+def _matches(patterns: Iterable[str], names: Iterable[str]) -> Iterator[tuple[str, str]]:
+    return ((pattern, name) for pattern in patterns for name in names if search(pattern, name))
+
+
+def _additional(
+    check: _Keyword, validator: Any, subschema: Any, value: Any, schema: Any
+) -> _Errors:
+    if not isinstance(value, dict):
+        return ()
+    rest = _without(value, schema.get("properties", ()))
+    if patterns := schema.get("patternProperties"):
+        rest = _without(rest, {name for _, name in _matches(patterns, rest)})
+    return check(validator, subschema, rest, {}) if rest else ()
+
+
+def _unevaluated(check: _Keyword, validator: Any, subschema: Any, value: Any, _: Any) -> _Errors:
+    if not isinstance(value, dict):
+        return ()
+    evaluated = _Evaluated(value)
+    deque(validator.iter_errors(evaluated), maxlen=0)
+    return check(validator, subschema, _without(value, evaluated.names), {})
+
+
+def _without(value: _Object, names: Container[str]) -> _Object:
+    return {name: each for name, each in value.items() if name not in names}
+
+
+class _Evaluated:
+    """Collects the names of an object's properties that a schema evaluates.
+
+    It is validated in place of the object, because only a validation can follow references. The
+    errors of that validation mean nothing.
     """
-    if not isinstance(value, FunctionType) or not value.__module__.startswith("jsonschema."):
-        return value
-    if (names := namespaces.get(value.__module__)) is None:
-        names = namespaces[value.__module__] = dict(value.__globals__)
-        names.update({name: _copy(each, namespaces) for name, each in names.items()})
-        names["re"] = SimpleNamespace(search=search)
-    copy = FunctionType(value.__code__, names, None, value.__defaults__, value.__closure__)
-    copy.__kwdefaults__ = value.__kwdefaults__
-    return copy
+
+    def __init__(self, value: _Object) -> None:
+        self._value = value
+        self.names: set[str] = set()
+
+    def collect(self, validator: Any, keyword: str, argument: Any, schema: _Object) -> None:
+        """Add the properties that one keyword of `schema` evaluates."""
+        value, applied = self._value, []
+
+        def accepts(subschema: Any, part: Any) -> bool:
+            return not any(validator.descend(part, subschema))
+
+        match keyword:
+            case "properties":
+                self.names.update(argument)
+            case "patternProperties":
+                self.names.update(name for _, name in _matches(argument, value))
+            case "additionalProperties" | "unevaluatedProperties":
+                self.names.update(name for name in value if accepts(argument, value[name]))
+            case "allOf" | "anyOf" | "oneOf":
+                applied = [each for each in argument if accepts(each, value)]
+            case "dependentSchemas":
+                applied = [argument[name] for name in argument if name in value]
+            case "if" if accepts(argument, value):
+                applied = [argument, schema.get("then", True)]
+            case "if":
+                applied = [schema.get("else", True)]
+            case _:
+                pass  # The subschema of `not` evaluates nothing.
+        for subschema in applied:
+            deque(validator.descend(self, subschema), maxlen=0)
+
+
+def _validate_or_collect(
+    keyword: str, check: _Keyword, validator: Any, argument: Any, value: Any, schema: Any
+) -> _Errors:
+    if not isinstance(value, _Evaluated):
+        return check(validator, argument, value, schema)
+    value.collect(validator, keyword, argument, schema)
+    return ()

@@ -43,6 +43,28 @@ CASES: dict[str, tuple[Any, Any, Any]] = {  # schema, valid, not valid
         [[NAME]],
         [[f"{NAME}!"]],
     ),
+    "properties that are evaluated by reference and by condition": (
+        {
+            "$schema": DRAFT_2020,
+            "$defs": {"words": BY_WORDS},
+            "$ref": "#/$defs/words",
+            "if": {"required": ["a"]},
+            "then": {"properties": {"!": INTEGER}},
+            "anyOf": [True, {"properties": {"!": True}, "required": ["b"]}],
+            "unevaluatedProperties": False,
+        },
+        {"a": 1, "!": 1},
+        {"c": 1, "!": 1},
+    ),
+    "additionalProperties evaluates properties in draft 2019-09": (
+        {
+            "$schema": "https://json-schema.org/draft/2019-09/schema",
+            "additionalProperties": INTEGER,
+            "unevaluatedProperties": False,
+        },
+        {"a": 1},
+        {"a": ""},
+    ),
     "draft 4": ({"$schema": DRAFT_4, "minimum": 1, "exclusiveMinimum": True}, 2, 1),
     "draft 4 unnamed": ({"minimum": 1, "exclusiveMinimum": True}, 2, 1),
     "draft 7 unnamed": ({"const": 1}, 1, 2),
