@@ -45,25 +45,44 @@ class _Learned:
         stored: The node's endpoints in the voter set, as of the last time that they were read.
         newest: The endpoints that were announced, registered or stored last.
         reported: The address that the latest response to name this node as the leader gave for it.
+        is_report_newer: Whether `reported` has arrived after `newest`.
         found: A bootstrap server that has proved to be this node.
         failures: The addresses that have failed, each with the number of its latest failure.
     """
 
-    __slots__ = ("announced", "failures", "found", "newest", "reported", "stored")
+    __slots__ = (
+        "announced",
+        "failures",
+        "found",
+        "is_report_newer",
+        "newest",
+        "reported",
+        "stored",
+    )
 
     def __init__(self) -> None:
         self.announced: Sequence[VoterEndpoint] = ()
         self.stored: Sequence[VoterEndpoint] = ()
         self.newest: Sequence[VoterEndpoint] = ()
         self.reported: Address | None = None
+        self.is_report_newer = False
         self.found: Address | None = None
         self.failures: dict[Address, int] = {}
 
-    def gives_to_another(self, address: Address | None, listener_name: str) -> bool:
-        """Return whether the newest endpoints that contain `address` give it to another listener.
+    def update(self, endpoints: Sequence[VoterEndpoint]) -> None:
+        self.newest, self.is_report_newer = endpoints, False
 
-        That also catches minikafka 0.5.0, which reports a leader's first endpoint on any listener.
+    def may_have_moved_to(self, address: Address, listener_name: str) -> bool:
+        """Return whether a report says that the listener has moved to `address` since `newest`.
+
+        minikafka 0.5.0 reports a leader's first endpoint on any listener, so that proves nothing.
         """
+        firsts = (*self.newest[:1], *self.stored[:1], *self.announced[:1])
+        is_first = any(each[1:] == address and each[0] != listener_name for each in firsts)
+        return self.is_report_newer and address == self.reported and not is_first
+
+    def gives_to_another(self, address: Address, listener_name: str) -> bool:
+        """Return whether the newest endpoints that have `address` give it to another listener."""
         for endpoints in (self.newest, self.stored, self.announced):
             if names := [name for name, host, port in endpoints if (host, port) == address]:
                 return listener_name not in names
@@ -105,21 +124,21 @@ class AddressBook:
         if listener_name == self.listener_name:
             static = self._static_voters.endpoints_of(node_id)
             found += [learned.reported, address_on(static, listener_name), learned.found]
-        if any(learned.gives_to_another(address, listener_name) for address in found):
-            found.insert(0, address_on(learned.newest, listener_name))
+        found.append(address_on(learned.newest, listener_name))
         known = (address for address in found if address is not None)
         return [each for each in known if not self._is_barred(node_id, each, listener_name)]
 
     def _is_barred(self, node_id: int, address: Address, listener_name: str) -> bool:
         """Return whether `address` is known to belong to another listener of the node.
 
-        The settings may be newer than all that is known of the node. An address that they name
-        therefore gets its turn if the node cannot be reached at its newest address.
+        The settings or a report may be newer than all known endpoints of the node. An address that
+        they name therefore gets its turn if the node cannot be reached at its newest address.
         """
         learned = self._of(node_id)
         if not learned.gives_to_another(address, listener_name):
             return False
-        if listener_name != self.listener_name or address not in self._configured:
+        is_named = address in self._configured or learned.may_have_moved_to(address, listener_name)
+        if listener_name != self.listener_name or not is_named:
             return True
         newest = address_on(learned.newest, listener_name)
         return newest is not None and newest not in learned.failures
@@ -129,7 +148,8 @@ class AddressBook:
             self._learned[node_id] = _Learned()
         learned, stored = self._learned[node_id], self._history.voters.endpoints_of(node_id)
         if set(stored) != set(learned.stored):
-            learned.stored = learned.newest = stored
+            learned.stored = stored
+            learned.update(stored)
         return learned
 
     def is_configured(self, address: Address | None) -> bool:
@@ -146,16 +166,16 @@ class AddressBook:
         return all(each in failures for each in self._candidates(node_id, self.listener_name))
 
     def unidentified_servers(self, voter_ids: Sequence[int]) -> list[int]:
-        """Return the ids of the bootstrap servers that are not the working address of a voter."""
-        working = (n for n in voter_ids if not self.is_missing(n))
-        name = self.listener_name
+        """Return the ids of the bootstrap servers that are not the working address of a voter.
+
+        Addresses of other listeners are left out too, unless a missing voter may have moved there.
+        """
+        working = [n for n in voter_ids if not self.is_missing(n)]
+        name, servers = self.listener_name, self._bootstrap_servers
         taken = {self.find(node_id, name) for node_id in working}
-        return [
-            server_id
-            for server_id, address in self._bootstrap_servers.items()
-            if address not in taken
-            and not any(self._is_barred(n, address, name) for n in voter_ids)
-        ]
+        if len(working) == len(voter_ids):
+            taken |= {a for a in servers.values() for n in working if self._is_barred(n, a, name)}
+        return [server_id for server_id, address in servers.items() if address not in taken]
 
     def contact_ids(self, own_id: int) -> list[int]:
         """Return the other voters and the bootstrap servers, which a node asks for the leader."""
@@ -180,12 +200,13 @@ class AddressBook:
 
     def registered(self, node_id: int, endpoints: Sequence[VoterEndpoint]) -> None:
         """Remember which listener has which address in a controller's running process."""
-        learned = self._of(node_id)
-        learned.newest = endpoints or learned.newest
+        if endpoints:
+            self._of(node_id).update(endpoints)
 
     def reported(self, node_id: int, address: Address) -> None:
         """Remember the address that a response has given for the leader."""
-        self._of(node_id).reported = address
+        learned = self._of(node_id)
+        learned.reported, learned.is_report_newer = address, True
 
     def reached(self, node_id: int, address: Address) -> None:
         """Record that a response from `address` has proved to come from the node."""

@@ -26,6 +26,7 @@ from minikafka.server.raft_core.states import (
     ResignedState,
     UnattachedState,
 )
+from minikafka.server.raft_core.voters import address_on
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -166,8 +167,18 @@ class Elections:
             if pre_vote and quorum.addresses.is_missing(voter[0]):
                 # The voter may have moved to one of the bootstrap servers. Every other node rejects
                 # a request that names this voter, so the responses reveal its address.
-                for server_id in quorum.addresses.unidentified_servers(quorum.voters.ids):
+                for server_id in quorum.addresses.unidentified_servers(self._unmoved_voter_ids()):
                     quorum.effects.request(server_id, message)
+
+    def _unmoved_voter_ids(self) -> list[int]:
+        """Return the voters' ids, without this node's own if it has left its stored address.
+
+        A node never connects to itself, so it would not notice another voter at that address.
+        """
+        quorum, name = self._quorum, self._quorum.addresses.listener_name
+        stored = quorum.addresses.find(quorum.node_id, name)
+        has_moved = stored != address_on(quorum.announced_endpoints, name)
+        return [n for n in quorum.voters.ids if n != quorum.node_id or not has_moved]
 
     # --- counting votes
 

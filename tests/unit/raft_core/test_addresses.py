@@ -81,6 +81,22 @@ def test_voters_take_over_each_others_addresses(cluster: RaftCluster) -> None:
     assert_healthy(cluster)
 
 
+@pytest.mark.parametrize("taken", ["CONTROLLER", "OTHER"])
+def test_two_voters_take_each_others_ports_while_the_third_is_down(
+    cluster: RaftCluster, taken: str
+) -> None:
+    for member in cluster.members[:3]:
+        member.ports["OTHER"] = member.port + 100
+    restart(cluster, cluster.members, 8000)
+    assert_healthy(cluster)
+    first, second, third, _ = cluster.members
+    cluster.crash(third.node_id, power=False)
+    ports = first.ports[taken], second.ports[taken]
+    first.ports, second.ports = {"CONTROLLER": ports[1]}, {"CONTROLLER": ports[0]}
+    restart(cluster, [first, second], 10_000)
+    assert cluster.leader() is not None
+
+
 @pytest.mark.parametrize("port", [WRONG_PORT, 9003], ids=["nowhere", "another node"])
 def test_wrong_advertised_addresses_are_not_stored(cluster: RaftCluster, port: int) -> None:
     for member in cluster.members[:3]:
@@ -265,6 +281,21 @@ def test_configured_address_of_another_listener_is_only_the_last_resort() -> Non
     book.announced(1, AFTER_SWAP)
     assert [book.find(n, "SECURE") for n in book.contact_ids(0)] == [NEW]
     assert turns(book) == [NEW, OLD, NEW, OLD]
+
+
+def test_registered_address_that_leads_nowhere_does_not_bar_a_bootstrap_server() -> None:
+    history = VoterSetHistory(VoterSet([Voter(1, endpoints=[("SECURE", "stored", 1)])]), 1)
+    book = AddressBook(QuorumAddresses("SECURE", bootstrap_servers=[OLD]), history)
+    book.registered(1, AFTER_SWAP)
+    turns(book)
+    assert book.unidentified_servers([1]) == [-2]
+
+
+def test_later_report_of_another_listeners_address_is_the_last_resort() -> None:
+    """A broker whose settings do not list the leader has no other source of its address."""
+    book = book_with(*BEFORE_SWAP)
+    book.reported(1, NEW)
+    assert turns(book) == [OLD, NEW, OLD, NEW]
 
 
 def test_name_for_several_nodes_does_not_replace_a_working_address() -> None:
