@@ -74,8 +74,10 @@ class ControllerServer:
 
         The controller registers itself in the background once the quorum has a leader.
         """
-        if self._settings.opens_controller_port:
-            await self.listeners.bind_ports(self._settings.controller_listeners())
+        listeners = self._settings.controller_listeners()
+        # Only the first controller listener can be one that the operator has not configured.
+        is_first_open = self._settings.opens_controller_port
+        await self.listeners.bind_ports(listeners if is_first_open else listeners[1:])
         is_pending = advertises_host_name(self._settings) and not own_host_name().is_final
         # A provisional host name must not replace this voter's stored endpoints.
         endpoints = [] if is_pending else self.listeners.of_controller()

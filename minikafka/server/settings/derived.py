@@ -55,8 +55,8 @@ def _has_listener(values: Mapping[str, str], name: str) -> bool:
 
 
 def opens_controller_port(settings: NodeSettings, configured: Mapping[str, str]) -> bool:
-    """Return whether a controller binds its listeners. `configured` holds the operator's own raw
-    settings, without those that `standalone` has added.
+    """Return whether a controller binds its first listener. `configured` holds the operator's own
+    raw settings, without those that `standalone` has added.
 
     A node with TLS, SASL or an authorizer does not bind a listener whose port it would choose
     itself, because any local user could bypass the authentication there. Such a node is the only

@@ -62,3 +62,13 @@ async def test_the_quorum_can_become_dynamic_and_get_a_listener(tmp_path, first)
         (voter,) = node.quorum.node.voters
         assert list(voter.endpoints) == node.controller_addresses
         assert sorted(await admin.list_topics()) == ["first", "second", "third"]
+
+
+async def test_a_configured_second_controller_listener_is_opened(tmp_path):
+    values = {
+        "listeners": f"{CLIENT},TOOLS://127.0.0.1:0",
+        "controller.listener.names": "CONTROLLER,TOOLS",
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,TOOLS:PLAINTEXT",
+    }
+    async with running(tmp_path, {**ACLS, **values}) as (node, _):
+        assert [name for name, _, _ in node.controller_addresses] == ["TOOLS"]

@@ -40,7 +40,7 @@ class NodeSettings(
 
     #: The configured strings by key, including secrets and the values that `standalone` added.
     originals: dict[str, str]
-    #: False if the node is standalone and secured, and its operator configured no controller port.
+    #: False if the node is standalone and secured, and has made up its first controller listener.
     opens_controller_port: bool
     #: The Java system properties that `KAFKA_OPTS` sets with -D, such as the path of the JAAS file.
     system_properties: Mapping[str, str]
