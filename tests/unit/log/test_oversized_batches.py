@@ -10,6 +10,7 @@ from unit.log.compacting import clean, end_transaction, put, rows, shape, texts
 from unit.log.making import NOW_MS, append, open_log, record_at, stored
 from unit.records.raw import batch, gzip, gzipped, record, varint
 
+from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.records.limits import BatchLimits
 from minikafka.runtime.local_disk import LocalDisk
@@ -166,3 +167,10 @@ async def test_random_histories_keep_the_latest_value_of_each_key(disk, log, see
             first_dirty = await clean(disk, log, first_dirty, wall_ms=wall_ms, keys_max=keys_max)
             found = {key: value for _, key, value in rows(log)}
             assert {key: found.get(key) for key in expected} == expected
+
+
+@pytest.mark.parametrize("codec", list(Codec))
+async def test_largest_timestamp_is_found_in_the_middle_of_a_batch(log, codec):
+    records = [(NOW_MS + delta, b"k", b"v", [("a", b"b")]) for delta in (1, 9, 9, -3)]
+    store(log, build_batch(records, codec=codec))
+    assert record_at(log, None)[:2] == record_at(log, NOW_MS + 2)[:2] == (1, NOW_MS + 9)
