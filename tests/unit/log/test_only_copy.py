@@ -4,12 +4,15 @@ from errno import ENOSPC
 from itertools import count
 
 import pytest
+from unit.log.compacting import clean as compact
 from unit.log.making import NOW_MS, append, batch, marker, settings
 from unit.log.stored_node import SIZE, Node, segment
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.records.batch import read_header
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.formats.loss_notes import describe_losses
+from minikafka.server.log.producers.state import BROKEN_SEQUENCE, DuplicateBatch
 from minikafka.sim.device import Fault
 
 END = 12
@@ -187,8 +190,39 @@ async def test_follower_copies_the_filled_end():
         data = node.disk.read_bytes(segment(each.base_offset))
         follower.log.append_replicated(data, NOW_MS, may_have_gaps=False)
     assert (follower.log.log_end_offset, follower.records()) == (END + 1, COMMITTED[:6])
+    assert_refused(follower.log)
+
+
+def assert_refused(log):
     with pytest.raises(KafkaError, match="the partition has lost records"):
-        follower.log.producers.check(read_header(batch(producer=(7, 0, 1), transactional=True)))
+        log.producers.check(read_header(batch(producer=(7, 0, 1), transactional=True)))
+
+
+async def test_refusal_outlasts_compaction_and_a_crash_without_snapshots():
+    node = await stopped_node()
+    shorten(8, SIZE)(node)
+    node.options |= {"wall_ms": NOW_MS + 5, "settings": settings(cleanup_policy=("compact",))}
+    node.start(is_only_copy=True)
+    # The empty batch has the same timestamp as its marker, but no record to find.
+    for timestamp in (None, NOW_MS + 1):
+        assert run_to_completion(node.log.reader.search_by_time(timestamp)).offset == 10
+    node.log.roll(NOW_MS)
+    await node.directory.checkpoints.record_gaps(node.log)
+    for days in range(0, 9, 3):  # Markers without data expire in the later passes.
+        await compact(node.disk, node.log, wall_ms=NOW_MS + days * 86_400_000)
+    await node.stop(clean=False)
+    for name in node.names(".snapshot"):
+        node.disk.unlink(f"/d/t-0/{name}")
+    node.start(is_only_copy=True)
+    assert (node.records(), node.log.last_stable_offset(END + 1)) == ([5], END + 1)
+    assert_refused(node.log)
+
+
+async def test_producer_that_really_reaches_the_broken_sequence_can_retry():
+    log = Node().log
+    last = batch(producer=(7, 0, BROKEN_SEQUENCE), transactional=True)
+    append(log, last)
+    assert log.producers.check(read_header(last)) == DuplicateBatch(0, NOW_MS)
 
 
 @pytest.mark.parametrize("clean", [True, False])

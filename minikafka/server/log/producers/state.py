@@ -158,7 +158,7 @@ class ProducerStates:
         This is for offset commits, whose batches always start at sequence number 0.
         """
         entry = self.entries.get(producer_id)
-        if entry is not None and entry.epoch == epoch and entry.last_sequence == BROKEN_SEQUENCE:
+        if entry is not None and entry.epoch == epoch and _is_broken(entry):
             raise KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH)
 
     def check_transaction(self, header: BatchHeader, verified: VerificationState | None) -> None:
@@ -199,7 +199,7 @@ class ProducerStates:
         first_sequence = header.base_sequence
         if epoch == entry.epoch:
             if not follows(entry.last_sequence, first_sequence):
-                if entry.last_sequence == BROKEN_SEQUENCE and header.is_transactional:
+                if _is_broken(entry) and header.is_transactional:
                     # Only this error makes librdkafka abort and then get a new epoch (KIP-360).
                     raise KafkaError(
                         ErrorCode.UNKNOWN_PRODUCER_ID,
@@ -406,6 +406,11 @@ def follows(last_sequence: int, first_sequence: int) -> bool:
     return first_sequence == last_sequence + 1 or (
         first_sequence == 0 and last_sequence == _MAX_SEQUENCE
     )
+
+
+def _is_broken(entry: ProducerState) -> bool:
+    # A producer that has counted up to this number retries only while its transaction is open.
+    return entry.last_sequence == BROKEN_SEQUENCE and entry.transaction_first_offset < 0
 
 
 def _find_duplicate(
