@@ -26,7 +26,12 @@ from minikafka.server.log.formats.segment_files import (
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
-from minikafka.server.log.recovery.losses import Expectations, missing_segments, with_known_damage
+from minikafka.server.log.recovery.losses import (
+    Expectations,
+    after_crash,
+    missing_segments,
+    with_known_damage,
+)
 from minikafka.server.log.recovery.stale_segments import find_replacements, set_aside
 from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
 from minikafka.server.log.segments.discovery import attach_segments, list_files, offsets_of
@@ -85,6 +90,8 @@ class LogRepair:
         # An interrupted compaction leaves a gap, which the next start fills with a `.swap` file.
         self._flushed_end, self._missing = 0, list[str]()
         if expected and not any(name.endswith(LOG_SUFFIX + SWAP_SUFFIX) for name in names):
+            if log_end_offset is None:
+                expected = after_crash(names, expected)
             self._flushed_end = with_known_damage(names, expected).flushed_end
             self._missing = missing_segments(names, expected)
         self._epochs = read_leader_epochs(disk, directory) or LeaderEpochs()

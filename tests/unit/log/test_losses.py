@@ -229,13 +229,28 @@ async def test_retention_is_no_loss_if_only_the_inventory_is_missing(writer):
     assert (node.log.log_start_offset, node.log.damage) == (1, "")
 
 
-async def test_empty_log_that_has_restarted_at_a_higher_offset_has_lost_nothing():
+@pytest.mark.parametrize("writer", ["this release", "0.5.0"])
+async def test_empty_log_that_has_restarted_at_a_higher_offset_has_lost_nothing(writer):
     node = await two_segments()
     await node.directory.truncate_log_fully("t", 0, 9)
     await node.checkpoint()
     await node.stop(clean=False)
+    if writer == "0.5.0":
+        node.disk.unlink("/d/t-0/.segments-9-1")
     node.start()
     assert (node.log.log_start_offset, node.log.damage) == (9, "")
+
+
+async def test_start_offset_stays_if_only_an_empty_active_segment_is_left():
+    node = await two_segments()
+    node.log.roll(NOW_MS)
+    await node.checkpoint()
+    await node.stop(clean=False)
+    node.remove_segment(0)
+    node.remove_segment(1)
+    node.disk.unlink("/d/t-0/.segments-0-3")
+    node.start()
+    assert node.log.damage.endswith("offsets 0 to 1 are missing")
 
 
 async def test_torn_write_after_a_truncation_inside_a_gap_is_not_damage(node):

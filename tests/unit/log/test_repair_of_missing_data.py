@@ -220,3 +220,17 @@ def test_repair_removes_each_header_fault_that_the_broker_reports(
         assert [loss["offsets"] for loss in repair(capfd, copy)["losses"]] == [3], (position, bit)
         with started(copy) as log:
             assert checked_damage(log) == "", (position, bit)
+
+
+def test_repair_agrees_with_the_broker_about_an_outdated_start_offset(
+    folder: Path, capfd: Capture
+) -> None:
+    """Two backups of a running node have left two inventories, and retention ran before both."""
+    remove(f"{0:020d}.*")(folder)
+    remove(".segments-*")(folder)
+    (folder / ".segments-12-1").touch()
+    (folder / ".segments-12-2").touch()
+    (folder.parent / CLEAN_SHUTDOWN).unlink()
+    assert repair(capfd, folder.parent, "--dry-run")["losses"] == []
+    with started(folder) as log:
+        assert (log.log_start_offset, checked_damage(log)) == (12, "")

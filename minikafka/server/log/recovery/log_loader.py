@@ -41,6 +41,7 @@ from minikafka.server.log.recovery.leader_epoch_recovery import (
 )
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
 from minikafka.server.log.recovery.losses import (
+    after_crash,
     has_batch_before,
     restore_missing_segments,
     with_known_damage,
@@ -91,18 +92,16 @@ def _settle_files(
     disk: Disk, directory: str, names: dict[str, FileStatus], options: LoadOptions
 ) -> Steps[LoadOptions]:
     """Decide which segments the log has, and update `names` and the options accordingly."""
-    records_gaps = has_inventory(names)
+    expected, records_gaps = options.expected, has_inventory(names)
+    if expected is not None and not options.clean:
+        expected = after_crash(names, expected)
     yield from remove_leftovers(disk, directory, names)
-    expected, listed = options.expected, find_listed(names)
+    listed = find_listed(names)
     are_listed = listed is not None and listed.segment_count >= len(offsets_of(names, LOG_SUFFIX))
     if options.may_have_gaps and (expected is None or not are_listed):
         gaps = _gaps(disk, directory, names, options)
         yield from set_aside_stale_segments(disk, directory, names, gaps, options.wall_ms)
     if expected is not None:
-        if not options.clean and (expected.is_only_copy or records_gaps):
-            # The start offset can predate a deletion by retention. It is still worth a false alarm
-            # if there is no inventory at all and other replicas could lose their copies.
-            expected = expected._replace(start_offset=None)
         expected = with_known_damage(names, expected._replace(records_gaps=records_gaps))
         if expected.is_only_copy:
             yield from skip_lost_start(disk, directory, names, expected, options.log_start_offset)

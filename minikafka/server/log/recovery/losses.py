@@ -14,10 +14,11 @@ from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX
+from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.log.segments.damage_scan import WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.discovery import offsets_of
 from minikafka.server.log.segments.indexing import find_offset
-from minikafka.server.log.segments.inventory import find_listed
+from minikafka.server.log.segments.inventory import find_listed, has_inventory
 from minikafka.server.log.segments.segment import Segment
 
 
@@ -36,6 +37,26 @@ class Expectations(NamedTuple):
     may_end_early: bool = False
     records_gaps: bool = False
     start_offset: int | None = None
+
+
+def after_crash(names: dict[str, FileStatus], expected: Expectations) -> Expectations:
+    """Drop the checkpointed start offset, which can be outdated after a crash.
+
+    It is still worth a false alarm if there is no inventory at all and other replicas could lose
+    their copies.
+    """
+    if expected.is_only_copy or has_inventory(names) or _was_reset(names):
+        return expected._replace(start_offset=None)
+    return expected
+
+
+def _was_reset(names: dict[str, FileStatus]) -> bool:
+    """Return whether the log is one empty segment without the snapshot that a roll writes.
+
+    Version 0.5.0 leaves no inventory when it restarts a follower's log at the leader's start.
+    """
+    sizes = [names[f"{at:020d}{LOG_SUFFIX}"].size for at in offsets_of(names, LOG_SUFFIX)]
+    return sizes == [0] and not offsets_of(names, SNAPSHOT_SUFFIX)
 
 
 def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> list[str]:
