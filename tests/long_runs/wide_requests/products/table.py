@@ -47,7 +47,7 @@ _TABLE = (
     Product(topics.producers_and_partitions, "800 producers x 100 partitions"),
     Product(topics.deletions_and_partitions, "1,000 deletions x 1,000 checkpointed partitions"),
     Product(topics.waiting_fetches_and_partitions, "100 waiting fetches x 1,000 partitions"),
-    Product(topics.refused_fetches_and_partitions, "10 refused fetches x 5,000 partitions"),
+    Product(topics.refused_fetches_and_partitions, "10 refusals x 5,000 partitions", _ONE_STEP_S),
     Product(topics.batches_and_headers, "100 compressed records x 20,000 headers"),
     Product(coordinators.groups_and_offsets, "100 groups x 2,000 offsets"),
     Product(coordinators.topics_and_pending_offsets, "1,400 topics x 4,000 transactional offsets"),
