@@ -14,6 +14,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
 
+try:
+    from minikafka.regex.python_engines import is_safe_for_re, linear_searcher
+except ImportError:  # This Python lacks the private modules of `re`.
+    _HAS_PARSER = False
+else:
+    _HAS_PARSER = True
+
 
 def search(pattern: str, text: str) -> bool:
     """Return whether `re.search(pattern, text)` finds a match. Raises `re.error` if the pattern is
@@ -28,9 +35,7 @@ def searcher(pattern: str, length: int, is_ascii: bool) -> Callable[[str], objec
     compiled = re.compile(pattern)
     # `PatternError` is a ValueError. The other errors would come from a Python whose private
     # parser has changed, and that must not stop the validation.
-    with suppress(ValueError, ImportError, AttributeError, TypeError):
-        from minikafka.regex.python_engines import is_safe_for_re, linear_searcher
-
-        if not is_safe_for_re(pattern, length, is_ascii=is_ascii):
+    with suppress(ValueError, AttributeError, TypeError):
+        if _HAS_PARSER and not is_safe_for_re(pattern, length, is_ascii=is_ascii):
             return linear_searcher(pattern, length)
     return compiled.search

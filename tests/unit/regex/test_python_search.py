@@ -1,12 +1,14 @@
 """The safe search agrees with `re.search`, and ends for patterns on which `re` would not."""
 
 import re
+import runpy
 import sys
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from minikafka.regex import python_search
 from minikafka.regex.errors import PatternError
 from minikafka.regex.pattern import Pattern
 from minikafka.regex.python_engines import linear_searcher
@@ -109,7 +111,8 @@ def test_a_python_without_the_private_parser_uses_re(monkeypatch: pytest.MonkeyP
     monkeypatch.delitem(sys.modules, "minikafka.regex.python_engines")
     monkeypatch.setitem(sys.modules, "re._parser", None)
     monkeypatch.delattr(re, "_parser")
-    assert uses_re(r"^(a+)+$", True)
+    reloaded = runpy.run_path(python_search.__file__)["searcher"]
+    assert reloaded("^(a+)+$", 64, True) == re.compile("^(a+)+$").search
 
 
 def test_long_texts_take_linear_time() -> None:
