@@ -6,12 +6,15 @@ import errno
 import pytest
 from simulation.damage_world import NO_CHECK, run
 
+from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN
 from minikafka.server.replication.repair import log_checker
 from minikafka.sim import file_damage
 from minikafka.sim.device import Fault
+from minikafka_client import Admin, NewTopic
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
+TIMES = f"/data/{log_checker.CHECK_TIMES}"
 RATE = 10_000
 SLOW_CHECK = {
     "minikafka.log.check.bytes.per.second": str(RATE),
@@ -85,9 +88,8 @@ def test_check_reads_an_intact_log_once_a_day(monkeypatch):
         await asyncio.sleep(20)
         assert checker.checked_bytes == 2 * size
 
-    monkeypatch.setattr(
-        log_checker, "_RECHECK_MS", 25_000
-    )  # A whole day takes too long to simulate.
+    # A whole day takes too long to simulate.
+    monkeypatch.setattr(log_checker, "_RECHECK_MS", 25_000)
     run(scenario, {"log.initial.task.delay.ms": "6000"}, topology="1")
 
 
@@ -117,6 +119,55 @@ def test_restart_reads_a_log_again_only_if_it_was_modified(is_killed):
         await world.until(lambda: world.log(only).damage, 10)
 
     run(scenario, {"log.initial.task.delay.ms": "6000"}, topology="1")
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_modification_is_noticed_after_the_clock_was_set_back(is_killed):
+    async def scenario(world, only):
+        await asyncio.sleep(10)
+        node = world.nodes[only]
+        if is_killed:
+            node.crash(power=False)
+        else:
+            await world.stop(only)
+        last_written = TIMES if is_killed else f"/data/{CLEAN_SHUTDOWN}"
+        node.disk.names.file(last_written).modified_ms += 3_600_000
+        file_damage.flip_bit(node.disk, world.segment(only, 1), 1000)
+        await world.start(only)
+        await world.until(lambda: world.log(only).damage, 10)
+
+    run(scenario, {"log.initial.task.delay.ms": "6000"}, topology="1")
+
+
+@pytest.mark.parametrize(
+    "content",
+    [b"0\n1\nt 0 %d\n" % 10**30, b"0\n1\nt 0 " + 5000 * b"9", b"0\n2\nt 0 1\n", 100 * b"\xff"],
+    ids=["future", "too long", "shortened", "no text"],
+)
+def test_wrong_check_time_only_causes_another_check(content):
+    async def scenario(world, only):
+        await world.stop(only)
+        world.nodes[only].disk.mount().replace_atomically_now(TIMES, content)
+        await world.start(only)
+        await world.until(lambda: world.replicas(only).log_checker.checked_bytes, 10)
+
+    run(scenario, {"log.initial.task.delay.ms": "1000"}, topology="1")
+
+
+def test_recreated_topic_does_not_inherit_the_check_time():
+    async def scenario(world, only):
+        await asyncio.sleep(10)
+        assert world.replicas(only).log_checker.checked_bytes
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.delete_topic("t")
+            await admin.create_topic(NewTopic("t", assignments={0: [only]}))
+        await world.write([b"new"])
+        await world.stop(only)
+        await world.start(only)
+        await world.until(lambda: world.replicas(only).log_checker.checked_bytes, 10)
+
+    settings = {"log.initial.task.delay.ms": "6000", "log.retention.check.interval.ms": "300000"}
+    run(scenario, settings, topology="1")
 
 
 def test_resumed_check_goes_back_to_a_modified_segment():

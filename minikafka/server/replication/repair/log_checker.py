@@ -95,8 +95,6 @@ class LogChecker:
                         partition, first_offset if _key(partition) == first_key else 0
                     )
             self._position = None
-            logs = {each.log for each in self._replicas}
-            self._intact_ms = {log: at_ms for log, at_ms in self._intact_ms.items() if log in logs}
             await self._save()
             await asyncio.sleep(self._settings.log_retention_check_interval_ms / 1000)
 
@@ -109,14 +107,16 @@ class LogChecker:
             for each in (times, position)
         )
         for directory in self._logs.online_directories:
+            # After a crash, the broker's own later writes count as modifications too.
+            since_ms = directory.stopped_ms or times_ms
+            position_since_ms = directory.stopped_ms or position_ms
+            if max(since_ms, position_since_ms) > self._wall_clock.now_ms():
+                continue  # The clock was set back, so a modification can look older than it is.
             for key, log in list(directory.logs.items()):
-                # After a crash, the broker's own later writes count as modifications too.
-                if key in times.offsets:
-                    since_ms = directory.stopped_ms or times_ms
-                    if (yield from _first_modified(log, since_ms)) is None:
-                        self._intact_ms[log] = times.offsets[key]
+                if key in times.offsets and (yield from _first_modified(log, since_ms)) is None:
+                    self._intact_ms[log] = times.offsets[key]
                 if (offset := position.offsets.get(key)) is not None:
-                    modified = yield from _first_modified(log, directory.stopped_ms or position_ms)
+                    modified = yield from _first_modified(log, position_since_ms)
                     self._position = key, offset if modified is None else min(offset, modified)
         self._files = times, position
 
@@ -174,6 +174,9 @@ class LogChecker:
             await self._save()
 
     async def _save(self) -> None:
+        # A recreated topic must not inherit the time of the deleted log with the same name.
+        logs = {log for each in self._logs.online_directories for log in each.logs.values()}
+        self._intact_ms = {log: at_ms for log, at_ms in self._intact_ms.items() if log in logs}
         if self._files is None:
             return
         times, position = self._files
