@@ -198,6 +198,22 @@ def test_compacted_and_internal_topics_give_up_only_what_all_replicas_have_lost(
     run(scenario, SETTINGS | settings, {"cleanup.policy": "compact"})
 
 
+def test_compacted_topic_keeps_the_records_of_a_replica_that_is_down():
+    async def scenario(world, first, second, third):
+        await world.stop(third)
+        for node_id in (first, second):
+            offset = await delete_oldest_segments(world, node_id, 1)
+        async with Admin(world.cluster.bootstrap) as admin:
+            with pytest.raises(BrokerError) as raised:
+                await admin.delete_records({TopicPartition("t", 0): offset})
+        assert raised.value.code is ErrorCode.POLICY_VIOLATION
+        await world.start(third)
+        await asyncio.sleep(3)
+        assert (world.log(third).log_start_offset, world.log(third).damage) == (0, "")
+
+    run(scenario, SETTINGS | {"log.cleaner.backoff.ms": "600000"}, {"cleanup.policy": "compact"})
+
+
 def test_leader_that_reports_no_damage_is_tried_again_once_the_records_are_deleted():
     """Apache Kafka neither reports damage nor hands over, so only a failed copy reveals it."""
 

@@ -95,7 +95,9 @@ def _lost_start(damaged: TopicPartition, offset: int) -> Finding:
         f"The oldest segments of partition {partition_name(damaged)} are missing on all in-sync "
         f"replicas. Consumers cannot read from an offset below {offset}.",
         "First start any broker that is down and has a replica. Otherwise, give up the missing "
-        f"records with {command('topics', 'delete-records', *words)}. No node has to stop.",
+        f"records with {command('topics', 'delete-records', *words)}. No node has to stop. An "
+        "internal or compact-only topic accepts this only if all its replicas are running and lack "
+        "those records. If it refuses, see 'Repairing a partition' in the manual.",
         (partition_name(damaged),),
     )
 

@@ -152,6 +152,11 @@ class DamagedReplica:
         offsets = [each.first_remaining_offset if each else NO_OFFSET for each in known]
         return min([self.first_remaining_offset, *offsets])
 
+    def is_lost_everywhere(self, offset: int) -> bool:
+        """Return whether no replica has a record below `offset`. One that is down may have some."""
+        are_all_running = len(self.active_peers()) == len(self.partition.replicas) - 1
+        return are_all_running and 0 <= offset <= self.curing_offset()
+
     # -- decisions --------------------------------------------------------------------------------
 
     def has_better_replica(self) -> bool:

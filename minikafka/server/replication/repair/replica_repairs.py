@@ -73,7 +73,7 @@ def _lost_start_of_only_copy(partition: Partition) -> range:
 class ReplicaRepairs:
     """The damaged replicas of one broker. `repaired_count` counts the finished repairs.
 
-    The `on_intact` callbacks run when a replica's damage is gone, for whatever reason.
+    The `on_intact` callbacks run when a damaged replica has become intact or has been removed.
     """
 
     def __init__(self, replicas: Replicas, image: MetadataImage) -> None:
@@ -135,9 +135,9 @@ class ReplicaRepairs:
                 yield partition.topic_id, partition.index
 
     def has_lost_all_before(self, partition: Partition | None, offset: int) -> bool:
-        """Return whether all running replicas are known to lack the records below `offset`."""
+        """Return whether all replicas are known to lack the records below `offset`."""
         damaged = self._damaged.get(partition) if partition else None
-        return damaged is not None and 0 <= offset <= damaged.curing_offset()
+        return damaged is not None and damaged.is_lost_everywhere(offset)
 
     def error_for_client(self, partition: Partition, error: KafkaError) -> KafkaError:
         """Replace the `error` of a read with a retriable one if the damage will be bypassed."""
@@ -324,7 +324,8 @@ def _advice(damaged: DamagedReplica) -> str:
     if offset != NO_OFFSET:
         return (
             ". All running replicas lack their oldest segments. If no other replica can come back, "
-            "give up those records while the nodes keep running: minikafka topics delete-records "
+            "give up those records while the nodes keep running (internal and compact-only topics "
+            "require that all replicas run): minikafka topics delete-records "
             f"{quote(partition.topic)} --partition {partition.index} --before {offset}"
         )
     if partition.leader not in (partition.node_id, NO_LEADER):
