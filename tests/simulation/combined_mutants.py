@@ -39,9 +39,13 @@ from minikafka.sim.combined.catalog import PARTS
 from minikafka.sim.combined.idle import WHILE_IDLE
 from minikafka.sim.combined.lasting_faults import WRITABLE
 from minikafka.sim.combined.ledger import NONE_SKIPPED, ONCE, ONLY_COMMITTED
+from minikafka.sim.combined.readers import BOUNDED
 from minikafka.sim.combined.workload import run_combined
 from minikafka.sim.combined.world import NO_FALSE_ALARM
 from minikafka_client.consumer.committer import OffsetCommitter
+from minikafka_client.consumer.leases import Leases
+from minikafka_client.consumer.partition_state import Bound, PartitionState
+from minikafka_client.consumer.subscription_state import SubscriptionState
 
 LOST = (NONE_SKIPPED, NOT_DELETED, "but records up to offset")
 UNREPAIRED = "is still damaged"
@@ -53,6 +57,23 @@ def mutant(plant: Plant, names: str, *symptoms: str, topology: str = "1") -> Mut
     omitted = [name for name in PARTS if name not in forced]
     run = partial(run_combined, topology=topology, faults=(), forced=forced, omitted=omitted)
     return Mutant(plant, run, symptoms)
+
+
+def finish_instead_of_giving_back(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(Leases, "give_back_in_hand", Leases.finish_previous)
+
+
+def include_the_bound(patch: pytest.MonkeyPatch) -> None:
+    set_bound = SubscriptionState.set_bound
+
+    def set_next(self: SubscriptionState, where: Any, bound: Bound) -> None:
+        set_bound(self, where, bound._replace(offset=bound.offset + 1))
+
+    patch.setattr(SubscriptionState, "set_bound", set_next)
+
+
+def end_with_buffered_records(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(PartitionState, "is_exhausted", PartitionState.is_fully_fetched)
 
 
 def move_without_gaps(patch: pytest.MonkeyPatch) -> None:
@@ -287,6 +308,9 @@ MUTANTS: dict[str, Mutant] = {
     "offset index trusted": mutant(
         trust_offset_index, "transactor, checkpoints, lower index entries", ONLY_COMMITTED
     ),
+    "list not given back": mutant(finish_instead_of_giving_back, "sink", "did not get"),
+    "bound is inclusive": mutant(include_the_bound, "backfill", BOUNDED),
+    "read ends when fetched": mutant(end_with_buffered_records, "backfill", NONE_SKIPPED),
     "offsets outlive their topic": mutant(
         ignore_topic_id_of_offsets,
         "member, second topic, recreate topic, refused writes, pause client",

@@ -119,6 +119,8 @@ PARTS: Final = {
     "reader": PartSpec(0.2, _clients(readers.reader)),
     "seeker": PartSpec(0.25, _clients(readers.seeker, exits=True)),
     "member": PartSpec(0.2, _clients(readers.member, 2)),
+    "sink": PartSpec(0.15, _clients(readers.sink, 2)),
+    "backfill": PartSpec(0.15, _clients(readers.backfill, exits=True)),
     "latecomer": PartSpec(0.12, _clients(readers.latecomer)),
     "service": PartSpec(0.12, _clients(readers.service, 2)),
     "sharer": PartSpec(

@@ -73,6 +73,12 @@ class Log:
     deletion_asked: int = 0
     deletion_confirmed: int = 0
 
+    @property
+    def stable_end(self) -> int:
+        """The offset of the first open transaction, or else the offset after the last entry."""
+        starts = (entries[0].offset for entries in self.open.values())
+        return min(starts, default=max(self.entries, default=-1) + 1)
+
 
 @dataclass
 class Transaction:

@@ -4,6 +4,7 @@ A lone reader must get the records in order. A group may repeat records, but mus
 """
 
 import asyncio
+from datetime import UTC, datetime
 from typing import Any, Final
 from unittest.mock import patch
 
@@ -12,10 +13,11 @@ from minikafka.sim.cluster.topologies import rack_of
 from minikafka.sim.combined.ledger import MAIN, NONE_SKIPPED, AnyRecord, Entry, Log
 from minikafka.sim.combined.world import API_TIMEOUT_MS, TIMEOUTS, World
 from minikafka.sim.runner import Part, Patches
-from minikafka_client import Consumer, ResourceType, Service, ShareConsumer
+from minikafka_client import Consumer, ConsumerRecord, ResourceType, Service, ShareConsumer
 from minikafka_client.fetched import TopicPartition
 
 IN_ORDER: Final = "a reader never moves back"
+BOUNDED: Final = "a bounded read stops at its bound"
 SESSION_MS: Final = 1_500
 HEARTBEAT_MS: Final = 400
 _SHARE_GROUP: Final = "sharers"
@@ -131,6 +133,60 @@ async def member(world: World, name: str, random: Random) -> None:
     async with Consumer(world.cluster.bootstrap, *world.topics, **options) as consumer:
         async for record in consumer:
             await _process(world, group, record)
+
+
+async def _next_list(consumer: Consumer, random: Random) -> list[ConsumerRecord]:
+    """Wait for a list to fill. Give some lists back, and return an empty one in their place."""
+    records = await consumer.poll(max_records=pick(random, (2, 7, 500)), timeout_ms=300, fill=True)
+    if random() < 0.25:
+        consumer.give_back()
+        return []
+    return records
+
+
+async def sink(world: World, name: str, random: Random) -> None:
+    """Read filled lists in a group. Some members end at the end offsets, and then start again."""
+    _expect_everything(world, group := "sinks")
+    while True:
+        until = pick(random, (None, "end"))
+        options = consumer_options(world, random, group=group, auto_commit_ms=400, until=until)
+        async with Consumer(world.cluster.bootstrap, *world.topics, **options) as consumer:
+            while not consumer.stopped:
+                for record in await _next_list(consumer, random):
+                    await _process(world, group, record)
+        await asyncio.sleep(1)
+
+
+async def backfill(world: World, name: str, random: Random) -> None:
+    """Keep reading a partition from its start up to its end, a random offset or a random time."""
+    while not world.is_calm:
+        await asyncio.sleep(0.5 + random())
+        where, _ = world.any_partition(random, [MAIN])
+        log, kind = world.log_of(where), pick(random, ("end", "offset", "time"))
+        if not log.entries:
+            continue
+        target = pick(random, list(log.entries.values()))
+        until: Any
+        if kind == "offset":
+            until, at_least = {where: target.offset}, target.offset
+        elif kind == "time":
+            until, at_least = datetime.fromtimestamp(target.record.timestamp / 1000, UTC), 0
+        else:  # With several brokers, a deposed leader may still report an older end.
+            until, at_least = "end", log.stable_end if len(world.brokers) == 1 else 0
+        options, positions = consumer_options(world, random, until=until), {log: 0}
+        async with Consumer(world.cluster.bootstrap, **options) as consumer:
+            consumer.assign([where])
+            limit = target.offset if kind == "offset" else None
+            while not consumer.stopped:
+                for record in await _next_list(consumer, random):
+                    _advance(world, name, positions, record)
+                    # The bound was looked up before the first record was fetched.
+                    limit = max(log.entries) + 1 if limit is None else limit
+                    is_late = kind == "time" and record.timestamp_ms >= target.record.timestamp
+                    if record.offset >= limit or is_late:
+                        world.findings.violate(BOUNDED, f"{name} got {record} with until={until}")
+            end = max(at_least, await consumer.position(where))
+        world.ledger.check_passed(name, log, range(positions[log], end))
 
 
 async def latecomer(world: World, name: str, random: Random) -> None:
