@@ -57,6 +57,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/admin/client.py", rules.sizes, "Admin", _SDK),
     ("clients/minikafka_client/consumer/consumer.py", rules.sizes, "Consumer", _SDK),
     ("clients/*/consumer/consumer.py", rules.sizes, "__init__", "it only lists the options"),
+    ("minikafka/records/record.py", rules.sizes, "_decode", "a call costs as much as a field"),
     ("clients/*/queue_consumer.py", rules.sizes, "QueueConsumer", "it inherits ShareConsumer's"),
     ("minikafka/cli/commands/consume/printing.py", rules.imports, "decoding", _OPTIONAL),
     ("minikafka/cli/commands/produce/command.py", rules.imports, "encoding", _OPTIONAL),

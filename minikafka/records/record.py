@@ -138,12 +138,16 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
     new, short, low, high = tuple.__new__, ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
     append_time = header.max_timestamp if header.timestamp_type == LOG_APPEND_TIME else None
-    at = header_count = 0
+    at, spare = 0, max_headers
     topic, partition = prefix or (None, None)
-    headers: list[tuple[str, bytes | None]] = []
+    # The first record with headers is the model. `lead` encodes them up to the last one's value.
+    lead: bytes | None = None
+    lead_size, size, count, others, name = 0, 0, 0, _NO_HEADERS, ""
     for _ in range(header.record_count):
         if (length := low[data[at]] + high[data[at + 1]]) >= 0:
             at += 2
+        elif (length := short[data[at]]) >= 0:
+            at += 1
         else:
             length, at = read_varint(data, at)
         stop = at + length
@@ -168,36 +172,45 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
             key, at = read_bytes(data, at)
         if (length := low[data[at]] + high[data[at + 1]]) >= 0:
             value: bytes | None = data[at + 2 : (at := at + (length + 2))]
+        elif (length := short[data[at]]) >= 0:
+            value = data[at + 1 : (at := at + (length + 1))]
         else:
             value, at = read_bytes(data, at)
-        if (count := short[data[at]]) >= 0:
-            at += 1
+        if not data[at]:
+            headers, at = _NO_HEADERS, at + 1
+        elif stop - at == size and data[at : (cut := at + lead_size)] == lead and spare >= count:
+            # The headers differ from the model's only in the last value (ADR 27).
+            headers = others + ((name, data[cut:stop]),)  # noqa: RUF005  # Unpacking is slower.
+            spare, at = spare - count, stop
         else:
-            count, at = _read_header_count(data, at)
-        if count and (header_count := header_count + count) > max_headers:
-            raise DecompressionLimitError(max_headers, "headers")
-        while count:
-            count -= 1
-            if (length := short[data[at]]) >= 0:
-                name = data[at + 1 : (at := at + (length + 1))]
-            else:
-                name, at = _read_header_name(data, at)
-            if (length := short[data[at]]) >= 0:
-                content: bytes | None = data[at + 1 : (at := at + (length + 1))]
-            else:
-                content, at = read_bytes(data, at)
-            # As in Kafka's clients, invalid UTF-8 is replaced with U+FFFD.
-            headers.append((name.decode("utf-8", "replace"), content))
+            start, pairs = at, []
+            left = short[data[at]]
+            left, at = (left, at + 1) if left > 0 else _read_header_count(data, at)
+            if (spare := spare - left) < 0:
+                raise DecompressionLimitError(max_headers, "headers")
+            while left:
+                left -= 1
+                if (length := short[data[at]]) >= 0:
+                    raw = data[at + 1 : (at := at + (length + 1))]
+                else:
+                    raw, at = _read_header_name(data, at)
+                if (length := short[data[at]]) >= 0:
+                    content: bytes | None = data[at + 1 : (at := at + (length + 1))]
+                else:
+                    content, at = read_bytes(data, at)
+                # As in Kafka's clients, invalid UTF-8 is replaced with U+FFFD.
+                pairs.append((raw.decode("utf-8", "replace"), content))
+            headers = tuple(pairs)
+            if lead is None and headers and content is not None:
+                others, name, count = headers[:-1], headers[-1][0], len(headers)
+                lead, size = data[start : at - len(content)], at - start
+                lead_size = len(lead)
         if at != stop:
             raise MalformedRecordError("the fields of a record do not match its declared length")
         if append_time is not None:
             timestamp = append_time
-        if prefix and not headers:  # This saves a consumer two temporary tuples per record.
-            offset = base_offset + delta
-            records.append(new(kind, (topic, partition, offset, timestamp, key, value, ())))
-        else:
-            fields, headers = (base_offset + delta, timestamp, key, value, tuple(headers)), []
-            records.append(new(kind, prefix + fields))
+        fields = (topic, partition, base_offset + delta, timestamp, key, value, headers)
+        records.append(new(kind, fields if prefix else fields[2:]))
     if at != len(data):
         raise MalformedRecordError("the batch has unexpected bytes after its last record")
     return records

@@ -55,6 +55,19 @@ def test_round_trip(fields: list, codec: Codec, base_offset: int, transactional:
     ]
 
 
+SIMILAR = st.tuples(st.sampled_from(["a", "b", "ab"]), st.sampled_from([None, b"", b"x", b"y"]))
+
+
+@given(st.lists(st.lists(SIMILAR, max_size=2), min_size=2, max_size=30))
+def test_records_with_similar_headers_keep_their_own(all_headers: list) -> None:
+    all_headers += all_headers[:1]
+    built = build_batch([(WALL_MS, None, b"", headers) for headers in all_headers])
+    count = len(all_headers) + sum(map(len, all_headers))
+    assert [list(each.headers) for each in decode_records(built, limit_count=count)] == all_headers
+    with pytest.raises(CorruptRecordError, match="more than"):
+        decode_records(built, limit_count=count - 1)
+
+
 @pytest.mark.slow
 @given(FIELDS, CODECS, RULES)
 @settings(max_examples=300)
