@@ -66,6 +66,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/scripts/connecting.py", rules.imports, "jaas_login", _OPTIONAL),
     ("minikafka/scripts/main.py", rules.imports, "import_module", _OPTIONAL),
     ("clients/minikafka_client/__init__.py", rules.imports, "import_module", _OPTIONAL),
+    ("clients/minikafka_client/consumer/bounds.py", rules.imports, "GroupAdmin", _OPTIONAL),
     ("clients/minikafka_client/options/constructor.py", rules.imports, "translate", _OPTIONAL),
     ("clients/minikafka_client/security/settings.py", rules.imports, "Authenticator", _OPTIONAL),
     ("clients/*/security/tokens.py", rules.supervised, "to_thread", "a provider may block"),

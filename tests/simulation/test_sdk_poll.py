@@ -234,3 +234,16 @@ async def test_a_task_gives_back_only_its_own_records(world):
         consumer.give_back()
         assert sorted(numbers(await consumer.poll())) == ALL[4:]
         await holding
+
+
+@simulated(1)
+async def test_lists_fill_again_after_the_buffers_were_full(world):
+    await world.create([1])
+    async with Producer(world.bootstrap, batch_bytes=1000) as producer:
+        await producer.send_many("t", [bytes(1000)] * 60)
+    async with Consumer(
+        world.bootstrap, "t", start="earliest", max_buffered_bytes=20_000
+    ) as reader:
+        for _ in range(8):
+            await asyncio.sleep(1)
+            assert len(await reader.poll(max_records=7, fill=True)) == 7

@@ -24,8 +24,11 @@ class AdminCalls:
 
     _cluster: Cluster
 
-    def __init__(self) -> None:
-        self._closed = True
+    def __init__(self, shared: Cluster | None = None) -> None:
+        """Use another client's running cluster if `shared` is given."""
+        self._closed = shared is None
+        if shared is not None:
+            self._cluster = shared
 
     async def _ask(
         self,

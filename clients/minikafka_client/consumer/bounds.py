@@ -12,7 +12,6 @@ from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.runtime.clock import WallClock
-from minikafka_client.admin.groups import GroupAdmin
 from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.partition_state import Bound, PartitionState
@@ -124,7 +123,7 @@ class EndWatch:
         errors: ErrorQueue,
         coordinator: GroupCoordinator | None,
     ) -> None:
-        self._groups = _Groups(cluster)
+        self._cluster = cluster
         self._coordinator = coordinator
         self._subscriptions = subscriptions
         self._topics = topics
@@ -187,18 +186,13 @@ class EndWatch:
 
     async def _is_stable(self, coordinator: GroupCoordinator) -> bool:
         """Return whether every partition has an owner, and this member has all that it is due."""
+        from minikafka_client.admin.groups import GroupAdmin
+
         assigned = set(self._subscriptions.assigned)
-        group = await self._groups.describe_group(coordinator.group_id)
+        group = await GroupAdmin(self._cluster).describe_group(coordinator.group_id)
         shares = {member.member_id: set(member.assignment) for member in group.members}
         return (
             group.state == "Stable"
             and shares.get(coordinator.member_id) == assigned
             and self._covers(set().union(*shares.values()))
         )
-
-
-class _Groups(GroupAdmin):
-    """The admin client's group methods, on the consumer's connections."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self._cluster, self._closed = cluster, False

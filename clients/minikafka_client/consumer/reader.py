@@ -142,20 +142,24 @@ class Reader:
         if self._has_raised_fatal:
             left_s = self._retry_backoff_s if deadline is None else deadline - self._now()
             await asyncio.sleep(min(self._retry_backoff_s, left_s))
-        expired = False
+        expired = has_waited = False
+        subscriptions = self._subscriptions
         while not self._is_stopped:
             state = self._poll(decoded)
             if self._is_at_end():
                 self.joining.note_read(has_timed_out=False)
                 break
-            if expired or (
-                state is not None and (fill_to == 1 or self._subscriptions.can_fill(fill_to))
-            ):
+            is_ready = state is not None and (
+                fill_to == 1 or subscriptions.is_filled(fill_to, has_waited=has_waited)
+            )
+            if is_ready or expired:
                 self.joining.note_read(has_timed_out=state is None)
                 return state
+            if fill_to > 1 and not has_waited:
+                subscriptions.fetch_due.set()
             # A batch that is being decoded has arrived in time.
             limit = None if self.decoder.is_in_thread else deadline
-            expired = not await (self._wait(limit) if fill_to == 1 else self._wait_to_fill(limit))
+            expired, has_waited = not await self._wait(limit, is_filling=fill_to > 1), True
         return None
 
     def _is_at_end(self) -> bool:
@@ -183,28 +187,21 @@ class Reader:
                 raise error
         return None
 
-    async def _wait(self, deadline: float | None) -> bool:
+    async def _wait(self, deadline: float | None, *, is_filling: bool) -> bool:
         """Wait until a record or an error may be available, and return False if `deadline` passes
         first.
         """
         self._subscriptions.readable.clear()
+        self._subscriptions.filling_count += is_filling
         try:
             async with asyncio.timeout_at(deadline):
                 await self._subscriptions.readable.wait()
         except TimeoutError:
             return False
         finally:
+            self._subscriptions.filling_count -= is_filling
             self.time_slice.restart()
         return True
-
-    async def _wait_to_fill(self, deadline: float | None) -> bool:
-        """Wait like `_wait`, and let the fetcher exceed the limit for one partition meanwhile."""
-        self._subscriptions.filling_count += 1
-        self._subscriptions.fetch_due.set()
-        try:
-            return await self._wait(deadline)
-        finally:
-            self._subscriptions.filling_count -= 1
 
     async def skip_unreadable(self, lease: Lease, error: DeserializationError) -> None:
         if self._on_unreadable is None:

@@ -32,7 +32,9 @@ class SubscriptionState:
         self.bounds_due = Wakeup()
         self.default_bound = UNBOUNDED
         self.filling_count = 0
-        """The number of reads that are waiting for a list to fill."""
+        """The number of reads that are waiting for a list to fill, and need more than a
+        partition normally buffers.
+        """
         self._bounds: dict[TopicPartition, Bound] = {}
         self._ready: dict[PartitionState, None] = {}
 
@@ -151,12 +153,15 @@ class SubscriptionState:
             state.current = None  # The batch would keep its whole Fetch response in memory.
         return found
 
-    def can_fill(self, count: int) -> bool:
-        """Return whether `count` records are readable, or waiting for more would not help."""
+    def is_filled(self, count: int, *, has_waited: bool) -> bool:
+        """Return whether `count` records are readable, or waiting for more would not help.
+
+        Until the read has waited, the fetcher may not have noticed that there is space again.
+        """
         is_complete = True
         for state in filter(self.is_readable, self.assigned.values()):
             count -= len(state.records) + state.buffered_count
-            if count <= 0 or state.error or (state.awaits_space and state.batches):
+            if count <= 0 or state.error or (has_waited and state.awaits_space):
                 return True
             is_complete = is_complete and state.is_fully_fetched
         return is_complete

@@ -13,7 +13,7 @@ from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client import Consumer
 from minikafka_client.consumer.completed_fetch import buffer_records
 from minikafka_client.consumer.decoder import Decoder
-from minikafka_client.consumer.partition_state import PartitionState
+from minikafka_client.consumer.partition_state import Bound, PartitionState
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import CorruptData
 from minikafka_client.fetched import TopicPartition
@@ -137,3 +137,12 @@ def test_default_limits_refuse_millions_of_headers_and_the_error_keeps_no_data()
     assert caught.value is not None
     assert kept_bytes < 1 << 20
     assert peak_bytes < 64 << 20
+
+
+@pytest.mark.parametrize(("bound", "values"), [(1, [b"a"]), (5, [b"a", b"b"]), (9, [b"a", b"b"])])
+def test_nothing_is_buffered_beyond_a_bound_in_a_batch_or_a_compacted_gap(bound, values) -> None:
+    state = PartitionState(PARTITION, EARLIEST, fetch_offset=0, bound=Bound(bound))
+    answer = PartitionData(records=memoryview(data(0, -1, b"a", b"b") + data(9, -1, b"c")))
+    buffer_records(state, answer, read_committed=False, check_crcs=True, limits=CONSUMER_LIMITS)
+    assert (state.buffered_count, taken(state)) == (len(values), values)
+    assert (state.position, state.buffered_count, state.is_exhausted) == (bound, 0, True)
