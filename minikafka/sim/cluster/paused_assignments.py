@@ -20,6 +20,9 @@ BRANCHES: Final = (
 )
 MEMBERS_ONLY: Final = "only members get a target assignment"
 _PAUSING_SHARE: Final = 0.5
+_STALLING_SHARE: Final = 0.3
+_LONGEST_STALL_S: Final = 1.5
+"""Some assignments stall for up to this long, so that faults and other members can interfere."""
 
 
 def pause_assignments(cluster: SimCluster) -> Iterator[AbstractContextManager[object]]:
@@ -27,24 +30,27 @@ def pause_assignments(cluster: SimCluster) -> Iterator[AbstractContextManager[ob
     random, findings = cluster.loop.stream("paused assignments").random, cluster.findings
     if random() >= _PAUSING_SHARE:
         return
-    paused: set[str] = set()
+    paused: dict[str, float] = {}  # The time until which each group's assignment stalls.
 
     def advance(original: Any, pending: Any, draft: Any, *args: Any) -> bool:
         group = draft.group
         if group.epoch > pending.epoch:
             findings.reach("group changed during a paused assignment")
+        if cluster.loop.now < paused.get(group.group_id, 0):
+            return False
         is_done: bool = original(pending, draft, *args)
         if is_done:
-            paused.discard(group.group_id)
+            paused.pop(group.group_id, None)
         elif group.group_id not in paused:
-            paused.add(group.group_id)
+            stall_s = random() * _LONGEST_STALL_S if random() < _STALLING_SHARE else 0
+            paused[group.group_id] = cluster.loop.now + stall_s
             findings.reach("assignment paused")
         return is_done
 
     def on_loaded(original: Any, shard: GroupCoordinatorShard, now: Any) -> None:
         original(shard, now)
-        for group_id in paused & shard.state.modern_groups.keys():
-            paused.remove(group_id)
+        for group_id in paused.keys() & shard.state.modern_groups.keys():
+            del paused[group_id]
             findings.reach("coordinator replaced during a paused assignment")
 
     def set_target(original: Any, draft: Any, member_id: str, target: Any) -> None:
@@ -55,7 +61,7 @@ def pause_assignments(cluster: SimCluster) -> Iterator[AbstractContextManager[ob
         target_assignment,
         HEARTBEAT_EFFORT=pick(random, (1, 100)),
         STEP_EFFORT=pick(random, (10, 50)),
-        STEP_INTERVAL_MS=pick(random, (1, 10, 30)),
+        STEP_INTERVAL_MS=pick(random, (5, 30)),
     )
     yield wrap(PendingAssignment, "advance", advance)
     yield wrap(GroupCoordinatorShard, "on_loaded", on_loaded)
