@@ -64,13 +64,6 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         self._has_returned = asyncio.Event()
         self._coordinator: GroupCoordinator | None = None
 
-    def _now(self) -> float:
-        """Read the clock of the poll interval, which stops while the group waits for others.
-
-        A `commit` has to wait during that time, and this member delays nobody.
-        """
-        return monotonic_s() - (0 if self._coordinator is None else self._coordinator.rejoining_s)
-
     # --- in the application's threads
 
     def read(self, function: Callable[[], Awaitable[T]], *, has_deadline: bool = False) -> T:
@@ -111,7 +104,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                 result: T = self._run(partial(self.perform, begin), self._serve, is_read=True)
                 return result
             finally:
-                self._busy_since = self._now()
+                self._busy_since = _poll_clock(self._coordinator)
         finally:
             self._reads.pop()
 
@@ -182,7 +175,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     def _run_hook(self, job: Job) -> None:
         caller, busy_since = threading.get_ident(), self._busy_since
-        self._hook_contexts[caller], self._busy_since = job.context, self._now()
+        self._hook_contexts[caller], self._busy_since = job.context, _poll_clock(self._coordinator)
         try:
             job.run()
         finally:
@@ -230,7 +223,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
             self.runtime.reader.leases.thread_is_idle = self._is_idle
             if self.client._settings.group_id is not None:
                 self._coordinator = self.runtime.committer.coordinator
-            self._busy_since = None if self._reads else self._now()
+            self._busy_since = None if self._reads else _poll_clock(self._coordinator)
             self.runtime.cluster.scope.spawn(self._watch_poll_interval(), "poll interval")
         if self.is_stopped:
             self.client.stop()
@@ -263,7 +256,9 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
     async def _watch_poll_interval(self) -> None:
         while not self.is_closed:
             since, member = self._busy_since, self.runtime.subscriber.member
-            busy_s = 0 if since is None or member is None else self._now() - since
+            busy_s = (
+                0 if since is None or member is None else _poll_clock(self._coordinator) - since
+            )
             if member is None or busy_s < self._poll_interval_s:
                 await asyncio.sleep(max(self._poll_interval_s - busy_s, _SHORTEST_SLEEP_S))
                 continue
@@ -285,6 +280,14 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
             await self._has_returned.wait()
             self.runtime.committer.absence = None
             self.runtime.reader.joining.extend(self.runtime.cluster.deadline())
+
+
+def _poll_clock(coordinator: GroupCoordinator | None) -> float:
+    """Read the clock of the poll interval, which stops while the group waits for other members.
+
+    A `commit` has to wait during that time, and this member delays nobody.
+    """
+    return monotonic_s() - (0 if coordinator is None else coordinator.rejoining_s)
 
 
 def _release_fellow_members(driver: ConsumerDriver, has_deadline: bool) -> None:
