@@ -58,7 +58,6 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/consumer/consumer.py", rules.sizes, "Consumer", _SDK),
     ("clients/*/consumer/consumer.py", rules.sizes, "__init__", "it only lists the options"),
     ("minikafka/records/record.py", rules.sizes, "_decode", "a call costs as much as a field"),
-    ("clients/*/queue_consumer.py", rules.sizes, "QueueConsumer", "it inherits ShareConsumer's"),
     ("minikafka/cli/commands/consume/printing.py", rules.imports, "decoding", _OPTIONAL),
     ("minikafka/cli/commands/produce/command.py", rules.imports, "encoding", _OPTIONAL),
     ("minikafka/cli/connecting/schema_registry.py", rules.imports, "Schema", _OPTIONAL),
@@ -114,8 +113,6 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/cli/commands/registry/starting.py", rules.imports, "inside", _OPTIONAL),
     ("minikafka/registry/api/server.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/registry/api/server.py", rules.supervised, "threads", "the parsers would block"),
-    ("minikafka/testing/cluster.py", rules.sizes, "Cluster", _SDK),
-    ("clients/*/client_channel.py", rules.sizes, "ClientChannel", "it inherits those of Channel"),
     ("minikafka/scripts/admin.py", rules.sizes, "ScriptAdmin", "it inherits those of Admin"),
     ("minikafka/operations/schema_codecs/*", rules.imports, "inside", _OPTIONAL),
     ("clients/*/schema_registry/protobuf_files.py", rules.imports, "import_module", _OPTIONAL),
@@ -145,7 +142,6 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/testing/http_api.py", rules.repeatable, "time.", "clients send in real time"),
     ("minikafka/testing/client_loop.py", rules.supervised, "threads", "a loop beside the test's"),
     ("minikafka/testing/client_hooks.py", rules.supervised, "threads", "a hook may block"),
-    ("minikafka/testing/client_*.py", rules.sizes, "methods", "they inherit the SDK's"),
     ("tests/testing/test_clients.py", rules.sizes, "Topics", "it inherits those of Admin"),
     ("minikafka/testing/client_types.py", rules.supervised, "futures", "they wait for that loop"),
     ("minikafka/testing/other_tools.py", rules.imports, "import_module", "past their patches"),
@@ -207,8 +203,6 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/preallocation.py", rules.imports, "ctypes", "once a log is large"),
     ("minikafka/runtime/page_cache.py", rules.imports, "inside", _NOT_AT_START),
     ("minikafka/*disk.py", rules.sizes, "Disk has", "it implements all of Disk"),
-    ("tests/*", rules.sizes, "Disk has", "it inherits all of Disk"),
-    ("minikafka/sim/mount.py", rules.sizes, "Mount", "it implements all of Disk"),
     ("minikafka/runtime/late_imports.py", rules.imports, "import_module", "what it is for"),
     ("minikafka/server/security/node.py", rules.imports, "NodeSasl", _OPTIONAL),
     ("minikafka/server/security/sasl/node*.py", rules.imports, "", _OPTIONAL),
@@ -303,6 +297,7 @@ def test_the_areas_cover_all_tests(pytestconfig: pytest.Config) -> None:
 
 def test_every_excuse_is_still_needed(found: dict[str, list[tuple[Rule, Offence]]]) -> None:
     """An excuse for something that is no longer there would cover the next mistake."""
+    unneeded = []
     for pattern, rule, part, reason in EXCUSED:
         assert reason
         needed = any(
@@ -311,7 +306,9 @@ def test_every_excuse_is_still_needed(found: dict[str, list[tuple[Rule, Offence]
             if fnmatch(path, pattern)
             for broken, (_, text) in whole
         )
-        assert needed, f"{pattern} no longer needs to be excused from {rule.__name__} {part}"
+        if not needed:
+            unneeded.append(f"{pattern} no longer needs to be excused from {rule.__name__} {part}")
+    assert not unneeded, "\n".join(unneeded)
 
 
 PLANTED = {
@@ -402,6 +399,11 @@ def alone(path: str, source: str) -> Module:
 @pytest.mark.parametrize("what", PLANTED)
 def test_the_rules_find_what_was_planted(what: str) -> None:
     assert offences(alone("minikafka/server/log/planted.py", PLANTED[what])) != []
+
+
+def test_private_methods_do_not_count_toward_the_limit() -> None:
+    source = PLANTED["a class of 26 methods"].replace("def f0", "def _f0")
+    assert offences(alone("minikafka/server/log/planted.py", source)) == []
 
 
 @pytest.mark.parametrize("what", PLANTED_IN_TWO)

@@ -188,9 +188,11 @@ def sizes(module: Module) -> Iterator[Offence]:
             if lines > FUNCTION_LINES_MAX:
                 yield Offence(node.lineno, f"{node.name} has {lines} lines, {FUNCTION_LINES_MAX=}")
         elif isinstance(node, ast.ClassDef):
-            methods = len(module.project.methods(f"{_dotted(module.path)}.{node.name}"))
-            if methods > CLASS_METHODS_MAX:
-                what = f"{node.name} has {methods} methods, {CLASS_METHODS_MAX=}"
+            # Counting private methods would reward splitting a class whose state stays shared.
+            methods = module.project.methods(f"{_dotted(module.path)}.{node.name}")
+            public = sum(not name.startswith("_") for name in methods)
+            if public > CLASS_METHODS_MAX:
+                what = f"{node.name} has {public} public methods, {CLASS_METHODS_MAX=}"
                 yield Offence(node.lineno, what)
 
 
