@@ -18,7 +18,7 @@ Decompression never produces more than `limit_bytes` of output, whatever size th
 """
 
 import zlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from enum import IntEnum
 from struct import Struct
@@ -62,6 +62,8 @@ _GZIP_MAGIC = b"\x1f\x8b\x08"
 _GZIP_CHUNK_BYTES = 4096
 _GZIP_PART_BYTES = 16 << 20
 """zlib copies the output of each call, so one call would need twice the limit to exceed it."""
+PIECE_BYTES = 256 << 10
+"""The most that `decompress_in_pieces` inflates at a time, which takes about a millisecond."""
 
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEADER = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
@@ -124,7 +126,7 @@ def decompress(codec: int, data: Buffer, limit_bytes: int) -> bytes:
                 raise DecompressionLimitError(limit_bytes)
             return bytes(data)
         case Codec.GZIP:
-            return _decompress_gzip(data, limit_bytes)
+            return b"".join(_gzip_parts(data, limit_bytes, _GZIP_PART_BYTES))
         case Codec.SNAPPY:
             return _decompress_snappy(data, limit_bytes)
         case Codec.LZ4:
@@ -135,8 +137,18 @@ def decompress(codec: int, data: Buffer, limit_bytes: int) -> bytes:
             raise CorruptRecordError(f"unknown compression codec id {codec}")
 
 
-def _decompress_gzip(data: Buffer, limit_bytes: int) -> bytes:
-    parts: list[bytes] = []
+def decompress_in_pieces(codec: int, data: Buffer, limit_bytes: int) -> Iterator[bytes]:
+    """Yield the result of `decompress` in pieces, and raise its errors where they occur.
+
+    Only gzip, the slowest codec, has several pieces, because cramjam cannot pause.
+    """
+    if codec == Codec.GZIP:
+        yield from _gzip_parts(data, limit_bytes, PIECE_BYTES)
+    else:
+        yield decompress(codec, data, limit_bytes)
+
+
+def _gzip_parts(data: Buffer, limit_bytes: int, part_bytes: int) -> Iterator[bytes]:
     remaining_bytes = limit_bytes
     view, at, chunk_bytes = memoryview(data), 0, len(data)
     member = zlib.decompressobj(_GZIP_WINDOW_BITS)
@@ -144,18 +156,18 @@ def _decompress_gzip(data: Buffer, limit_bytes: int) -> bytes:
         chunk = view[at : at + chunk_bytes]
         try:
             # Requesting one extra byte distinguishes reaching the limit from exceeding it.
-            part = member.decompress(chunk, min(remaining_bytes + 1, _GZIP_PART_BYTES))
+            part = member.decompress(chunk, min(remaining_bytes + 1, part_bytes))
         except zlib.error as error:
             raise CorruptRecordError(f"gzip: {error}") from error
         remaining_bytes -= len(part)
         if remaining_bytes < 0:
             raise DecompressionLimitError(limit_bytes)
-        parts.append(part)
+        yield part
         at += len(chunk) - len(member.unused_data if member.eof else member.unconsumed_tail)
-        chunk_bytes = min(chunk_bytes, _GZIP_PART_BYTES // 16)  # zlib also copies what it leaves.
+        chunk_bytes = min(chunk_bytes, part_bytes // 16)  # zlib also copies what it leaves.
         if member.eof:
             if view[at : at + len(_GZIP_MAGIC)] != _GZIP_MAGIC:
-                return b"".join(parts)
+                return
             # zlib copies the input that follows a member, which would take quadratic time.
             member, chunk_bytes = zlib.decompressobj(_GZIP_WINDOW_BITS), _GZIP_CHUNK_BYTES
     raise CorruptRecordError("gzip: the compressed data is truncated")

@@ -10,6 +10,7 @@ from unit.log.compacting import clean, end_transaction, put, rows, shape, texts
 from unit.log.making import NOW_MS, append, open_log, record_at, stored
 from unit.records.raw import batch, gzip, gzipped, record, varint
 
+from minikafka.records import compression
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.records.limits import BatchLimits
@@ -174,3 +175,47 @@ async def test_largest_timestamp_is_found_in_the_middle_of_a_batch(log, codec):
     records = [(NOW_MS + delta, b"k", b"v", [("a", b"b")]) for delta in (1, 9, 9, -3)]
     store(log, build_batch(records, codec=codec))
     assert record_at(log, None)[:2] == record_at(log, NOW_MS + 2)[:2] == (1, NOW_MS + 9)
+
+
+def search_in_steps(log, timestamp):
+    """Return the offset that a lookup finds, and how often it could have paused."""
+    steps, pause_count = log.reader.search_by_time(timestamp), 0
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            return end.value.offset, pause_count
+        pause_count += 1
+
+
+async def test_lookup_stops_inflating_at_the_record_that_it_finds(log):
+    store(log, huge_value())
+    with memory_below(4):
+        offset, pause_count = search_in_steps(log, NOW_MS)
+    assert offset == 0
+    assert pause_count < 20
+
+
+async def test_lookup_skips_a_large_gzip_record_in_small_steps(log):
+    records = [(NOW_MS, b"k", bytes(20 << 20), []), (NOW_MS + 1, b"k", b"v", [])]
+    store(log, build_batch(records, codec=Codec.GZIP))
+    with memory_below(2):
+        offset, pause_count = search_in_steps(log, NOW_MS + 1)
+    assert offset == 1
+    assert pause_count >= 80
+
+
+@pytest.mark.parametrize("codec", list(Codec))
+async def test_lookup_pauses_between_many_small_records(log, codec):
+    store(log, build_batch([(NOW_MS + n, b"k", b"", []) for n in range(10_000)], codec=codec))
+    offset, pause_count = search_in_steps(log, NOW_MS + 9999)
+    assert offset == 9999
+    assert pause_count >= 19
+
+
+@pytest.mark.parametrize("piece_bytes", [16, 17, 50])
+async def test_records_may_span_pieces_anywhere(log, monkeypatch, piece_bytes):
+    monkeypatch.setattr(compression, "PIECE_BYTES", piece_bytes)
+    records = [(NOW_MS + (n << 30), None, bytes(n), []) for n in range(70)]
+    store(log, build_batch(records, codec=Codec.GZIP))
+    assert [record_at(log, each[0]).offset for each in records] == list(range(70))

@@ -5,17 +5,22 @@ but ListOffsets needs the offset of the exact record. A lookup raises `Oversized
 has to read a compressed record of more than `max_record_bytes`. As in Kafka, it does not read the
 records after the one that it finds.
 
-If a compressed batch is invalid or exceeds `PRODUCED_LIMITS`, a lookup returns its first offset. A
-consumer that starts there may read some records that are too old, but it skips none.
+If a compressed batch turns out to be invalid or to exceed `PRODUCED_LIMITS` before the record is
+found, a lookup returns its first offset. A consumer that starts there may read some records that
+are too old, but it skips none.
 """
 
 from collections.abc import Iterator
 from typing import NamedTuple
 
 from minikafka.records.batch import HEADER_BYTES, BatchHeader, has_valid_crc
-from minikafka.records.errors import CorruptRecordError, OversizedRecordError
+from minikafka.records.compression import PIECE_BYTES, decompress_in_pieces
+from minikafka.records.errors import (
+    CorruptRecordError,
+    DecompressionLimitError,
+    OversizedRecordError,
+)
 from minikafka.records.limits import PRODUCED_LIMITS
-from minikafka.records.record import expand
 from minikafka.records.varint import MalformedRecordError, int64, read_varint, read_varlong
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError
@@ -31,6 +36,10 @@ from minikafka.server.log.segments.segment import Segment
 _SEARCH_STEP_BYTES = 8192
 """A search usually ends within the distance between two index entries."""
 _RECORDS_PER_STEP = 500
+_RECORD_START_BYTES = 21
+"""The maximum size of a record's length, attributes, timestamp delta and offset delta."""
+_HELD_BYTES = 8 * PIECE_BYTES
+"""A lookup does not pause with more decompressed data, because many lookups can be paused."""
 
 
 class RecordPosition(NamedTuple):
@@ -122,12 +131,11 @@ def _search_batch(
         raise segment.corrupt(NoBatchError(position, reason))
     epoch = header.partition_leader_epoch
     try:
-        for index, (offset, stamp) in enumerate(_stamps(batch, header, max_record_bytes), 1):
-            if stamp >= timestamp and offset >= start_offset:
-                return RecordPosition(offset, stamp, epoch)
-            # Paused lookups would each hold their decompressed data.
-            if not index % _RECORDS_PER_STEP and not header.codec:
+        for record in _stamps(batch, header, max_record_bytes):
+            if record is None:
                 yield
+            elif record[1] >= timestamp and record[0] >= start_offset:
+                return RecordPosition(*record, epoch)
     except CorruptRecordError:
         if not header.codec:
             raise
@@ -136,19 +144,29 @@ def _search_batch(
     return None
 
 
-def _stamps(batch: bytes, header: BatchHeader, max_record_bytes: int) -> Iterator[tuple[int, int]]:
-    """Yield the offset and the timestamp of each record, and skip its key, value and headers."""
-    data, at = batch, HEADER_BYTES
-    if header.codec and header.record_count:
-        data, at = expand(memoryview(batch), header, PRODUCED_LIMITS), 0
+def _stamps(
+    batch: bytes, header: BatchHeader, max_record_bytes: int
+) -> Iterator[tuple[int, int] | None]:
+    """Yield the offset and the timestamp of each record, and None where the lookup may pause.
+
+    Keys, values and headers are skipped, and only the current piece of decompressed data is kept.
+    """
+    data, at = (b"", 0) if header.codec else (batch, HEADER_BYTES)
+    pieces = _decompressed(batch, header)
     try:
-        for _ in range(header.record_count):
+        for index in range(1, header.record_count + 1):
+            while (
+                len(data) - at < _RECORD_START_BYTES and (piece := next(pieces, None)) is not None
+            ):
+                data, at = data[at:] + piece, max(0, at - len(data))
+                if len(data) <= _HELD_BYTES:
+                    yield None
             length, start = read_varint(data, at)
             if header.codec and length > max_record_bytes:
                 raise OversizedRecordError(max_record_bytes)
             time_delta, at = read_varlong(data, start + 1)
             offset_delta, at = read_varint(data, at)
-            if not at < start + length <= len(data):
+            if at >= start + length or (start + length > len(data) and not header.codec):
                 raise MalformedRecordError("a record has an invalid length")
             if header.codec and not 0 <= offset_delta <= header.last_offset_delta:
                 raise MalformedRecordError("the offset of a record is outside its batch")
@@ -157,5 +175,16 @@ def _stamps(batch: bytes, header: BatchHeader, max_record_bytes: int) -> Iterato
                 header.base_offset + offset_delta,
                 header.max_timestamp if header.timestamp_type else stamp,
             )
+            if not index % _RECORDS_PER_STEP and len(data) <= max(len(batch), _HELD_BYTES):
+                yield None
     except (MalformedRecordError, IndexError) as error:
         raise CorruptRecordError(f"malformed record: {error}") from error
+
+
+def _decompressed(batch: bytes, header: BatchHeader) -> Iterator[bytes]:
+    """Yield the body of a compressed batch in pieces, or nothing for an uncompressed batch."""
+    if header.codec:
+        if header.record_count > PRODUCED_LIMITS.records:
+            raise DecompressionLimitError(PRODUCED_LIMITS.records, "records")
+        body = memoryview(batch)[HEADER_BYTES:]
+        yield from decompress_in_pieces(header.codec, body, PRODUCED_LIMITS.bytes)
