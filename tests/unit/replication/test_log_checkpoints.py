@@ -319,3 +319,15 @@ async def test_topic_that_is_recreated_on_a_full_disk_does_not_look_lost():
     node.crash()
     assert KEY not in node.replicas.log_manager.absent
     assert node.saved() == NOTHING
+
+
+async def test_one_write_records_the_gaps_of_all_compacted_logs():
+    node, names = Node(), ["a", "b", "c"]
+    for name in [*names, "plain"]:
+        node.create(name, directories=node.directory_ids[:1])
+    for name in names:
+        node.configure(name, "cleanup.policy", "compact")
+    directory = node.replicas.log_manager.directory_of("a", 0)
+    await directory.checkpoints.record_gaps(directory.logs["a", 0])
+    saved = decode_offsets(node.disk.read_bytes(f"{node.paths[0]}/{CLEANER_OFFSETS}"))
+    assert saved == {(name, 0): 0 for name in names}

@@ -214,9 +214,13 @@ class DirectoryCheckpoints:
         """Record durably that `log` may have offset gaps, so that recovery accepts them.
 
         Call this before compacting the log, or before replicating from a leader that has compacted
-        it.
+        it. The write also covers the other logs with a `compact` policy, in which recovery accepts
+        gaps anyway, because one write for each of them would take quadratic time.
         """
         if (log.topic, log.partition) not in self._cleaner.durable:
+            for key, other in self._logs.items():
+                if "compact" in other.settings.cleanup_policy:
+                    self.assume_gaps(key)
             await self.record_compaction(log, self.first_dirty(log))
         log.may_have_gaps = True
 

@@ -159,9 +159,6 @@ class LogCleaner:
                 next_scan_ms = now_ms + self.settings.log_cleaner_backoff_ms
             if not (due := await self._find_due(partitions)):
                 return
-            for _, log, directory, _ in due:
-                if directory.holds(log):  # The first log's `record_gaps` then writes them all.
-                    directory.checkpoints.assume_gaps((log.topic, log.partition))
             partitions = [each.partition for each in due]
             for partition in partitions:
                 pace = self._new_pace()
