@@ -50,7 +50,7 @@ class Instruction(NamedTuple):
 class Automaton:
     """The automaton for a syntax tree. Its states are computed when a text first reaches them."""
 
-    __slots__ = ("_cached_size", "_program", "_roles", "_start", "_states", "_steps")
+    __slots__ = ("_cached_max", "_cached_size", "_program", "_roles", "_start", "_states", "_steps")
 
     def __init__(self, tree: Node, program_max: int, pattern: str = "") -> None:
         """Compile `tree`. Raises `PatternError`, which quotes `pattern`, if that takes more than
@@ -64,6 +64,20 @@ class Automaton:
         # Equal states share one object, so that a lookup need not compare their contents.
         self._states: dict[frozenset[int], frozenset[int]] = {}
         self._cached_size = 0
+        self._cached_max = CACHED_INSTRUCTIONS_MAX
+
+    def limit_cache(self, instruction_count: int) -> None:
+        """Keep the cache of states within this size, and within `CACHED_INSTRUCTIONS_MAX`."""
+        self._cached_max = min(instruction_count, CACHED_INSTRUCTIONS_MAX)
+        self._make_room(0)
+
+    def _make_room(self, size: int) -> None:
+        """Count an entry that is about to be cached, and clear the cache if it does not fit."""
+        self._cached_size += size
+        if self._cached_size > self._cached_max:
+            self._steps.clear()
+            self._states.clear()
+            self._cached_size = size
 
     def ends(self, text: str, conditions: list[int]) -> Iterator[int]:
         """Yield the length of each prefix of `text` that matches. `conditions` holds the bits of
@@ -108,11 +122,7 @@ class Automaton:
                 pending.extend(each for each in after if each not in seen)
                 seen.update(after)
         found = self._without_redundant(following)
-        self._cached_size += len(found) + 1
-        if self._cached_size > CACHED_INSTRUCTIONS_MAX:
-            self._steps.clear()
-            self._states.clear()
-            self._cached_size = len(found) + 1
+        self._make_room(len(found) + 1)
         found = self._steps[state, assertion, character] = self._states.setdefault(found, found)
         return found, len(seen)
 

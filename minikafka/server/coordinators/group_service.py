@@ -13,6 +13,7 @@ from minikafka.server.coordinators.runtime.interfaces import BrokerParts, Coordi
 if TYPE_CHECKING:
     from random import Random
 
+    from minikafka.regex.pattern import Pattern
     from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -23,12 +24,13 @@ def group_coordinators(
     """Create the component that runs this broker's group coordinators. It loads no partition of
     `__consumer_offsets` until its `start` method is called.
     """
+    running_patterns: set[Pattern] = set()
 
     def make_shard() -> GroupCoordinatorShard:
         # Imported on first use, because it would add a tenth to the startup time (ADR 16).
         from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 
-        return GroupCoordinatorShard(settings, random, broker.image)
+        return GroupCoordinatorShard(settings, random, broker.image, running_patterns)
 
     return CoordinatorRuntime(
         CONSUMER_OFFSETS_TOPIC,

@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     )
     from minikafka.protocol.messages.sync_group import SyncGroupRequest
     from minikafka.protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
+    from minikafka.regex.pattern import Pattern
     from minikafka.server.coordinators.group.classic.member import Client
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.settings.broker import BrokerSettings
@@ -63,8 +64,15 @@ class GroupCoordinatorShard:
     schemas = GROUP
     has_sessions = True
 
-    def __init__(self, settings: BrokerSettings, random: Random, image: MetadataImage) -> None:
-        self.state = GroupsState(settings, random, image)
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        random: Random,
+        image: MetadataImage,
+        running_patterns: set[Pattern] | None = None,
+    ) -> None:
+        running = set() if running_patterns is None else running_patterns
+        self.state = GroupsState(settings, random, image, running)
 
     # -- the log ----------------------------------------------------------------------------------
 

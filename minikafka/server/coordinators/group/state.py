@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
+    from minikafka.regex.pattern import Pattern
     from minikafka.server.coordinators.group.classic.member import Member
     from minikafka.server.coordinators.group.consumer.pattern_search import PatternSearch
     from minikafka.server.coordinators.group.modern.group import ModernGroup
@@ -70,6 +71,7 @@ class GroupsState:
         "offsets",
         "pending_offsets",
         "random",
+        "running_patterns",
         "searches",
         "settings",
         "task_offsets",
@@ -78,7 +80,13 @@ class GroupsState:
         "topics",
     )
 
-    def __init__(self, settings: BrokerSettings, random: Random, image: MetadataImage) -> None:
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        random: Random,
+        image: MetadataImage,
+        running_patterns: set[Pattern],
+    ) -> None:
         self.settings = settings
         self.random = random
         self.configs = GroupConfigs(settings, image)
@@ -95,6 +103,8 @@ class GroupsState:
         """Each consumer group's latest search for topics that match its patterns. The search may
         still be running.
         """
+        self.running_patterns = running_patterns
+        """The patterns that are being matched. All partitions on a broker share this set."""
         self.assignments: dict[str, PendingAssignment] = {}
         """The paused target assignments, by group id."""
         self.groups: dict[str, ClassicGroup] = {}

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 
 _PIECE_INSTRUCTIONS = 5_000
 """The number of regular expression instructions to run per step, which takes about 2 ms."""
+_SHARED_CACHE_INSTRUCTIONS = 1 << 19
+"""The cache size that a broker's running searches share equally. It takes 10 to 35 MB."""
 
 
 class PatternSearch:
@@ -21,6 +23,7 @@ class PatternSearch:
 
     Only topics that the client `caller` may describe are included. `names_version` is the version
     of the cluster's topic list when the search started, and `wall_ms` is the start time.
+    `running` holds the current pattern of each search that is running on this broker.
     """
 
     __slots__ = ("_pieces", "caller", "found", "must_repeat", "names_version", "wall_ms")
@@ -32,6 +35,7 @@ class PatternSearch:
         caller: Caller,
         names_version: int,
         wall_ms: int,
+        running: set[Pattern],
     ) -> None:
         self.found: dict[str, list[str]] = {}
         """The topics of each finished pattern, until the coordinator takes them to store them."""
@@ -39,7 +43,8 @@ class PatternSearch:
         self.caller = caller
         self.names_version = names_version
         self.wall_ms = wall_ms
-        self._pieces = self._match_all(patterns, names)
+        # The generator does not refer to this object, so an abandoned search is freed at once.
+        self._pieces = _match_all(patterns, names, caller, self.found, running)
 
     def advance(self) -> bool:
         """Match the next few topic names against the group's regular expressions, and return
@@ -52,14 +57,24 @@ class PatternSearch:
                 return False
         return True
 
-    def _match_all(
-        self, patterns: Collection[str], names: Sequence[str]
-    ) -> Generator[int, None, None]:
-        for pattern in patterns:
-            compiled, topics = Pattern(pattern), []
+
+def _match_all(
+    patterns: Collection[str],
+    names: Sequence[str],
+    caller: Caller,
+    found: dict[str, list[str]],
+    running: set[Pattern],
+) -> Generator[int, None, None]:
+    for pattern in patterns:
+        compiled, topics = Pattern(pattern), []
+        running.add(compiled)
+        try:
             for name in names:
+                compiled.limit_cache(_SHARED_CACHE_INSTRUCTIONS // len(running))
                 is_match = yield from compiled.match_in_pieces(name)
-                if is_match and self.caller.may(Permission.DESCRIBE_TOPIC, name):
+                if is_match and caller.may(Permission.DESCRIBE_TOPIC, name):
                     topics.append(name)
                 yield len(name)
-            self.found[pattern] = topics
+        finally:
+            running.remove(compiled)
+        found[pattern] = topics

@@ -55,7 +55,9 @@ def search_if_due(
             return
     used = group.used_patterns()
     names = sorted(state.topics.names())
-    search = PatternSearch(sorted(used), names, caller, state.topics.names_version, now.wall_ms)
+    search = PatternSearch(
+        sorted(used), names, caller, state.topics.names_version, now.wall_ms, state.running_patterns
+    )
     state.searches[group.group_id] = search
     _schedule_next_piece(state, group.group_id, now)
 
@@ -78,7 +80,8 @@ def continue_search(
         _schedule_next_piece(state, group_id, now)
         if sum(map(len, search.found.values())) < _STORED_NAMES_PER_STEP:
             return
-    found, search.found = search.found, {}
+    found = dict(search.found)
+    search.found.clear()
     draft = GroupDraft(group, decision)
     used = group.used_patterns()
     has_other_topics = False
