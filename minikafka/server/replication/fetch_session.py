@@ -265,7 +265,8 @@ class FetchSessionCache:
     def _evict(self, partition_count: int | None, privileged: bool, now_ms: int) -> bool:
         """Evict sessions with that many partitions, or one session for None, if that is possible.
 
-        Any client may evict an abandoned session. A follower may also evict a consumer's.
+        Any client may evict an abandoned session, and a follower may also evict a consumer's.
+        A consumer that needs partitions only disregards the abandoned session of a follower.
         """
         victims, missing = [], 1 if partition_count is None else partition_count
         for session in self._by_id.values():
@@ -273,7 +274,8 @@ class FetchSessionCache:
             if missing <= 0 or not (is_abandoned or privileged):
                 break
             if is_abandoned or not session.privileged:
-                victims.append(session.session_id)
+                if privileged or not session.privileged or partition_count is None:
+                    victims.append(session.session_id)
                 missing -= 1 if partition_count is None else session.counted_partitions
         if missing > 0:
             return False

@@ -176,6 +176,15 @@ def test_followers_evict_consumers_and_are_never_evicted(clients: Clients) -> No
     assert clients.fetch([1], follower, replica_id=2) is follower
 
 
+def test_idle_follower_is_neither_evicted_by_consumers_nor_in_their_way(clients: Clients) -> None:
+    follower, later_ms = clients.fetch(range(90), replica_id=2), IDLE_EVICTION_MS + 1
+    consumer = clients.fetch(range(100), now_ms=later_ms)
+    assert not clients.fetch([0], now_ms=later_ms).session_id
+    assert list(clients.sessions) == [follower, consumer]
+    successor = clients.fetch(range(90), replica_id=2, now_ms=later_ms)
+    assert list(clients.sessions) == [successor]
+
+
 def test_session_does_not_keep_an_impossibly_long_name(clients: Clients) -> None:
     assert not clients.fetch([0], topic="x" * 250).session_id
     session = clients.fetch([0], topic="x" * 249)
