@@ -27,9 +27,7 @@ OffsetCommit versions before v5.
 NO_EXPIRY = -1
 
 
-def group_metadata(
-    group: ClassicGroup, assignments: Mapping[str, bytes], *, has_leader: bool = True
-) -> CoordinatorRecord:
+def group_metadata(group: ClassicGroup, assignments: Mapping[str, bytes]) -> CoordinatorRecord:
     """Build the `__consumer_offsets` record that stores a classic group with its members and their
     assignments.
     """
@@ -39,7 +37,7 @@ def group_metadata(
             protocol_type=group.protocol_type or "",
             generation=group.generation,
             protocol=group.protocol,
-            leader=group.leader if has_leader else None,
+            leader=group.leader,
             current_state_timestamp=group.timestamp,
             members=[
                 MemberMetadata(

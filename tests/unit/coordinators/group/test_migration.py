@@ -10,6 +10,7 @@ from minikafka.protocol.codec import encode
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_protocol_assignment import ConsumerProtocolAssignment
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from minikafka.server.coordinators.group.modern import target_assignment
 
 REBALANCE, ILLEGAL = ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION
 UNKNOWN, NOT_FOUND = ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND
@@ -176,6 +177,90 @@ def test_static_member_can_return_with_the_classic_protocol(bench: Any) -> None:
     assert not back.sync().error_code
     assert (back.partitions, old.beat()) == (new.partitions, 0)
     assert kind(bench) == ("classic", "Stable")
+    # The new leader is the one that will notice added partitions, so it must know of its role.
+    assert (back.joined.leader, back.joined.skip_assignment) == (back.member_id, True)
+    assert len(back.joined.members) == 2
+    bench.restart()
+    assert (back.join(), old.beat()) == (None, REBALANCE)
+
+
+def return_as_classic(bench: Bench) -> tuple[str, str]:
+    """Let the static member return with the classic protocol, and return the group's kind."""
+    ClassicMember(bench, instance_id="i").join()
+    return kind(bench)
+
+
+@pytest.mark.parametrize("reloads", [False, True])
+@pytest.mark.parametrize("leaves_first", [False, True])
+def test_downgrade_rebalances_the_partitions_of_a_member_that_left(
+    bench: Any, leaves_first: bool, reloads: bool
+) -> None:
+    """In KAFKA-20273, the group became stable with half of its partitions."""
+    static, other = ConsumerMember(bench, "s", instance_id="i"), ConsumerMember(bench, "o")
+    settle(static, other)
+    steps = [(static, -2), (other, -1)]
+    for member, epoch in steps if leaves_first else reversed(steps):
+        member.beat(member_epoch=epoch)
+    if reloads:
+        bench.restart()
+    assert return_as_classic(bench) == ("classic", "PreparingRebalance")
+
+
+def test_downgrade_rebalances_if_the_absent_member_has_a_new_target(bench: Any) -> None:
+    old, static = stable_classic(bench), ConsumerMember(bench, "s", instance_id="i")
+    static.beat()
+    static.beat(member_epoch=-2)
+    follow(bench, [], [old])
+    assert (old.partitions, static.partitions) == ([0, 1], [])
+    assert return_as_classic(bench) == ("classic", "PreparingRebalance")
+
+
+@pytest.mark.parametrize("change", ["created", "recreated"])
+def test_downgrade_rebalances_if_a_topic_changed_unnoticed(bench: Any, change: str) -> None:
+    if change == "created":
+        bench.remove_topic("t")
+    static = ConsumerMember(bench, "s", instance_id="i")
+    settle(static)
+    static.beat(member_epoch=-2)
+    if change == "recreated":
+        bench.remove_topic("t")
+    bench.wait(1)
+    bench.add_topic("t", 6)
+    assert return_as_classic(bench) == ("classic", "PreparingRebalance")
+
+
+@pytest.mark.parametrize("pause_ms", range(0, 30, 3))
+@pytest.mark.parametrize("is_static", [False, True])
+def test_downgrade_during_a_paused_assignment_rebalances(
+    bench: Any, monkeypatch: pytest.MonkeyPatch, is_static: bool, pause_ms: int
+) -> None:
+    old, new = stable_classic(bench), ConsumerMember(bench, "n", instance_id="i")
+    other = ConsumerMember(bench, "o")
+    follow(bench, [new, other], [old])
+    monkeypatch.setattr(target_assignment, "HEARTBEAT_EFFORT", 1)
+    monkeypatch.setattr(target_assignment, "STEP_EFFORT", 1)
+    other.beat(member_epoch=-1)
+    new.beat()
+    assert kind(bench) == ("consumer", "Assigning")
+    bench.wait(pause_ms)
+    new.beat(member_epoch=-2 if is_static else -1)
+    if is_static:
+        return_as_classic(bench)
+    bench.wait(500)
+    assert kind(bench) == ("classic", "PreparingRebalance")
+    bench.restart()
+    assert kind(bench) == ("classic", "PreparingRebalance")
+
+
+def test_classic_members_get_new_partitions_if_the_group_may_not_be_downgraded() -> None:
+    bench = make_bench("upgrade")
+    old, new = stable_classic(bench, topics=["t", "later"]), ConsumerMember(bench, "n")
+    follow(bench, [new], [old])
+    new.beat(member_epoch=-1)
+    follow(bench, [], [old])
+    bench.add_topic("later", 2)
+    follow(bench, [], [old])
+    assert old.owned == {"t": [0, 1, 2, 3], "later": [0, 1]}
 
 
 def test_static_member_returning_with_other_topics_causes_a_rebalance(bench: Any) -> None:

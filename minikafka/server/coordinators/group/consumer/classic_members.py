@@ -30,6 +30,7 @@ from minikafka.server.coordinators.group.modern import static_members, target_as
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.server.coordinators.group.modern.member import MemberState
 from minikafka.server.coordinators.group.modern.membership import (
+    have_topics_changed,
     require_capacity,
     schedule_rebalance_timeout,
     target_of,
@@ -178,7 +179,8 @@ def _must_join_again(
     """
     if member.assignment.epoch < group.assignment_epoch:
         return True
-    if target_assignment.is_due(state, group, now):
+    # No classic member leads a consumer group, so none of them watches the topics for it.
+    if target_assignment.is_due(state, group, now) or have_topics_changed(state, group):
         return True
     if member.assignment.state is not MemberState.UNRELEASED_PARTITIONS:
         return member.assignment.state is MemberState.UNREVOKED_PARTITIONS

@@ -38,6 +38,7 @@ from minikafka.server.coordinators.group.modern import static_members
 from minikafka.server.coordinators.group.modern.group import FIRST_EPOCH
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.server.coordinators.group.modern.member import CurrentAssignment
+from minikafka.server.coordinators.group.modern.membership import have_topics_changed
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -180,7 +181,7 @@ def remove_members(
     if not is_downgrade(state, group, member_ids):
         membership.remove_members(state, draft, member_ids)
         return
-    downgrade(state, group, member_ids, decision, now, rebalances=True)
+    _downgrade(state, group, member_ids, None, decision, now)
 
 
 def is_downgrade(
@@ -200,19 +201,18 @@ def is_downgrade(
     )
 
 
-def downgrade(
+def _downgrade(
     state: GroupsState,
     group: ConsumerGroup,
     leaving: Collection[str],
+    leader: str | None,
     decision: Decision,
     now: CurrentTime,
-    *,
-    rebalances: bool,
 ) -> ClassicGroup:
     """Convert a consumer group to a classic group that has the remaining classic members.
 
-    The group's record has no field for its state. A group that `rebalances` is therefore stored
-    without a leader, which tells the next coordinator that the assignment is incomplete.
+    With a `leader` the group is stable, and otherwise it rebalances. The group's record has no
+    field for its state, so the missing leader also tells the next coordinator to rebalance.
     """
     classic = ClassicGroup(group.group_id, now.wall_ms)
     for member in group.members.values():
@@ -237,15 +237,15 @@ def downgrade(
         )
         classic.add(made, CONSUMER_PROTOCOL_TYPE)
         state.extend_session(classic, made, now.monotonic_ms)
-    classic.generation = group.epoch
+    classic.generation, classic.leader = group.epoch, leader
     classic.protocol = classic.select_protocol()
     classic.enter(GroupState.STABLE, now.wall_ms)
     classic.update_subscribed_topics()
     decision.records.extend(group.tombstones())
     assignments = {each.member_id: each.assignment for each in classic.members.values()}
-    decision.records.append(records.group_metadata(classic, assignments, has_leader=not rebalances))
+    decision.records.append(records.group_metadata(classic, assignments))
     state.groups[group.group_id] = classic
-    if rebalances:
+    if leader is None:
         rebalance.prepare(state, classic, decision, now)
     return classic
 
@@ -263,21 +263,40 @@ def replace_last_consumer_member(
     that caused the conversion.
 
     This happens when the group's last member with the consumer protocol is static and restarts with
-    the classic protocol. If that member's topics are unchanged and the other members are stable,
-    all members keep their partitions. Otherwise all members must rejoin. As in Kafka, the restarted
-    member then gets generation 0, which forces it to rejoin too.
+    the classic protocol. If its topics are unchanged and the assignment is complete, all members
+    keep their partitions. Otherwise all members must rejoin. As in Kafka, the restarted member then
+    gets generation 0, which forces it to rejoin too.
     """
-    kept = group.subscribed_topics(old) == frozenset(metadata.subscribed_topic_names)
-    settled = all(each is old or each.has_reached(group.epoch) for each in group.members.values())
+    has_same_topics = group.subscribed_topics(old) == frozenset(metadata.subscribed_topic_names)
+    rebalances = not (has_same_topics and _is_assignment_complete(state, group, old))
     changed = GroupDraft(group, Decision())
     static_members.replace(changed, old, member_id)
     changed.set_metadata(member_id, metadata)
     decision.records.extend(group.member_tombstones(old.member_id))
-    classic = downgrade(state, changed.group, (), decision, now, rebalances=not (kept and settled))
-    member = classic.members[member_id]
-    if kept and settled:
-        leads = classic.leader == member_id
-        return rebalance.join_response(classic, member, skip_assignment=leads)
-    response = rebalance.join_response(classic, member)
-    response.generation_id, response.leader, response.members = 0, "", []
+    # Only a leader that knows of its role asks for a rebalance when a topic gets more partitions,
+    # and this response is the only one that can name a leader.
+    leader = None if rebalances else member_id
+    classic = _downgrade(state, changed.group, (), leader, decision, now)
+    response = rebalance.join_response(
+        classic, classic.members[member_id], skip_assignment=not rebalances
+    )
+    if rebalances:
+        response.generation_id, response.leader, response.members = 0, "", []
     return response
+
+
+def _is_assignment_complete(
+    state: GroupsState, group: ConsumerGroup, replaced: ConsumerMember
+) -> bool:
+    """Return whether the target assignment is up to date and every member has reached it.
+
+    A static member that has left has no epoch, so the `replaced` member is judged by its partitions
+    alone (KAFKA-20273).
+    """
+    if group.epoch > group.assignment_epoch or have_topics_changed(state, group):
+        return False
+    target = group.targets.get(replaced.member_id, {})
+    assigned = {(topic_id, index) for topic_id, indexes in target.items() for index in indexes}
+    return set(replaced.assignment.held()) == assigned and all(
+        member is replaced or member.has_reached(group.epoch) for member in group.members.values()
+    )
