@@ -16,7 +16,7 @@ from unit.coordinators.shards import (
     join,
 )
 
-from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from minikafka.protocol.messages.offset_commit import (
@@ -24,10 +24,16 @@ from minikafka.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
+from minikafka.protocol.records.group.consumer_group_metadata_key import ConsumerGroupMetadataKey
+from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
+from minikafka.protocol.records.share.share_snapshot_key import ShareSnapshotKey
+from minikafka.protocol.records.transaction.transaction_log_key import TransactionLogKey
+from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.coordinators.group.consumer.heartbeat import heartbeat
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.coordinators.runtime.partition_writer import build_batches
 
 Shard = CoordinatorContext[GroupCoordinatorShard]
 SUBSCRIPTION = b"\0\0\0\0\0\1\0\1t\xff\xff\xff\xff"
@@ -41,7 +47,7 @@ async def environment(tmp_path: Path) -> Any:
         group_consumer_min_session_timeout_ms="50",
         group_consumer_heartbeat_interval_ms="10",
         group_consumer_min_heartbeat_interval_ms="10",
-        offset_metadata_max_bytes="2000000",
+        offset_metadata_max_bytes="20000",
     )
     yield made
     made.log.close(clean=False)
@@ -107,10 +113,11 @@ async def test_unencodable_record_fails_only_its_own_request(environment: ShardE
 
 
 async def test_oversized_record_prevents_the_whole_append(
-    environment: ShardEnvironment,
+    environment: ShardEnvironment, caplog: pytest.LogCaptureFixture
 ) -> None:
     shard = environment.shard()
     commit(shard, 5, partitions=3)
+    environment.partition.rules.max_message_bytes = 10_000
     end_offset = environment.log.log_end_offset
     waiter = RecordingWaiter()
     request = OffsetCommitRequest(
@@ -122,7 +129,7 @@ async def test_oversized_record_prevents_the_whole_append(
                     OffsetCommitRequestPartition(
                         partition_index=index, committed_offset=6, committed_metadata="x" * length
                     )
-                    for index, length in enumerate((700_000, 700_000, 1_100_000))
+                    for index, length in enumerate((7_000, 7_000, 11_000))
                 ],
             )
         ],
@@ -131,6 +138,23 @@ async def test_oversized_record_prevents_the_whole_append(
     assert waiter.error is ErrorCode.UNKNOWN_SERVER_ERROR
     assert environment.log.log_end_offset == end_offset
     assert committed(fetch(shard)) == [5] * 3
+    (warning,) = caplog.messages
+    assert "A record of group g needs 11" in warning
+    assert "the limit is 10000. Raise max.message.bytes" in warning
+
+
+@pytest.mark.parametrize(
+    ("key", "owner"),
+    [
+        (GroupMetadataKey(group="g"), "group g"),
+        (ConsumerGroupMetadataKey(group_id="g"), "group g"),
+        (ShareSnapshotKey(group_id="g"), "group g"),
+        (TransactionLogKey(transactional_id="x"), "transactional id x"),
+    ],
+)
+def test_error_names_the_owner_of_an_oversized_record(key: Any, owner: str) -> None:
+    with pytest.raises(KafkaError, match=f"A record of {owner} needs"):
+        list(build_batches([CoordinatorRecord(key, None)], 0, codec=0, max_bytes=10))
 
 
 async def test_timed_out_member_is_removed_once_appends_succeed(

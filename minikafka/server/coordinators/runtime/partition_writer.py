@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.coordinator_records import encode_key, encode_value
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -40,16 +40,14 @@ def build_batches(
         value = None if record.value is None else encode_value(record.value, record.version)
         added = len(key) + len(value or b"") + _RECORD_OVERHEAD_BYTES
         if fields and size + added > max_bytes:
-            yield records[first:index], _build(fields, codec, max_bytes, producer)
+            yield _checked(records[first:index], _build(fields, codec, producer), max_bytes)
             fields, size, first = [], _BATCH_OVERHEAD_BYTES, index
         fields.append((wall_ms, key, value, ()))
         size += added
-    yield records[first:], _build(fields, codec, max_bytes, producer)
+    yield _checked(records[first:], _build(fields, codec, producer), max_bytes)
 
 
-def _build(
-    fields: list[RecordFields], codec: int, max_bytes: int, producer: tuple[int, int] | None
-) -> memoryview:
+def _build(fields: list[RecordFields], codec: int, producer: tuple[int, int] | None) -> memoryview:
     # Kafka sets the base sequence of these batches to 0, although it is never checked.
     producer_id, producer_epoch = producer or (NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
     batch = build_batch(
@@ -60,6 +58,23 @@ def _build(
         producer_epoch=producer_epoch,
         transactional=producer is not None,
     )
-    if len(batch) > max_bytes:
-        raise KafkaError(ErrorCode.MESSAGE_TOO_LARGE)
     return memoryview(bytearray(batch))
+
+
+def _checked(
+    records: Sequence[CoordinatorRecord], batch: memoryview, max_bytes: int
+) -> tuple[Sequence[CoordinatorRecord], memoryview]:
+    if len(batch) > max_bytes:
+        raise KafkaError(
+            ErrorCode.MESSAGE_TOO_LARGE,
+            f"A record of {_owner(records[0].key)} needs {len(batch)} bytes, but the limit is "
+            f"{max_bytes}. Raise max.message.bytes for this topic.",
+        )
+    return records, batch
+
+
+def _owner(key: Any) -> str:
+    """Name the group or the transactional id that a coordinator record belongs to."""
+    if hasattr(key, "transactional_id"):
+        return f"transactional id {key.transactional_id}"
+    return f"group {key.group_id if hasattr(key, 'group_id') else key.group}"
