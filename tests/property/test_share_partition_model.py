@@ -33,7 +33,8 @@ class Record:
 class Batches:
     """Some batches of a log, each represented as a range of offsets."""
 
-    def __init__(self, batches, aborted):
+    def __init__(self, batches, aborted, real):
+        self._real = real
         self._batches = batches
         self._aborted = aborted
         self.first_offset = batches[0].start
@@ -47,6 +48,10 @@ class Batches:
     def aborted(self, first, last):
         return [(n, n) for n in range(first, last + 1) if n in self._aborted]
 
+    def next_record(self, first, last):
+        end = self.end_of_batch(last) + 1
+        return next((n for n in range(first, end) if n in self._real), end)
+
 
 class World:
     """A share partition, its model, and the state that the coordinator has stored."""
@@ -57,7 +62,7 @@ class World:
         batches = list(map(range, borders, borders[1:]))
         self.log = [each for each in batches[:-1] if random.random() > 0.1] + batches[-1:]
         self.aborted = {n for each in self.log if random.random() < 0.15 for n in each}
-        self.real = {n for each in self.log for n in each} - self.aborted
+        self.real = {n for each in self.log for n in each if random.random() > 0.2} - self.aborted
         self.config = DeliveryConfig(LOCK_MS, random.randint(2, 6), WINDOW, True, True, "earliest")
         self.partition = SharePartition(0, 0)
         self.records = [Record() for _ in range(SIZE)]
@@ -75,11 +80,12 @@ class World:
         open_offsets = [n for n in sorted(self.real) if self._is_available(n)]
         start, end = self.partition.in_flight.start_offset, self.partition.in_flight.end_offset
         acquired = self.partition.acquire(
-            demand, Batches(readable, self.aborted), self.config, self.now_ms
+            demand, Batches(readable, self.aborted, self.real), self.config, self.now_ms
         )
         counts = {n: count for first, last, count in acquired for n in range(first, last + 1)}
         real = [n for n in counts if n in self.real]
         assert real == open_offsets[: len(real)], "the lowest first"
+        assert real or not counts, "markers and gaps never arrive alone"
         assert not demand.is_record_limit or len(counts) <= demand.max_records
         assert end - start < WINDOW or offset < end
         for n, count in counts.items():

@@ -25,7 +25,14 @@ from minikafka.sim.cluster.cluster import AVAILABLE
 from minikafka.sim.queues import scenario
 from minikafka.sim.queues.dead_letter_checker import NONE_LOST, TRUTHFUL
 from minikafka.sim.queues.parameters import FAULTS, NOT_ENABLED, READY
-from minikafka.sim.queues.queue_checker import GENUINE, LIMITED, NONE_SKIPPED, NOT_AGAIN, ONE_HOLDER
+from minikafka.sim.queues.queue_checker import (
+    GENUINE,
+    LIMITED,
+    NONE_SKIPPED,
+    NOT_AGAIN,
+    NOT_EMPTY,
+    ONE_HOLDER,
+)
 from minikafka.sim.queues.scenario import run_queues
 from minikafka.sim.queues.task_checker import ONCE_IN_A_PROCESS, ONE_ACTIVE
 from minikafka_client.share.runtime import ShareRuntime
@@ -196,6 +203,7 @@ MUTANTS = {
         reset_start_offset_at_each_load, NONE_SKIPPED, faults=("kill",)
     ),
     "snapshots pruned": mutant(prune_everything, AVAILABLE, faults=("clean stop",)),
+    "lone markers delivered": mutant(replace(LogBatches, "next_record", -1), NOT_EMPTY, faults=()),
     "aborted records delivered": mutant(replace(LogBatches, "aborted", ()), GENUINE, faults=()),
     "no dead letter at the delivery limit": mutant(
         archive_exhausted_records_directly, NONE_LOST, faults=()

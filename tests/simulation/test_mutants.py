@@ -34,6 +34,7 @@ FOUND_SOON = (
     "queues: added partitions begin at their end",
     "queues: latest applied at each load",
     "queues: aborted records delivered",
+    "queues: lone markers delivered",
     "queues: no dead letter at the delivery limit",
     "queues: dead letters not resumed by the next leader",
     "queues: dead letters not retried",

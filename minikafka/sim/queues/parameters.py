@@ -70,6 +70,7 @@ BRANCHES: Final = (
     "dead letter refused",
     "dead letter retried",
     "marker acknowledged as a gap",
+    "lone marker archived",
     "aborted record kept back",
     "unfinished record deleted",
     "part of a batch acquired",

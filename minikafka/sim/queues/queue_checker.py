@@ -25,6 +25,7 @@ NONE_SKIPPED: Final = "a record is delivered until it is accepted, archived or d
 NOT_AGAIN: Final = "no record is redelivered after its acceptance was confirmed"
 ONE_HOLDER: Final = "no two workers hold a record's lock"
 LIMITED: Final = "delivery counts increase and stay within the delivery limit"
+NOT_EMPTY: Final = "a worker never acquires only markers"
 GENUINE: Final = "workers receive the log's records, and only committed ones with read_committed"
 
 _EARLY_S: Final = 0.005
@@ -387,7 +388,8 @@ class QueueChecker:
         partition.passes[value.state_epoch] = partition.current
 
     def _check_finished(self, index: int, current: _Pass, offsets: list[int]) -> None:
-        aborted = self._partition(index).aborted if self._workload.read_committed else ()
+        partition = self._partition(index)
+        aborted = partition.aborted if self._workload.read_committed else ()
         for offset in offsets:
             count = current.deliveries[offset]
             if offset in current.settled:
@@ -398,6 +400,8 @@ class QueueChecker:
                 self._findings.reach("unfinished record deleted")
             elif offset in aborted:
                 self._findings.reach("aborted record kept back")
+            elif offset in partition.markers:
+                self._findings.reach("lone marker archived")
             else:
                 message = f"{JOBS}-{index}@{offset} is stored as finished after {count} deliveries"
                 self._findings.violate(NONE_SKIPPED, message)

@@ -22,6 +22,7 @@ from minikafka.server.replication.share.acknowledgements import AcknowledgeType
 from minikafka.sim.cluster.parameters import Random, between
 from minikafka.sim.queues.context import POISON, QueueContext
 from minikafka.sim.queues.parameters import GROUP, HEARTBEAT_S, JOBS
+from minikafka.sim.queues.queue_checker import NOT_EMPTY
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 
 _JOIN, _LEAVE = 0, -1
@@ -231,8 +232,11 @@ class Worker:
             for each in data.acquired_records
             for offset in range(each.first_offset, each.last_offset + 1)
         }
+        findings = self._context.cluster.findings
+        message = f"{self._name} acquired {list(acquired)} of partition {data.partition_index}"
+        findings.require(not acquired.keys().isdisjoint(values), NOT_EMPTY, message)
         if values and max(values) > max(acquired):
-            self._context.cluster.findings.reach("part of a batch acquired")
+            findings.reach("part of a batch acquired")
         for offset in sorted(acquired.keys() & values):
             self._context.queue.processed(data.partition_index, offset, values[offset])
         return acquired

@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 from harness.share_worker import ACCEPT, GAP, REJECT, RELEASE, RENEW, queue_scenario
 from harness.waiting import eventually
 
@@ -103,6 +104,24 @@ async def test_read_committed_group_gets_no_aborted_records(queue, world):
     assert offsets == [2, 3, 4, 5]  # Offsets 2 and 5 are transaction markers.
     assert await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])) == ErrorCode.NONE
     assert await queue.finished() == 6
+
+
+@pytest.mark.parametrize("commits", [True, False])
+@pytest.mark.parametrize("isolation_level", ["read_committed", "read_uncommitted"])
+@queue_scenario(simulated="1")
+async def test_start_offset_passes_a_lone_marker(queue, world, isolation_level, commits):
+    """Apache Kafka delivers such a marker, which librdkafka never acknowledges."""
+    await queue.create(isolation_level=isolation_level)
+    worker = await queue.worker()
+    async with Producer(world.bootstrap, transactional_id=world.name) as producer:
+        await producer.begin_transaction()
+        await producer.send_many(world.name, [b"a", b"b"], partition=0)
+        await producer.flush()
+        await (producer.commit_transaction() if commits else producer.abort_transaction())
+    if commits or isolation_level == "read_uncommitted":
+        assert await worker.take(max_records=2) == [(0, 1, 1)]
+        assert await worker.acknowledge((0, 1, ACCEPT)) == ErrorCode.NONE
+    assert (await worker.fetch(max_wait_ms=2_000), await queue.finished()) == ([], 3)
 
 
 @queue_scenario()

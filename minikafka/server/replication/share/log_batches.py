@@ -1,5 +1,6 @@
-"""Lazily reads the batch headers in a byte range of a log file for a share fetch, without decoding
-records.
+"""Lazily reads the batch headers in a byte range of a log file for a share fetch.
+
+Records are decoded only if a member is about to acquire a part of a small, compacted batch.
 """
 
 from __future__ import annotations
@@ -8,7 +9,10 @@ from bisect import bisect_left, bisect_right
 from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.records.batch import HEADER_BYTES, read_header
+from minikafka.records.batch import HEADER_BYTES, has_valid_crc, read_header
+from minikafka.records.errors import CorruptRecordError, MissingExtraError
+from minikafka.records.limits import BatchLimits
+from minikafka.records.record import decode_batch
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -22,6 +26,8 @@ _READ_BYTES: Final = 4096
 
 One read covers many small batches, but does not read much unneeded data from a large batch.
 """
+_DECODING_LIMITS: Final = BatchLimits(bytes=1 << 20, records=2_000, headers=2_000)
+"""The largest batch that is searched for gaps. A share fetch cannot pause while it acquires."""
 
 
 class LogBatches:
@@ -85,11 +91,31 @@ class LogBatches:
 
         Abort markers are not included.
         """
-        by_producer = self._aborted
-        for header in self._between(first_offset, last_offset) if by_producer else ():
-            ends = by_producer.get(header.producer_id, ())
-            if header.is_transactional and bisect_right(ends, header.base_offset) % 2:
+        for header in self._between(first_offset, last_offset) if self._aborted else ():
+            if self._is_aborted(header):
                 yield max(header.base_offset, first_offset), min(header.last_offset, last_offset)
+
+    def next_record(self, first_offset: int, last_offset: int) -> int:
+        """Return the lowest offset from `first_offset` on that may hold a deliverable record.
+
+        Transaction markers, aborted batches and the offsets that compaction has removed hold none.
+        The search ends with the batch that contains or follows `last_offset`.
+        """
+        offset, last_offsets = first_offset, self._last_offsets
+        for index in range(bisect_left(last_offsets, offset), len(last_offsets)):
+            header = self._headers[index]
+            if header.record_count and not header.is_control and not self._is_aborted(header):
+                offset = max(offset, header.base_offset)
+                overlap = min(last_offset, header.last_offset) - offset + 1
+                removed = header.last_offset - header.base_offset + 1 - header.record_count
+                if 0 < overlap <= removed:
+                    offset = self._next_in_batch(index, offset)
+                if offset <= header.last_offset:
+                    break
+            offset = header.last_offset + 1
+            if offset > last_offset:
+                break
+        return offset
 
     def narrow_region(self, first_offset: int, last_offset: int) -> None:
         """Shrink the log file range that a share fetch will send, so that it holds only the batches
@@ -99,6 +125,29 @@ class LogBatches:
         end = self._positions[bisect_left(self._last_offsets, last_offset) + 1]
         self._region.position += begin
         self._region.size = end - begin
+
+    def _is_aborted(self, header: BatchHeader) -> bool:
+        ends = self._aborted.get(header.producer_id, ())
+        return header.is_transactional and bisect_right(ends, header.base_offset) % 2 == 1
+
+    def _next_in_batch(self, index: int, offset: int) -> int:
+        """Return the offset of a batch's first record from `offset` on, or the end of the batch.
+
+        Return `offset` itself if the batch is too large or cannot be decoded. The client then
+        reports the gap or the damage.
+        """
+        header, limits = self._headers[index], _DECODING_LIMITS
+        if header.size_bytes > limits.bytes or header.record_count > limits.records:
+            return offset
+        batch = self._region.read(self._positions[index], header.size_bytes)
+        if not has_valid_crc(batch):
+            return offset
+        try:
+            records = decode_batch(batch, limits)
+        except (CorruptRecordError, MissingExtraError):
+            return offset
+        following = (each.offset for each in records if each.offset >= offset)
+        return next(following, header.last_offset + 1)
 
     def _between(self, first_offset: int, last_offset: int) -> list[BatchHeader]:
         begin = bisect_left(self._last_offsets, first_offset)

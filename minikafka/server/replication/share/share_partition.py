@@ -73,6 +73,13 @@ class Batches(Protocol):
         """
         ...
 
+    def next_record(self, first_offset: int, last_offset: int) -> int:
+        """Return the lowest offset from `first_offset` on that may hold a deliverable record.
+
+        The search ends with the batch that contains or follows `last_offset`.
+        """
+        ...
+
 
 class AcquireRequest(NamedTuple):
     """The number of records that a share group member wants to acquire.
@@ -221,6 +228,14 @@ class SharePartition:
     def _lock_available(
         self, first: int, last: int, batches: Batches, lock: partial[Delivery]
     ) -> None:
+        """Lock the available offsets in a range, or archive them if they hold no record to deliver.
+
+        Clients acknowledge the markers and gaps that arrive with records, but librdkafka ignores
+        those that arrive alone.
+        """
+        if (next_record := batches.next_record(first, last)) > last:
+            self._archive_available(first, next_record - 1)
+            return
         for aborted in batches.aborted(first, last):
             self._archive_available(*aborted)
         self.in_flight.change(first, last, lock)
