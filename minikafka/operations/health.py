@@ -12,6 +12,7 @@ from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka.operations.topics import describe_topics, partition_states
 from minikafka.protocol.types import ZERO_UUID
 from minikafka_client import (
+    ClientError,
     LogDirDescription,
     PartitionInfo,
     QuorumDescription,
@@ -74,32 +75,23 @@ async def cluster_health(survey: Survey) -> Health:
     topics = await describe_topics(survey)
     states = dict(partition_states(topics))
     led = {topic_partition: state for topic_partition, state in states.items() if state.leader >= 0}
-    short = {
-        topic_partition: state
-        for topic_partition, state in led.items()
-        if len(state.isr) < len(state.replicas)
-    }
+    short = under_replicated(states, moves={})
     min_isrs, directories = await asyncio.gather(
         _min_isrs(survey, [topic_partition.topic for topic_partition in short]), log_dirs(survey)
     )
     # Query the controller last. Without a quorum majority, that request blocks its connection.
     overview = await cluster_overview(survey)
     moves = {} if overview.controller_id is None else await _moves(survey)
-    wanted = {
-        topic_partition: _replication_factor(state, moves.get(topic_partition))
-        for topic_partition, state in short.items()
-    }
+    short = under_replicated(states, moves)
+    if short and overview.controller_id is not None:
+        short = await _still_under_replicated(survey, short, moves)
     disks = {(broker, each.path): each for broker, found in directories.items() for each in found}
     return Health(
         overview,
         topics,
         offline=[topic_partition for topic_partition in states if topic_partition not in led],
-        under_min_isr=[
-            topic_partition
-            for topic_partition, state in short.items()
-            if len(state.isr) < min(wanted[topic_partition], min_isrs.get(topic_partition.topic, 1))
-        ],
-        under_replicated=[p for p, state in short.items() if len(state.isr) < wanted[p]],
+        under_min_isr=[p for p in short if len(states[p].isr) < min_isrs.get(p.topic, 1)],
+        under_replicated=short,
         not_preferred=[
             topic_partition
             for topic_partition, state in led.items()
@@ -121,6 +113,31 @@ async def cluster_health(survey: Survey) -> Health:
             if replica.repair_state or replica.compaction_error
         },
     )
+
+
+def replication_factor(state: PartitionInfo, move: Reassignment | None) -> int:
+    """Return a partition's replication factor, not counting any replicas that a running
+    reassignment is adding (KIP-352).
+    """
+    return len(set(state.replicas).difference(move.adding if move else ()))
+
+
+def is_under_replicated(state: PartitionInfo, move: Reassignment | None) -> bool:
+    """Return whether a partition's ISR is smaller than its replication factor."""
+    return len(state.isr) < replication_factor(state, move)
+
+
+def under_replicated(
+    states: Mapping[TopicPartition, PartitionInfo], moves: Mapping[TopicPartition, Reassignment]
+) -> list[TopicPartition]:
+    """Return the under-replicated partitions, except for those that have no leader. A summary
+    counts those as offline instead.
+    """
+    return [
+        partition
+        for partition, state in states.items()
+        if state.leader >= 0 and is_under_replicated(state, moves.get(partition))
+    ]
 
 
 def is_nearly_full(total_bytes: int, usable_bytes: int) -> bool:
@@ -201,11 +218,25 @@ def _last_seen_ms(voter: QuorumReplica) -> int:
     return voter.last_caught_up_ms if voter.last_caught_up_ms >= 0 else voter.last_fetch_ms
 
 
-def _replication_factor(state: PartitionInfo, move: Reassignment | None) -> int:
-    """Return a partition's replication factor, not counting any replicas that a running
-    reassignment is adding (KIP-352).
+async def _still_under_replicated(
+    survey: Survey, suspects: list[TopicPartition], moves: Mapping[TopicPartition, Reassignment]
+) -> list[TopicPartition]:
+    """Describe the suspects again, and leave out those that have recovered.
+
+    A reassignment that finished after the first description is missing from `moves`, so the
+    replicas that it was adding looked as if they were out of sync.
     """
-    return len(state.replicas) - (0 if move is None else len(move.adding))
+    names = {each.topic for each in suspects}
+    try:
+        topics = await describe_topics(survey.for_optional_data(), sorted(names))
+    except ClientError:
+        return suspects
+    recovered = {
+        partition
+        for partition, state in partition_states(topics)
+        if not is_under_replicated(state, moves.get(partition))
+    }
+    return [each for each in suspects if each not in recovered]
 
 
 async def _moves(survey: Survey) -> Mapping[TopicPartition, Reassignment]:

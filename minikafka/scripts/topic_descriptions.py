@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from minikafka.operations.health import is_under_replicated, replication_factor
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.json_form import uuid_text
 from minikafka.scripts.admin import ScriptAdmin
@@ -44,7 +45,9 @@ async def print_descriptions(
         configs = await admin.describe_configs(ResourceType.TOPIC, topic.name)
         overrides = _overrides(configs)
         if not filters and (overrides or not only_overrides):
-            factor = _factor(topic.partitions[0], moves.get(TopicPartition(topic.name, 0)))
+            factor = replication_factor(
+                topic.partitions[0], moves.get(TopicPartition(topic.name, 0))
+            )
             print(
                 f"Topic: {topic.name}\tTopicId: {uuid_text(topic.topic_id)}\tPartitionCount: "
                 f"{len(topic.partitions)}\tReplicationFactor: {factor}\tConfigs: {overrides}"
@@ -63,7 +66,7 @@ def passed_filters(state: PartitionInfo, move: Reassignment | None, min_isr: int
     """
     in_sync, has_no_leader = len(state.isr), state.leader < 0
     results = (
-        in_sync < _factor(state, move),
+        is_under_replicated(state, move),
         has_no_leader,
         has_no_leader or in_sync < min_isr,
         in_sync == min_isr,
@@ -86,13 +89,6 @@ def _overrides(configs: Mapping[str, ConfigEntry]) -> str:
         for name in in_hash_order(configs)
         if configs[name].source is not ConfigSource.DEFAULT_CONFIG
     )
-
-
-def _factor(state: PartitionInfo, move: Reassignment | None) -> int:
-    """Return a partition's replication factor, not counting replicas that a reassignment is still
-    adding.
-    """
-    return len(set(state.replicas).difference(move.adding if move else ()))
 
 
 def _partition_line(

@@ -84,6 +84,8 @@ type Partition = {
   logStart: Long | null;
   highWatermark: Long | null;
   lastStable: Long | null;
+  /** Replicas that a reassignment is adding do not count. */
+  replicationFactor: number;
   replicas: Replica[];
   /** The records in the leader's log. Only scenes provide them. */
   records?: { offset: Long; label: string; isRemoved: boolean }[];

@@ -8,7 +8,7 @@ from minikafka.console.arguments import Arguments, Json, long
 from minikafka.console.watching.logs import sizes_query
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session
-from minikafka.console.watching.topology import Topology, is_under_replicated
+from minikafka.console.watching.topology import Topology
 from minikafka.doctor import Report, examine_cluster
 from minikafka_client import QuorumDescription
 
@@ -47,7 +47,7 @@ async def overview(session: Session, _: Arguments) -> Json:
         "quorum": topology.quorum and _quorum(topology.quorum),
         "topics": len(topology.topics),
         "partitions": len(topology.partitions),
-        "underReplicated": sum(map(is_under_replicated, topology.partitions.values())),
+        "underReplicated": topology.under_replicated.total(),
         "offline": topology.leader_counts[-1],
         "timeline": session.history.timeline.shown(),
         "missing": [] if error is None else [f"The quorum could not be described: {why}"],

@@ -11,7 +11,7 @@ from minikafka.console.arguments import Arguments, Json, long
 from minikafka.console.watching.logs import leader_offsets, sizes_query
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session, describe_gaps
-from minikafka.console.watching.topology import Topology, is_under_replicated
+from minikafka.console.watching.topology import Topology
 from minikafka_client import LogMark, ResourceType, TopicDescription, TopicPartition
 
 _PARTITIONS_A_SECOND: Final = 150
@@ -63,7 +63,7 @@ async def listing(session: Session, arguments: Arguments) -> Json:
     sizes = measured.of_topics if measured else {}
     stalled = Counter(each.topic for each in topology.stalled)
     rows = [
-        _row(topic, policies.get(topic.name), stalled[topic.name])
+        _row(topology, topic, policies.get(topic.name), stalled[topic.name])
         | {"records": long(counts.get(topic.name)), "bytes": long(sizes.get(topic.name))}
         for topic in topics
     ]
@@ -102,9 +102,9 @@ async def _listed(
         figures = {n: p.cleanup if field == "policy" else p.retention for n, p in policies.items()}
     keys: dict[str, Callable[[TopicDescription], Any]] = {
         "name": lambda topic: topic.name.casefold(),
-        "status": lambda topic: [-count for count in _problem_counts(topic)],
+        "status": lambda topic: [-count for count in _problem_counts(topology, topic)],
         "partitions": lambda topic: len(topic.partitions),
-        "replicas": _replication_factor,
+        "replicas": partial(_replication_factor, topology),
     }
     keys |= dict.fromkeys(
         ("records", "bytes", "policy", "retention"), lambda topic: figures.get(topic.name)
@@ -117,12 +117,12 @@ async def _listed(
     return arguments.page_of(arguments.in_order(shown, keys))
 
 
-def _row(topic: TopicDescription, policy: _Policy | None, stalled: int) -> Json:
-    offline, under_replicated = _problem_counts(topic)
+def _row(topology: Topology, topic: TopicDescription, policy: _Policy | None, stalled: int) -> Json:
+    offline, under_replicated = _problem_counts(topology, topic)
     return {
         "name": topic.name,
         "partitions": len(topic.partitions),
-        "replicas": _replication_factor(topic),
+        "replicas": _replication_factor(topology, topic),
         "underReplicated": under_replicated,
         "offline": offline,
         "stalled": stalled,
@@ -132,14 +132,15 @@ def _row(topic: TopicDescription, policy: _Policy | None, stalled: int) -> Json:
     }
 
 
-def _replication_factor(topic: TopicDescription) -> int:
-    return max((len(each.replicas) for each in topic.partitions.values()), default=0)
+def _replication_factor(topology: Topology, topic: TopicDescription) -> int:
+    partitions = (TopicPartition(topic.name, number) for number in topic.partitions)
+    return max(map(topology.replication_factor, partitions), default=0)
 
 
-def _problem_counts(topic: TopicDescription) -> tuple[int, int]:
+def _problem_counts(topology: Topology, topic: TopicDescription) -> tuple[int, int]:
     """Return the number of partitions without a leader, and the number of under-replicated ones."""
     partitions = topic.partitions.values()
-    return sum(each.leader < 0 for each in partitions), sum(map(is_under_replicated, partitions))
+    return sum(each.leader < 0 for each in partitions), topology.under_replicated[topic.name]
 
 
 def _counts_query(session: Session, topology: Topology, names: tuple[str, ...]) -> Query[_Counts]:

@@ -111,6 +111,7 @@ async def describe_partitions(
             "logStart": long(starts.get(leading)),
             "highWatermark": long(high),
             "lastStable": None if high is None or stable is None else long(min(high, stable)),
+            "replicationFactor": topology.replication_factor(topic_partition),
             "replicas": [
                 {
                     "broker": broker,

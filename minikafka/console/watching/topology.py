@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from http import HTTPStatus
 from typing import Final
@@ -12,12 +14,14 @@ from minikafka.console.arguments import RequestError
 from minikafka.console.watching.brokers import BrokerCalls
 from minikafka.operations import Broker, Survey, list_brokers
 from minikafka.operations.cluster import describe_brokers
+from minikafka.operations.health import replication_factor, under_replicated
 from minikafka.operations.topics import partition_states
 from minikafka_client import (
     Admin,
     ClientError,
     PartitionInfo,
     QuorumDescription,
+    Reassignment,
     TopicDescription,
     TopicPartition,
 )
@@ -32,7 +36,8 @@ class Topology:
     """The cluster's metadata as reported by the broker `source_broker`.
 
     If the quorum could not be described, `quorum` is None and `quorum_error` holds the reason.
-    `unresponsive` holds the brokers that do not respond although they are not fenced.
+    `unresponsive` holds the brokers that do not respond although they are not fenced. `moves` holds
+    the running reassignments, which are read only while some replica is out of sync.
     """
 
     source_broker: int
@@ -42,6 +47,7 @@ class Topology:
     quorum_error: ClientError | None
     reported_topics: dict[str, TopicDescription]
     unresponsive: frozenset[int] = frozenset()
+    moves: Mapping[TopicPartition, Reassignment] = field(default_factory=dict)
 
     @property
     def has_lost_quorum(self) -> bool:
@@ -82,6 +88,14 @@ class Topology:
     @cached_property
     def partitions(self) -> dict[TopicPartition, PartitionInfo]:
         return dict(partition_states(self.topics))
+
+    @cached_property
+    def under_replicated(self) -> Counter[str]:
+        """The number of under-replicated partitions of each topic."""
+        return Counter(each.topic for each in under_replicated(self.partitions, self.moves))
+
+    def replication_factor(self, topic_partition: TopicPartition) -> int:
+        return replication_factor(self.partitions[topic_partition], self.moves.get(topic_partition))
 
     @cached_property
     def stalled(self) -> list[TopicPartition]:
@@ -125,11 +139,6 @@ class Topology:
         return self.topics[name]
 
 
-def is_under_replicated(partition: PartitionInfo) -> bool:
-    """Return whether a partition has a leader and at least one replica outside the ISR."""
-    return partition.leader >= 0 and len(partition.isr) < len(partition.replicas)
-
-
 async def read_topology(
     admin: Admin, prober: Admin, calls: BrokerCalls, last: Topology | None
 ) -> Topology:
@@ -171,4 +180,15 @@ async def read_topology(
     # A working controller fences dead brokers, so a late response alone is no reason for alarm.
     suspects = {*calls.silent} if found.has_lost_quorum else calls.failed
     unresponsive = suspects.intersection(found.live) - {source_broker}
-    return replace(found, unresponsive=frozenset(unresponsive))
+    moves = await _read_moves(admin, found, last) if found.under_replicated else {}
+    return replace(found, unresponsive=frozenset(unresponsive), moves=moves)
+
+
+async def _read_moves(
+    admin: Admin, found: Topology, last: Topology | None
+) -> Mapping[TopicPartition, Reassignment]:
+    """Return the running reassignments, or the last known ones if no controller reports them."""
+    if not found.has_lost_quorum:
+        with suppress(ClientError):
+            return await admin.list_partition_reassignments(timeout_ms=_QUORUM_TIMEOUT_MS)
+    return {} if last is None else last.moves

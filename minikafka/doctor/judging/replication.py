@@ -292,7 +292,7 @@ def _in_sync(state: ClusterState) -> Iterator[Finding]:
             f"{command('cluster', 'health')} to list the partitions.",
             names,
         )
-    short = set(health.under_replicated) - refusing - {*health.offline, *health.reassigning}
+    short = set(health.under_replicated) - refusing
     behind = {
         (id_, each)
         for each in short

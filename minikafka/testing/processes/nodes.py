@@ -33,7 +33,7 @@ class ClusterView(NamedTuple):
         return self.topics[topic]
 
     def out_of_sync(self) -> list[str]:
-        """Return the topics that have a leaderless or under-replicated partition."""
+        """Return the topics that have a leaderless partition or a replica outside the ISR."""
         return [
             topic
             for topic, partitions in self.topics.items()

@@ -34,13 +34,13 @@ function axis({ replicas, highWatermark, lastStable, records }) {
 }
 
 /** @param {Partition} partition @param {number | null} minInSync */
-function condition({ leader, replicas }, minInSync) {
+function condition({ leader, replicas, replicationFactor }, minInSync) {
   const inSync = replicas.filter((each) => each.inSync && !each.isDown).length;
   const text = `${inSync} of ${replicas.length} in sync`;
   if (leader < 0) return badge("bad", "no leader");
-  if (inSync < Math.min(minInSync ?? 0, replicas.length))
+  if (inSync < Math.min(minInSync ?? 0, replicationFactor))
     return badge("bad", `${text}: below min ISR`);
-  return badge(inSync < replicas.length ? "warn" : "good", text);
+  return badge(inSync < replicationFactor ? "warn" : "good", text);
 }
 
 /**

@@ -31,7 +31,7 @@ function partitions(name, topic) {
   const isAnyDown = topic.rows.some(({ replicas }) => replicas.some((each) => each.isDown));
   const summary = facts(
     ["Partitions", count(topic.total)],
-    ["Replicas", count(topic.rows[0]?.replicas.length)],
+    ["Replicas", count(topic.rows[0]?.replicationFactor)],
     ["min.insync.replicas", figure(topic.minInSync)],
     ["Size, all replicas", figure(sizes?.[0]?.[1] ?? null, logSize(isAnyDown), sizes === null)],
   );

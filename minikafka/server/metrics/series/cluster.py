@@ -106,7 +106,8 @@ class ClusterSeries:
                     replicas.add(len(each.replicas), labels)
                     in_sync.add(len(each.isr), labels)
                     preferred.add(is_preferred, labels)
-                    under.add(is_offline or len(each.isr) < len(each.replicas), labels)
+                    wanted = len(each.replicas) - len(each.adding_replicas)
+                    under.add(is_offline or len(each.isr) < wanted, labels)
                 yield
 
     def _write_broker(self, out: Exposition, image: MetadataImage) -> None:
