@@ -18,6 +18,7 @@ from minikafka.doctor.judging.connection import (
 from minikafka.doctor.judging.dead_letters import judge_dead_letters
 from minikafka.doctor.judging.groups import judge_activity
 from minikafka.doctor.judging.node_addresses import judge_controller_addresses, visible_to_client
+from minikafka.doctor.judging.placement import judge_placement
 from minikafka.doctor.judging.replication import judge_replication
 from minikafka.doctor.judging.retention import judge_retention
 from minikafka.doctor.judging.wording import some
@@ -132,6 +133,7 @@ async def _examine(survey: Survey, watch_s: float) -> Report:
     silent = [each for each in state.silent_brokers if each not in known_silent]
     found = [
         *judge_replication(state._replace(silent_brokers=silent)),
+        *judge_placement(state.health),
         *judge_retention(state),
         *judge_dead_letters(await observe_dead_letters(survey, groups, state), state.features),
         *judge_activity(activity or _NO_ACTIVITY),

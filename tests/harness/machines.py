@@ -117,7 +117,17 @@ def machines(count: int, *, as_ourselves: bool = False) -> Iterator[list[Machine
             yield made
         finally:
             for machine in made:
-                systemctl.stop(machine.unit, signal.SIGKILL)
+                for unit in systemctl.running_units(machine.unit.parent):
+                    systemctl.stop(unit, signal.SIGKILL)
+
+
+def verify_unit(unit: Path) -> None:
+    done = subprocess.run(
+        ["systemd-analyze", "verify", unit], capture_output=True, text=True, check=False
+    )
+    # systemd warns about the user `nobody`, which replaces the page's user here.
+    lines = [line for line in done.stderr.splitlines() if "Special user nobody" not in line]
+    assert (done.returncode, [line for line in lines if "minikafka" in line]) == (0, [])
 
 
 async def write_orders(machine: Machine, *values: bytes) -> None:

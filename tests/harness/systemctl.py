@@ -1,5 +1,8 @@
 """A stand-in for `systemctl` on machines without systemd: `python systemctl.py UNIT_FILE VERB`.
 
+The verb is followed by names of units in the directory of UNIT_FILE, by instances of a template
+there, or by patterns that match running units.
+
 It starts the unit's command with the unit's user and open file limit, waits for READY=1 if the
 unit's type is notify, and fails if the service does not stop in time. It does not implement
 sandboxing or automatic restarts.
@@ -25,9 +28,15 @@ POLL_S = 0.02
 
 def read_unit(unit: Path) -> dict[str, str]:
     """Return the last value of each key in a unit file and its drop-in files."""
+    name, at, instance = unit.stem.partition("@")
+    unit = unit.with_stem(name + at)
     files = [unit, *sorted(unit.with_suffix(".service.d").glob("*.conf"))]
     lines = (line for file in files for line in file.read_text().splitlines())
-    return dict(line.split("=", 1) for line in lines if "=" in line)
+    return dict(line.replace("%i", instance).split("=", 1) for line in lines if "=" in line)
+
+
+def running_units(directory: Path, pattern: str = "*") -> list[Path]:
+    return sorted(each.with_suffix(".service") for each in directory.glob(f"{pattern}.pid"))
 
 
 def start(unit: Path) -> None:
@@ -95,7 +104,11 @@ def _has_exited(pid: int) -> bool:
 if __name__ == "__main__":
     unit_file, verb = Path(sys.argv[1]), sys.argv[2]
     assert verb in ("daemon-reload", "enable", "start", "stop", "restart"), verb
-    if verb in ("stop", "restart"):
-        stop(unit_file)
-    if verb in ("start", "restart") or "--now" in sys.argv:
-        start(unit_file)
+    for word in (each for each in sys.argv[3:] if not each.startswith("-")):
+        for named in (
+            running_units(unit_file.parent, word) if "*" in word else [unit_file.with_stem(word)]
+        ):
+            if verb in ("stop", "restart"):
+                stop(named)
+            if verb in ("start", "restart") or "--now" in sys.argv:
+                start(named)

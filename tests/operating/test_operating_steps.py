@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from harness import apache
 from harness.broker import PROJECT
-from harness.machines import Machine, assert_orders, block, machines, write_orders
+from harness.machines import assert_orders, block, machines, verify_unit, write_orders
 
 from minikafka_client import Admin, NewTopic, TopicPartition
 
@@ -31,19 +31,10 @@ async def test_monitoring_a_node_and_changing_its_disks() -> None:
         await assert_orders(machine, b"first")
 
 
-def verify_unit(machine: Machine) -> None:
-    done = subprocess.run(
-        ["systemd-analyze", "verify", machine.unit], capture_output=True, text=True, check=False
-    )
-    # systemd warns about the user `nobody`, which replaces the page's user here.
-    lines = [line for line in done.stderr.splitlines() if "Special user nobody" not in line]
-    assert (done.returncode, [line for line in lines if "minikafka" in line]) == (0, [])
-
-
 def test_systemd_accepts_the_unit() -> None:
     with machines(1) as (machine,):
         machine.set_up()
-        verify_unit(machine)
+        verify_unit(machine.unit)
 
 
 @pytest.mark.parametrize("quorum", ["bootstrap.servers=", "voters=1@"])
@@ -127,7 +118,7 @@ async def test_a_node_becomes_apache_kafka_and_comes_back() -> None:
         machine.add_program("/opt/kafka/bin/kafka-server-start.sh", kafka)
         await write_orders(machine, b"ours")
         machine.run(block("Migrate to Apache Kafka and back", 0))
-        verify_unit(machine)
+        verify_unit(machine.unit)
         assert "java" in machine.run("cat /proc/$(cat /etc/systemd/system/minikafka.pid)/comm")
         await write_orders(machine, b"theirs")
         machine.run("minikafka doctor /etc/minikafka/server.properties")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode, error_code
@@ -196,7 +196,7 @@ class ClusterAdmin(AdminCalls):
                 found.leader_id,
                 found.leader_epoch,
                 found.high_watermark,
-                [_quorum_replica(each) for each in found.current_voters],
+                [_quorum_replica(each, answer.nodes) for each in found.current_voters],
                 [_quorum_replica(each) for each in found.observers],
             )
 
@@ -375,7 +375,9 @@ def _replica_size(found: describe_log_dirs.DescribeLogDirsPartition) -> ReplicaS
     return replica
 
 
-def _quorum_replica(state: describe_quorum.ReplicaState) -> QuorumReplica:
+def _quorum_replica(
+    state: describe_quorum.ReplicaState, nodes: Iterable[describe_quorum.Node] = ()
+) -> QuorumReplica:
     replica = QuorumReplica(
         state.replica_id,
         state.log_end_offset,
@@ -383,4 +385,7 @@ def _quorum_replica(state: describe_quorum.ReplicaState) -> QuorumReplica:
         state.last_caught_up_timestamp,
     )
     replica.directory_id = state.replica_directory_id
+    for node in nodes:
+        if node.node_id == state.replica_id:
+            replica.listeners = {each.name: (each.host, each.port) for each in node.listeners}
     return replica

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from enum import IntEnum
+from types import MappingProxyType
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -215,9 +216,12 @@ class QuorumReplica(_QuorumReplicaFields):
         last_caught_up_ms: When the node last had the leader's whole log, or -1 if unknown.
         directory_id: The id of the node's metadata directory (KIP-853), or the zero UUID if
             unknown. This attribute is not an element of the tuple.
+        listeners: The host and port of each of a voter's controller listeners, by name. It is empty
+            for observers and before Kafka 3.9. This attribute is not an element of the tuple.
     """
 
     directory_id: UUID = UUID(int=0)
+    listeners: Mapping[str, tuple[str, int]] = MappingProxyType({})
 
 
 class QuorumDescription(NamedTuple):
