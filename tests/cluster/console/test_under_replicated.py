@@ -5,6 +5,7 @@ import asyncio
 import pytest
 from harness.commands import Commands
 from harness.console import ConsoleClient
+from harness.metrics import Samples
 from harness.waiting import wait_until
 
 from minikafka.console import open_console
@@ -15,7 +16,9 @@ from minikafka.testing import Cluster, connect
 from minikafka_client import Admin, NewTopic, TopicPartition
 
 MOVING = TopicPartition("moving", 0)
-ONE_REPLICA = {
+METRIC = "kafka_topic_partition_under_replicated_partition"
+CONFIG = {
+    "minikafka.metrics.port": 0,
     "min.insync.replicas": 1,
     "offsets.topic.replication.factor": 1,
     "transaction.state.log.replication.factor": 1,
@@ -26,7 +29,7 @@ ONE_REPLICA = {
 @pytest.fixture
 def cluster():
     """A cluster in which a partition on brokers 1 and 2 is waiting for a replica on broker 4."""
-    with Cluster(4, config=ONE_REPLICA) as cluster:
+    with Cluster(4, config=CONFIG) as cluster:
         with connect(Admin, cluster.bootstrap) as admin:
             admin.create_topic(NewTopic("moving", assignments={0: [1, 2]}))
             cluster.faults.stop(4)
@@ -49,7 +52,9 @@ def counts(cluster, console):
         }
 
     health = Commands(cluster.bootstrap).json("cluster", "health", code=1)
+    samples = Samples(cluster.metrics_addresses[node] for node in (1, 3))
     return asyncio.run(ask()) | {
+        "metric": sum(samples.values(METRIC, topic="moving")),
         "command": len(health["underReplicated"]),
         "overview": console.get("cluster")["underReplicated"],
         "list": console.get("topics", filter="moving")["rows"][0]["underReplicated"],
@@ -64,7 +69,7 @@ def test_added_replica_does_not_count_but_a_lost_one_does(cluster):
         )
         assert view["rows"][0]["replicationFactor"] == 2
         assert console.get("topics", filter="moving")["rows"][0]["replicas"] == 2
-        tools = ("doctor", "script", "command", "overview", "list")
+        tools = ("doctor", "script", "command", "overview", "list", "metric")
         wait_until(lambda: counts(cluster, console) == dict.fromkeys(tools, 0) | {"replicas": 3})
         cluster.faults.stop(2)
         wait_until(lambda: counts(cluster, console) == dict.fromkeys(tools, 1) | {"replicas": 3})
