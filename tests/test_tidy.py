@@ -201,6 +201,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/open_files.py", rules.imports, "Writeback", "once a log has grown"),
     ("minikafka/runtime/system/posix.py", rules.imports, "ctypes", "only macOS needs it"),
     ("minikafka/runtime/preallocation.py", rules.imports, "ctypes", "once a log is large"),
+    ("minikafka/runtime/write_errors.py", rules.imports, "ctypes", _NOT_AT_START),
     ("minikafka/runtime/page_cache.py", rules.imports, "inside", _NOT_AT_START),
     ("minikafka/*disk.py", rules.sizes, "Disk has", "it implements all of Disk"),
     ("minikafka/runtime/late_imports.py", rules.imports, "import_module", "what it is for"),

@@ -27,8 +27,14 @@ def run_short_command(main: Callable[[], int]) -> int:
         return main()
     gc.set_threshold(100_000)
     status = main()
-    gc.freeze()  # This spares the interpreter a collection of all modules at exit.
+    skip_final_collection()
     return status
+
+
+def skip_final_collection() -> None:
+    """Spare the interpreter from collecting and freeing all existing objects when it exits."""
+    if not IS_PYPY:
+        gc.freeze()
 
 
 def resume_collector() -> None:

@@ -38,6 +38,7 @@ from minikafka.runtime.system import (
     sync_path,
 )
 from minikafka.runtime.tasks import yield_to_loop
+from minikafka.runtime.write_errors import confirm_all_writes
 
 _SYNC_ALL_FROM = 64
 """When at least this many files are flushed, one sync(2) call runs first to speed up the fsyncs."""
@@ -50,18 +51,36 @@ _DESCRIPTOR_WAIT_S = 0.02
 
 
 class LocalLock:
-    """A file lock that is held until the file's descriptor is closed."""
+    """A file lock that is held until the file's descriptor is closed.
 
-    __slots__ = ("_fd",)
+    The descriptor is older than every write that the lock protects, so it can also report whether
+    one of them has failed.
+    """
+
+    __slots__ = ("_can_confirm", "_fd", "device")
 
     def __init__(self, fd: int) -> None:
         self._fd = fd
+        self._can_confirm = True
+        self.device = os.fstat(fd).st_dev
+
+    @property
+    def is_held(self) -> bool:
+        return self._fd >= 0
+
+    def confirm_writes(self) -> bool:
+        """Flush the lock's file system, and return true if all writes to it have certainly
+        succeeded since the lock was taken. This call blocks.
+        """
+        # The kernel reports an error only once, so a failure must be remembered.
+        self._can_confirm = self._can_confirm and confirm_all_writes(self._fd)
+        return self._can_confirm and self.is_held
 
     def release(self) -> None:
         """Release the lock without deleting the lock file."""
         if self._fd >= 0:
-            os.close(self._fd)
-            self._fd = -1
+            fd, self._fd = self._fd, -1
+            os.close(fd)
 
 
 class _Thread:
@@ -168,6 +187,7 @@ class LocalDisk:
         self._open_files.lender = (lender or self)._open_files
         self._with_descriptor = self._open_files.with_descriptor
         self._replacer = _Replacer(durable=durable)
+        self._locks: list[LocalLock] = []
 
     # -- files ----------------------------------------------------------------------------------
 
@@ -282,7 +302,9 @@ class LocalDisk:
             except OSError:
                 os.close(fd)
                 raise
-            return LocalLock(fd)
+            lock = LocalLock(fd)
+            self._locks = [*(each for each in self._locks if each.is_held), lock]
+            return lock
 
     # -- durability -----------------------------------------------------------------------------
 
@@ -295,13 +317,13 @@ class LocalDisk:
                 self._with_descriptor(sync_path, path)
 
     async def sync_paths(self, paths: Sequence[str]) -> None:
-        await self._sync_in_thread(_sync_paths, self.calls, tuple(paths))
+        await self._sync_in_thread(_sync_paths, self.calls, tuple(paths), self._locks)
         self._open_files.raise_write_error(paths)
 
     def sync_paths_now(self, paths: Sequence[str]) -> None:
         if self._durable and paths:
             with self.calls.blocking("sync_paths_now", paths[0]):
-                self._with_descriptor(_sync_paths, self.calls, tuple(paths))
+                self._with_descriptor(_sync_paths, self.calls, tuple(paths), ())
         self._open_files.raise_write_error(paths)
 
     async def remove(self, paths: Sequence[str]) -> None:
@@ -345,22 +367,35 @@ def _read_bytes(path: str) -> bytes:
         os.close(fd)
 
 
-def _sync_paths(calls: DiskCalls, paths: tuple[str, ...]) -> None:
-    def flush(path: str) -> None:
-        calls.run("flush", path, sync_if_exists, path)
+def _sync_paths(calls: DiskCalls, paths: tuple[str, ...], locks: Sequence[LocalLock]) -> None:
+    def flush(some: Sequence[str]) -> None:
+        for path in some:
+            calls.run("flush", path, sync_if_exists, path)
 
     directories = sorted({os.path.dirname(path) for path in paths})
     if len(paths) < _SYNC_ALL_FROM:
-        for path in (*paths, *directories):
-            flush(path)
+        flush((*paths, *directories))
+        return
+    calls.run("flush", paths[0], start_syncing_everything)
+    if calls.run("flush", paths[0], _confirm_writes, directories, locks):
         return
     from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
 
     # sync(2) reports no errors, so each file still needs an fsync.
-    calls.run("flush", paths[0], start_syncing_everything)
     with ThreadPoolExecutor(_SYNCS_AT_ONCE, thread_name_prefix="minikafka-sync") as pool:
         for every in (paths, directories):
-            list(pool.map(flush, every))  # This raises the first error.
+            shares = [every[first::_SYNCS_AT_ONCE] for first in range(_SYNCS_AT_ONCE)]
+            list(pool.map(flush, shares))  # This raises the first error.
+
+
+def _confirm_writes(directories: Sequence[str], locks: Sequence[LocalLock]) -> bool:
+    """Return whether the oldest lock on the directories' file system confirms all writes to it."""
+    try:
+        devices = {os.stat(native_path(each)).st_dev for each in directories}
+    except OSError:
+        return False
+    lock = next((each for each in locks if each.is_held and devices == {each.device}), None)
+    return lock is not None and lock.confirm_writes()
 
 
 def _remove_each(calls: DiskCalls, paths: tuple[str, ...]) -> None:
@@ -382,6 +417,12 @@ def remove_paths(paths: tuple[str, ...]) -> None:
 
 
 def _replace_file(path: str, data: bytes, *, durable: bool) -> None:
+    if not data and not durable:
+        # A new, empty file cannot be torn, so it needs no rename. Most small indexes are empty.
+        with suppress(FileExistsError):
+            flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | OPEN_FLAGS
+            os.close(os.open(native_path(path), flags, 0o640))
+            return
     temporary = native_path(f"{path}.tmp")
     fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | OPEN_FLAGS, 0o640)
     try:

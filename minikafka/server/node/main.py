@@ -4,7 +4,7 @@ import sys
 from collections.abc import Sequence
 
 from minikafka.runtime.early_sigterm import exit_on_sigterm
-from minikafka.runtime.garbage import pause_collector
+from minikafka.runtime.garbage import pause_collector, skip_final_collection
 from minikafka.runtime.pypy.tuning import restart_with_tuning
 
 
@@ -18,4 +18,6 @@ def main(args: Sequence[str] | None = None) -> int:
     exit_on_sigterm()  # There is nothing to shut down until `process` installs its handlers.
     from minikafka.server.node.command import run_command
 
-    return run_command(sys.argv[1:] if args is None else args)
+    status = run_command(sys.argv[1:] if args is None else args)
+    skip_final_collection()
+    return status

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.write_errors import confirm_all_writes
 
 
 def open_descriptors() -> int:
@@ -226,6 +227,37 @@ async def test_sync_paths_handles_many_paths_and_skips_missing_ones(
         paths.append(f"{tmp_path}/{number}")
     await disk.sync_paths([*paths, f"{tmp_path}/gone"])
     assert len(disk.listdir(str(tmp_path))) == 100
+
+
+async def test_many_files_are_flushed_singly_unless_a_lock_confirms_their_writes(
+    disk: LocalDisk, tmp_path: Path
+) -> None:
+    # This link cannot be opened, so an error shows that each file was flushed.
+    (tmp_path / "loop").symlink_to("loop")
+    paths = [f"{tmp_path}/gone"] * 99 + [f"{tmp_path}/loop"]
+
+    async def assert_flushed_singly(paths: list[str]) -> None:
+        with pytest.raises(OSError, match="symbolic links"):
+            await disk.sync_paths(paths)
+
+    await assert_flushed_singly(paths)
+    lock = disk.lock(f"{tmp_path}/.lock")
+    await assert_flushed_singly([*paths, "/dev/gone"])  # This is another file system.
+    with (tmp_path / ".lock").open() as file:
+        if confirm_all_writes(file.fileno()):
+            await disk.sync_paths(paths)
+    lock.release()
+    await assert_flushed_singly(paths)
+
+
+def test_empty_data_creates_or_replaces_a_file(disk: LocalDisk, tmp_path: Path) -> None:
+    index = tmp_path / "index"
+    for data in (b"", b"entries"):
+        disk.replace(str(index), data)
+        assert index.read_bytes() == data
+    os.link(index, tmp_path / "backup")
+    disk.replace(str(index), b"")
+    assert (index.read_bytes(), (tmp_path / "backup").read_bytes()) == (b"", b"entries")
 
 
 def test_lock_is_exclusive(disk: LocalDisk, tmp_path: Path) -> None:

@@ -1,0 +1,44 @@
+"""Asks Linux whether any write to a whole file system has failed.
+
+After sync(2), an fsync of each file serves only to report errors, and costs seconds for thousands
+of partitions. One call of syncfs(2) reports every error since its descriptor was opened.
+"""
+
+import os
+import re
+import sys
+from typing import Final
+
+_FIRST_RELIABLE_LINUX: Final = (5, 17)
+"""Earlier kernels drop the errors of a file system's journal, and before 5.8 all errors."""
+_RELIABLE_FILE_SYSTEMS: Final = (b"ext4", b"xfs")
+"""Others, such as FUSE and overlayfs, may pass neither the call nor its errors on."""
+
+
+def confirm_all_writes(fd: int) -> bool:
+    """Flush the file system that holds the open file `fd`.
+
+    Return true only if it is certain that no write to that file system has failed since `fd` was
+    opened, or since the last call with it. This call blocks.
+    """
+    if sys.platform != "linux":
+        return False
+    version = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
+    try:
+        import ctypes  # Importing ctypes late saves 2.5 ms at startup.
+
+        is_reliable = version >= _FIRST_RELIABLE_LINUX and _type_of(fd) in _RELIABLE_FILE_SYSTEMS
+        return is_reliable and ctypes.CDLL(None).syncfs(fd) == 0
+    except (ImportError, AttributeError, OSError):
+        return False
+
+
+def _type_of(fd: int) -> bytes | None:
+    assert sys.platform == "linux", "only Linux lists its mounts in /proc"
+    device = os.fstat(fd).st_dev
+    number = b"%d:%d" % (os.major(device), os.minor(device))
+    with open("/proc/self/mountinfo", "rb") as mounts:  # noqa: PTH123  # pathlib loads slowly.
+        for line in mounts:
+            if line.split()[2] == number:
+                return line.partition(b" - ")[2].split()[0]
+    return None
