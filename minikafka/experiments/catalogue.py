@@ -5,6 +5,7 @@ from typing import Final
 
 from minikafka.experiments.experiment import Experiment
 from minikafka.experiments.questions.cluster import (
+    controller,
     failures,
     leader_balance,
     partitions,
@@ -39,6 +40,7 @@ EXPERIMENTS: Final[Sequence[Experiment]] = (
     hot_keys.EXPERIMENT,
     null_keys.EXPERIMENT,
     partitions.EXPERIMENT,
+    controller.EXPERIMENT,
     assignors.EXPERIMENT,
     rebalances.EXPERIMENT,
     who_assigns.EXPERIMENT,

@@ -36,6 +36,10 @@ class Environment(Enum):
     ANY_CLUSTER = "This was measured in real time, with the brokers and the SDK on one machine."
     THIS_MACHINE = "This was measured in real time, between processes on one machine."
     TEST_KIT = "This was measured in real time, with faults injected by `minikafka.testing`."
+    CPU_TIME = (
+        "Only CPU time and memory were measured. Other programs can raise the CPU time by "
+        "competing for the processor's caches, but far less than they raise the elapsed time."
+    )
     SIMULATION = (
         "This was measured in the simulation, which runs the real brokers and SDK in virtual time. "
         "The times depend on the protocol and its timeouts, not on the speed of the machine."

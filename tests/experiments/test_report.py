@@ -41,6 +41,13 @@ def test_committed_page_matches_the_page_generated_from_its_run(name: str) -> No
     assert "n/a" not in page
 
 
+def test_answer_on_partitions_quotes_the_recorded_run_of_the_controller() -> None:
+    quoted = " ".join(STORED["partitions"].answer().advice.split("\n\n")[-1].split())
+    figures = set(re.findall(r"\d[\d,.]*\d", quoted))
+    assert len(figures) == 10
+    assert figures <= set(re.findall(r"\d[\d,.]*\d", text_of(STORED["controller"])))
+
+
 def test_the_index_lists_all_answers() -> None:
     index = index_markdown([page_of(each) for each in STORED.values()])
     assert index == (DOCS / "README.md").read_text(encoding="utf-8")
@@ -61,7 +68,8 @@ def test_contradicted_claim_causes_a_warning_above_the_answer() -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "cores", "warns"), [("acks", 1.5, True), ("acks", 0.1, False), ("quorum", 1.5, False)]
+    ("name", "cores", "warns"),
+    [("acks", 1.5, True), ("acks", 0.1, False), ("quorum", 1.5, False), ("controller", 1.5, False)],
 )
 def test_busy_machine_causes_a_warning_only_for_real_time_measurements(
     name: str, cores: float, warns: bool

@@ -4,6 +4,7 @@ import asyncio
 import io
 import os
 import signal
+import sys
 import tempfile
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -20,6 +21,7 @@ from minikafka.experiments.lab.group import PROTOCOLS, Group
 from minikafka.experiments.lab.loads import consume_bulk, produce_bulk
 from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.lab.target import open_target
+from minikafka.experiments.questions.cluster.controller import measure_controller
 from minikafka.experiments.questions.producing.ordering import count_anomalies
 from minikafka.experiments.results import load_results
 from minikafka.experiments.runner import interrupt_on_termination, run_all
@@ -143,6 +145,16 @@ def test_simulated_group_tracks_unserved_time_and_moved_partitions() -> None:
         assert (await group.settle())["moved"] == 3
 
     simulate(scenario)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux measures other processes")
+def test_controller_is_measured_and_leaves_no_data(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    row = asyncio.run(measure_controller(1_000))
+    assert all(isinstance(figure, int | float) and figure > 0 for figure in row.values())
+    assert not list(tmp_path.iterdir())
 
 
 def test_a_late_duplicate_is_not_counted_as_a_swap() -> None:

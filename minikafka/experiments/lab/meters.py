@@ -57,6 +57,13 @@ def resident_mb(pids: Sequence[int]) -> float:
     return pages * mmap.PAGESIZE / 1e6 if pids else math.nan
 
 
+def peak_resident_mb(pids: Sequence[int]) -> float:
+    """Return the sum of the processes' highest resident memory in MB, or NaN if `pids` is empty."""
+    statuses = (Path(f"/proc/{pid}/status").read_bytes() for pid in pids)
+    peaks_kib = [int(each.partition(b"VmHWM:")[2].split()[0]) for each in statuses]
+    return sum(peaks_kib) * 1024 / 1e6 if pids else math.nan
+
+
 class Usage(NamedTuple):
     """The resources used during a measurement, by this process (the client) and by the brokers."""
 
