@@ -158,6 +158,38 @@ def test_static_member_that_restarts_during_the_pause_inherits_the_target(bench)
     assert targets(bench) == {"restarted": 3, "b": 3}
 
 
+@pytest.mark.parametrize("pause_ms", range(0, 32, 2))
+@pytest.mark.parametrize("fails_over", [False, True])
+def test_static_member_may_restart_after_any_step(bench, pause_ms, fails_over):
+    old, z = ConsumerMember(bench, "m", instance_id="i"), ConsumerMember(bench, "z")
+    settle(bench, old, z)
+    a, new = ConsumerMember(bench, "a"), ConsumerMember(bench, "new", instance_id="i")
+    a.beat()
+    bench.wait(pause_ms)
+    old.beat(member_epoch=-2)
+    new.beat()
+    if fails_over:
+        bench.restart(compacted=True)
+    settle(bench, a, new, z)
+    assert sorted(a.partitions + new.partitions + z.partitions) == list(range(6))
+    assert (targets(bench), bench.state()[0]) == ({"a": 2, "new": 2, "z": 2}, "Stable")
+
+
+@pytest.mark.parametrize("pause_ms", range(0, 24, 2))
+def test_downgrade_after_any_step_ends_the_assignment_and_rebalances(bench, pause_ms):
+    a, old = ConsumerMember(bench, "a", instance_id="i"), ClassicMember(bench)
+    settle(bench, a)
+    old.join()
+    old.sync(None)
+    bench.wait(pause_ms)
+    a.beat(member_epoch=-2)
+    ClassicMember(bench, instance_id="i").join()
+    written = len(bench.log)
+    bench.wait(100)
+    assert (len(bench.log), bench.shard.state.modern_groups) == (written, {})
+    assert old.beat() in (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION)
+
+
 def test_share_partitions_that_are_initialized_during_the_pause_are_assigned(bench):
     a = Worker(bench, "a")
     a.beat()
@@ -183,6 +215,34 @@ def test_no_partition_moves_while_the_targets_are_incomplete(bench, fails_over):
     assert (a.partitions, bench.state()[0]) == ([], "Assigning")
     settle(bench, a, b)
     assert (len(a.partitions), len(b.partitions)) == (4, 4)
+
+
+@pytest.mark.parametrize("kind", ["uniform", "range", "streams"])
+def test_recorded_targets_never_overlap(bench, kind):
+    """Kafka may take over after any step, and its assignors would keep a duplicate for good."""
+
+    def member(name):
+        if kind == "streams":
+            return Thread(bench, name, subtopology("0", "t"))
+        return ConsumerMember(bench, name, server_assignor=kind)
+
+    def is_recorded():
+        listed = [
+            (source, index)
+            for target in group(bench).targets.values()
+            for source, indexes in target.items()
+            for index in indexes
+        ]
+        assert len(listed) == len(set(listed))
+        return group(bench).epoch == group(bench).assignment_epoch
+
+    members = []
+    for name in "mzab":
+        members.append(member(name))
+        members[-1].beat()
+        wait_until(bench, is_recorded)
+        settle(bench, *members)
+    assert sorted(targets(bench).values()) == [1, 1, 2, 2]
 
 
 def test_members_get_time_to_move_before_the_next_targets_are_recorded(bench, monkeypatch):
