@@ -7,7 +7,7 @@ the object immediately, after replication, or much later, for example at the end
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from typing import Any, Final, cast
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -75,7 +75,7 @@ class CombinedResponse(PendingResponse):
         request: Message,
         refusal: Refusal,
         count: int,
-        combine: Callable[[list[Any]], Message],
+        combine: Callable[[list[Any]], Any],
     ) -> None:
         super().__init__(context, request, refusal)
         self._combine = combine
@@ -106,14 +106,18 @@ class CombinedResponse(PendingResponse):
 class LongResponse(CombinedResponse):
     """A response that combines the results of several coordinators and may be very large. It is
     encoded in small steps, so that other requests can run in between.
+
+    `combine` may also be a generator function, which builds the response in such steps.
     """
 
     __slots__ = ()
 
-    def answer(self, response: Struct) -> None:
+    def answer(self, response: Struct | Steps[Message]) -> None:
 
         def combined() -> Steps[Message]:
             yield
+            if isinstance(response, Generator):
+                return (yield from response)
             return cast("Message", response)
 
         respond_in_slices(self._context, self._request, combined(), self._refusal)

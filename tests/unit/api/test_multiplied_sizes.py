@@ -23,6 +23,7 @@ from minikafka.protocol.messages.describe_user_scram_credentials import (
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.list_config_resources import ListConfigResourcesRequest
 from minikafka.protocol.messages.list_transactions import ListTransactionsRequest
+from minikafka.protocol.messages.share_group_describe import ShareGroupDescribeRequest
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.protocol.records.metadata.access_control_entry_record import AccessControlEntryRecord
 from minikafka.protocol.records.metadata.delegation_token_record import DelegationTokenRecord
@@ -32,6 +33,8 @@ from minikafka.protocol.records.metadata.user_scram_credential_record import (
 from minikafka.protocol.records.transaction.transaction_log_key import TransactionLogKey
 from minikafka.protocol.records.transaction.transaction_log_value import TransactionLogValue
 from minikafka.server.coordinators.decision import CoordinatorRecord
+from minikafka.server.coordinators.group.modern.member import CurrentAssignment, ModernMember
+from minikafka.server.coordinators.group.share.group import ShareGroup
 from minikafka.server.dispatch.long_responses import encode_elements
 from minikafka.server.metadata.features import SHARE_VERSION
 from minikafka.server.metadata.image import GROUP_RESOURCE
@@ -113,6 +116,19 @@ def share_offsets(cluster):
     return progress.DescribeShareGroupOffsetsRequest(groups=groups), 0
 
 
+def share_members(cluster):
+    cluster.image.features[SHARE_VERSION] = 1
+    for name in ("__consumer_offsets", *NAMES[:20]):
+        cluster.add_topic(name)
+    cluster.services.groups.start()
+    (coordinator,) = cluster.services.groups.contexts()
+    group = coordinator.shard.state.modern_groups["g"] = ShareGroup("g")
+    held = {cluster.image.topics[name].topic_id: {0: 1} for name in NAMES[:20]}
+    metadata, assignment = group.kind.records.member_value(), CurrentAssignment(partitions=held)
+    group.members = {name: ModernMember(name, metadata, assignment) for name in NAMES[:100]}
+    return ShareGroupDescribeRequest(group_ids=["g"]), 1
+
+
 def _add_transactional_id(cluster, name):
     cluster.add_topic("__transaction_state")
     cluster.services.transactions.start()
@@ -152,6 +168,7 @@ def additions(cluster):
         coordinator_keys,
         deletions,
         share_offsets,
+        share_members,
         pattern,
         additions,
     ],

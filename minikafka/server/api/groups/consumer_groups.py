@@ -12,6 +12,7 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     DescribedGroup,
+    Member,
 )
 from minikafka.protocol.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
@@ -96,16 +97,15 @@ def consumer_group_heartbeat(
     )
 
 
-def _assigned_topics(group: DescribedGroup) -> list[str]:
+def _assigned_topics(member: Member) -> list[str]:
     return [
         topic.topic_name
-        for member in group.members
         for assignment in (member.assignment, member.target_assignment)
         for topic in assignment.topic_partitions
     ]
 
 
-_DESCRIBER: Final = Describer(DescribedGroup, describe, _assigned_topics)
+_DESCRIBER: Final = Describer(DescribedGroup, Member, describe, topics_of_member=_assigned_topics)
 
 
 @handles(

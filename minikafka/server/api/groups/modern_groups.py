@@ -11,11 +11,12 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.hosts import java_address
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.dispatch.coordinator_responses import LongResponse
+from minikafka.server.dispatch.long_responses import encode_listing
 from minikafka.server.metadata.features import require_feature
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
 
     from minikafka.protocol.types import Message
     from minikafka.runtime.slices import Steps
@@ -66,10 +67,12 @@ class Describer(NamedTuple):
     """Handles ConsumerGroupDescribe, ShareGroupDescribe or StreamsGroupDescribe requests."""
 
     described_type: type[Any]
-    describe: Callable[[GroupsState, str], Any]
-    topics_in: Callable[[Any], Iterable[str]]
-    """A function that returns the topics named in a group's description. The client must have
-    permission to describe all of these topics.
+    member_type: type[Any]
+    describe: Callable[[GroupsState, str], tuple[Any, Iterator[Any]]]
+    topics_of_group: Callable[[Any], Iterable[str]] = lambda _: ()
+    topics_of_member: Callable[[Any], Iterable[str]] = lambda _: ()
+    """These two functions return the topics that a description names. The client must have
+    permission to describe all of them.
     """
 
     def refuse(self, context: RequestContext, request: Any, error: KafkaError) -> Message:
@@ -80,38 +83,54 @@ class Describer(NamedTuple):
 
     def answer(self, context: RequestContext, request: Any) -> Steps[None]:
         """Describe the requested groups and send the response. Errors are reported per group."""
-        count = len(request.group_ids)
-        whole = LongResponse(context, request, self.refuse, count, partial(_response, context))
+        count, combine = len(request.group_ids), partial(self._combine, context, request)
+        whole = LongResponse(context, request, self.refuse, count, combine)
         for index, group_id in enumerate(request.group_ids):
-            waiter = whole.part(index, partial(self._refuse_group, group_id))
+            waiter = whole.part(index, lambda error: error)
             if denial := context.caller.denial(Permission.DESCRIBE_GROUP, group_id):
                 waiter.fail(denial)
             elif not group_id:
                 waiter.fail(KafkaError(ErrorCode.INVALID_GROUP_ID))
             else:
-                query = partial(self._describe, context, request, group_id)
-                context.services.groups.read(group_id, waiter, query)
+                context.services.groups.read(group_id, waiter, partial(self._read, group_id))
             yield
 
     def _refuse_group(self, group_id: str, error: KafkaError) -> Any:
         return self.described_type(group_id=group_id, **error_fields(error))
 
-    def _describe(
-        self, context: RequestContext, request: Any, group_id: str, shard: GroupCoordinatorShard
-    ) -> Any:
-        """Return the description of one consumer, share or streams group.
+    def _read(self, group_id: str, shard: GroupCoordinatorShard) -> tuple[Any, Iterator[Any]]:
+        return self.describe(shard.state, group_id)
 
-        Raises GROUP_ID_NOT_FOUND if there is no such group, and TOPIC_AUTHORIZATION_FAILED if the
-        client may not describe one of the group's topics.
+    def _combine(self, context: RequestContext, request: Any, parts: list[Any]) -> Steps[Message]:
+        groups = []
+        for group_id, part in zip(request.group_ids, parts, strict=True):
+            if isinstance(part, KafkaError):
+                groups.append(self._refuse_group(group_id, part))
+            else:
+                groups.append((yield from self._complete(context, request, *part)))
+            yield
+        return _response(context, groups)
+
+    def _complete(
+        self, context: RequestContext, request: Any, group: Any, members: Iterator[Any]
+    ) -> Steps[Any]:
+        """Add the members to a group's description, and return it.
+
+        The result is TOPIC_AUTHORIZATION_FAILED if the client may not describe one of its topics.
         """
-        caller = context.caller
-        group = self.describe(shard.state, group_id)
-        names = dict.fromkeys(self.topics_in(group))
+        caller, group_id = context.caller, group.group_id
+        names = dict.fromkeys(self.topics_of_group(group))
+
+        def noting_topics() -> Iterator[Any]:
+            for member in members:
+                names.update(dict.fromkeys(self.topics_of_member(member)))
+                yield member
+
+        group.members = yield from encode_listing(context, self.member_type, noting_topics())
         if any(caller.denial(Permission.DESCRIBE_TOPIC, name) for name in names):
-            raise KafkaError(
-                ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-                "The group has described topic(s) that the client is not authorized to describe.",
-            )
+            text = "The group has described topic(s) that the client is not authorized to describe."
+            error = KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, text)
+            return self._refuse_group(group_id, error)
         if request.include_authorized_operations:
             group.authorized_operations = caller.authorized_operations(ResourceType.GROUP, group_id)
         return group

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.share_group_describe import (
     DescribedGroup,
+    Member,
     ShareGroupDescribeRequest,
 )
 from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
@@ -54,11 +55,11 @@ def share_group_heartbeat(context: RequestContext, request: ShareGroupHeartbeatR
     services.groups.write(request.group_id, pending, decide)
 
 
-def _assigned_topics(group: DescribedGroup) -> list[str]:
-    return [t.topic_name for member in group.members for t in member.assignment.topic_partitions]
+def _assigned_topics(member: Member) -> list[str]:
+    return [topic.topic_name for topic in member.assignment.topic_partitions]
 
 
-_DESCRIBER: Final = Describer(DescribedGroup, describe, _assigned_topics)
+_DESCRIBER: Final = Describer(DescribedGroup, Member, describe, topics_of_member=_assigned_topics)
 
 
 @handles(

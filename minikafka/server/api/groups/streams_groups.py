@@ -14,6 +14,7 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.streams_group_describe import (
     DescribedGroup,
+    Member,
     StreamsGroupDescribeRequest,
 )
 from minikafka.protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
@@ -122,7 +123,7 @@ def _topics_of_topology(group: DescribedGroup) -> list[str]:
     return [] if group.topology is None else topic_names(group.topology.subtopologies or ())
 
 
-_DESCRIBER: Final = Describer(DescribedGroup, describe, _topics_of_topology)
+_DESCRIBER: Final = Describer(DescribedGroup, Member, describe, _topics_of_topology)
 
 
 @handles(

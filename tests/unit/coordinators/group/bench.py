@@ -161,12 +161,17 @@ class Bench:
         self.shard.on_loaded(CurrentTime(self.now_ms, self.now_ms))
 
     def describe(self, group: str = "g") -> Any:
-        return describe_consumer_group(self.shard.state, group)
+        return with_members(*describe_consumer_group(self.shard.state, group))
 
     def state(self, group: str = "g") -> tuple[str, int, int]:
         """Return the group's state, group epoch and assignment epoch."""
         found = self.describe(group)
         return found.group_state, found.group_epoch, found.assignment_epoch
+
+
+def with_members(described: Any, members: Any) -> Any:
+    described.members = list(members)
+    return described
 
 
 def _replay(shard: GroupCoordinatorShard, key: bytes, value: bytes | None, wall_ms: int) -> None:

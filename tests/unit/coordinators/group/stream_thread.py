@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from unit.coordinators.group.bench import Bench
+from unit.coordinators.group.bench import Bench, with_members
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.streams_group_heartbeat import (
@@ -61,7 +61,7 @@ def tasks(listed: list[Any]) -> set[tuple[str, int]]:
 
 
 def described(bench: Bench) -> Any:
-    return describe(bench.shard.state, "g")
+    return with_members(*describe(bench.shard.state, "g"))
 
 
 class Thread:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from unit.coordinators.group.bench import Bench, ConsumerMember
+from unit.coordinators.group.bench import Bench, ConsumerMember, with_members
 from unit.coordinators.group.classic_member import ClassicMember
 from unit.coordinators.group.stream_thread import Thread
 
@@ -29,6 +29,10 @@ def bench() -> Bench:
     made = Bench(group_share_assignment_interval_ms="0", group_share_max_size="4")
     made.add_topic("t", 3)
     return made
+
+
+def described(bench):
+    return with_members(*describe(bench.shard.state, "g"))
 
 
 class Worker:
@@ -90,7 +94,7 @@ def test_partitions_are_assigned_without_waiting_for_revocation(bench: Bench) ->
     working(bench, Worker(bench, "a"))
     b = Worker(bench, "b")
     b.beat()
-    assert (b.partitions, describe(bench.shard.state, "g").group_state) == ([2], "Stable")
+    assert (b.partitions, described(bench).group_state) == ([2], "Stable")
 
 
 def test_unsubscribed_topic_is_removed_without_repeated_assignments(bench: Bench) -> None:
@@ -180,9 +184,9 @@ def test_members_survive_a_reload_and_expire_after_their_session(
 ) -> None:
     a, b = Worker(bench, "a"), Worker(bench, "b")
     working(bench, a, b)
-    before = describe(bench.shard.state, "g")
+    before = described(bench)
     bench.restart(compacted=compacted)
-    assert describe(bench.shard.state, "g") == before
+    assert described(bench) == before
     bench.wait(44_999)
     assert a.beat().assignment is None
     bench.wait(1)

@@ -14,7 +14,7 @@ from minikafka.server.coordinators.group.consumer.assignment import preferred_as
 from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
     from uuid import UUID
 
     from minikafka.server.coordinators.group.consumer.member import ConsumerMember
@@ -23,20 +23,20 @@ if TYPE_CHECKING:
 CLASSIC_MEMBER, CONSUMER_MEMBER = 0, 1
 
 
-def describe(state: GroupsState, group_id: str) -> DescribedGroup:
-    """Describe a consumer group.
+def describe(state: GroupsState, group_id: str) -> tuple[DescribedGroup, Iterator[Member]]:
+    """Describe a consumer group, and return its members separately, to be described one at a time.
 
     Raises GROUP_ID_NOT_FOUND if the group does not exist or is of another type (KIP-1043).
     """
-    group = state.require(ConsumerGroup, group_id, missing="Group")
-    return DescribedGroup(
+    group = state.require(ConsumerGroup, group_id, missing="Group").copy()
+    described = DescribedGroup(
         group_id=group_id,
         group_state=group.state,
         group_epoch=group.epoch,
         assignment_epoch=group.assignment_epoch,
         assignor_name=preferred_assignor(group, state.settings.group_consumer_assignors),
-        members=[_member(state, group, member) for member in group.members.values()],
     )
+    return described, (_member(state, group, member) for member in group.members.values())
 
 
 def _member(state: GroupsState, group: ConsumerGroup, member: ConsumerMember) -> Member:

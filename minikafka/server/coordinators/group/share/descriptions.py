@@ -14,21 +14,26 @@ from minikafka.server.coordinators.group.assignors import simple
 from minikafka.server.coordinators.group.share.group import ShareGroup
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from minikafka.server.coordinators.group.modern.member import ModernMember
     from minikafka.server.coordinators.group.state import GroupsState
 
 
-def describe(state: GroupsState, group_id: str) -> DescribedGroup:
-    """Describe a share group. Raises GROUP_ID_NOT_FOUND if it is unknown or of another type."""
-    group = state.require(ShareGroup, group_id, missing="Group")
-    return DescribedGroup(
+def describe(state: GroupsState, group_id: str) -> tuple[DescribedGroup, Iterator[Member]]:
+    """Describe a share group, and return its members separately, to be described one at a time.
+
+    Raises GROUP_ID_NOT_FOUND if the group does not exist or is of another type.
+    """
+    group = state.require(ShareGroup, group_id, missing="Group").copy()
+    described = DescribedGroup(
         group_id=group_id,
         assignor_name=simple.NAME,
         group_state=group.state,
         group_epoch=group.epoch,
         assignment_epoch=group.assignment_epoch,
-        members=[_member(state, member) for member in group.members.values()],
     )
+    return described, (_member(state, member) for member in group.members.values())
 
 
 def _member(state: GroupsState, member: ModernMember) -> Member:

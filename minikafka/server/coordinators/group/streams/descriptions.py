@@ -21,7 +21,7 @@ from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY,
 from minikafka.server.coordinators.group.streams.task_offsets import MemberOffsets, TaskOffsets
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
     from minikafka.protocol.messages import streams_group_heartbeat as reported
     from minikafka.protocol.records.group import streams_group_topology_value as stored
@@ -34,20 +34,23 @@ _NOT_REQUESTED, _NOT_STORED = 0, 1
 
 def describe(
     state: GroupsState, group_id: str, *, wants_description: bool = False
-) -> DescribedGroup:
-    """Describe a streams group. Raises GROUP_ID_NOT_FOUND if it is unknown or of another type."""
-    group = state.require(StreamsGroup, group_id, missing="Group")
+) -> tuple[DescribedGroup, Iterator[Member]]:
+    """Describe a streams group, and return its members separately, to be described one at a time.
+
+    Raises GROUP_ID_NOT_FOUND if the group does not exist or is of another type.
+    """
+    group = state.require(StreamsGroup, group_id, missing="Group").copy()
     offsets = state.task_offsets.get(group_id, TaskOffsets())
-    return DescribedGroup(
+    described = DescribedGroup(
         group_id=group_id,
         group_state=group.state,
         group_epoch=group.epoch,
         assignment_epoch=group.assignment_epoch,
         topology=_topology(state, group),
-        members=[_member(group, each, offsets.of(key)) for key, each in group.members.items()],
         topology_description_status=_NOT_STORED if wants_description else _NOT_REQUESTED,
         assignor_name="sticky",
     )
+    return described, (_member(group, each, offsets.of(key)) for key, each in group.members.items())
 
 
 def _topology(state: GroupsState, group: StreamsGroup) -> Topology | None:
