@@ -8,13 +8,17 @@ from random import Random
 
 import pytest
 from unit.coordinators.group.bench import Bench, ConsumerMember
+from unit.coordinators.group.classic_member import ClassicMember
 from unit.coordinators.group.stream_thread import AT_ONCE, Thread, described, subtopology
 from unit.coordinators.group.test_share_groups import Worker, initialize
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.server.coordinators.decision import Decision
 from minikafka.server.coordinators.group.assignors import uniform
 from minikafka.server.coordinators.group.assignors.model import SubscribedTopic, Subscriber
+from minikafka.server.coordinators.group.consumer import migration
 from minikafka.server.coordinators.group.modern import target_assignment
+from minikafka.server.coordinators.group.streams import configured_topology
 from minikafka.server.coordinators.group.streams.configured_topology import MAX_TASKS, StatusCode
 
 MEMBERS, TOPICS = 30, [f"t{number}" for number in range(100)]
@@ -180,3 +184,33 @@ def test_topology_that_gets_too_many_tasks_later_gets_neither_tasks_nor_topics()
     a.beat()
     assert f"at most {MAX_TASKS}" in a.statuses[StatusCode.INCORRECTLY_PARTITIONED_TOPICS]
     assert (a.active, a.missing_topics, described(bench).group_state) == (set(), {}, "NotReady")
+
+
+def test_stored_group_above_the_task_limit_gives_up_its_tasks_and_can_be_emptied(monkeypatch):
+    bench = Bench(**AT_ONCE)
+    bench.add_topic("t", 6)
+    a = Thread(bench, "a")
+    a.beat()
+    assert len(a.active) == 6
+    monkeypatch.setattr(configured_topology, "MAX_TASKS", 5)
+    bench.restart(compacted=True)
+    b = Thread(bench, "b")
+    for each in (a, a, b):
+        each.beat()
+        assert "at most 5" in each.statuses[StatusCode.INCORRECTLY_PARTITIONED_TOPICS]
+    assert (a.active, b.active, described(bench).group_state) == (set(), set(), "NotReady")
+    for each in (a, b):
+        each.beat(member_epoch=-1)
+    assert described(bench).group_state == "Empty"
+
+
+def test_upgrade_decodes_a_repeated_list_of_topics_once():
+    bench, other = new_bench(15_000), ["t1", "\u00fc", "t1"]
+    members = [ClassicMember(bench, topics) for topics in (TOPICS, TOPICS, other, other, [], [])]
+    for each in members:
+        each.join()
+    bench.wait(6000)
+    draft = migration.upgrade(bench.shard.state, bench.shard.state.groups["g"], Decision())
+    lists = [draft.group.members[m.member_id].metadata.subscribed_topic_names for m in members]
+    assert lists == [sorted(set(each.topics)) for each in members]
+    assert len(set(map(id, lists))) == 3

@@ -21,7 +21,7 @@ from minikafka.protocol.messages.consumer_protocol_subscription import (
 
 _VERSION = Struct(">h")
 _HIGHEST_KNOWN = 3
-_LENGTH_BYTES = 4
+_EMPTY_LIST = bytes(4)
 _MAX_ELEMENTS = 200_000
 """A subscription or an assignment with more topics and partitions is treated as malformed."""
 
@@ -32,13 +32,42 @@ def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription | None:
     """
     try:
         known = _version(metadata)
-        return None if known < 0 else _decode_subscription(metadata, known)[0]
+        return None if known < 0 else _decode_subscription(metadata, known)
     except (error, ProtocolError):
         return None
 
 
-def _decode_subscription(metadata: bytes, version: int) -> tuple[ConsumerProtocolSubscription, int]:
-    return limited_decoder(ConsumerProtocolSubscription, version, _MAX_ELEMENTS)(metadata, 2)
+def read_subscriptions(metadatas: Iterable[bytes]) -> list[ConsumerProtocolSubscription]:
+    """Decode the subscriptions of a group's members, with their topics sorted and distinct. The
+    result is empty if any subscription is malformed.
+
+    Members usually differ only in what follows their list of topics, so they share one list.
+    """
+    subscriptions: list[ConsumerProtocolSubscription] = []
+    last_list = b""
+    for metadata in metadatas:
+        is_repeated = bool(last_list) and metadata.startswith(last_list, 2)
+        shortened = metadata
+        if is_repeated:
+            shortened = metadata[:2] + _EMPTY_LIST + metadata[2 + len(last_list) :]
+        if (subscription := read_subscription(shortened)) is None:
+            return []
+        if is_repeated:
+            subscription.topics = subscriptions[-1].topics
+        else:
+            last_list = _encoded_topics(metadata, subscription.topics)
+            subscription.topics = sorted(dict.fromkeys(subscription.topics))
+        subscriptions.append(subscription)
+    return subscriptions
+
+
+def _encoded_topics(metadata: bytes, topics: list[str]) -> bytes:
+    """Return the part of an encoded subscription that lists `topics`."""
+    return metadata[2 : 2 + len(_EMPTY_LIST) + 2 * len(topics) + len("".join(topics).encode())]
+
+
+def _decode_subscription(metadata: bytes, version: int) -> ConsumerProtocolSubscription:
+    return limited_decoder(ConsumerProtocolSubscription, version, _MAX_ELEMENTS)(metadata, 2)[0]
 
 
 def _version(data: bytes) -> int:
@@ -59,14 +88,14 @@ def subscribed_topics(metadatas: Iterable[bytes]) -> frozenset[str] | None:
         if last_list and metadata.startswith(last_list, 2):
             continue  # Members usually differ only in what follows their list of topics.
         try:
-            subscription, end = _decode_subscription(metadata, 0)
+            subscription = _decode_subscription(metadata, 0)
         except ProtocolError:
             return None
         decoded_count += len(subscription.topics)
         if decoded_count > _MAX_ELEMENTS:
             return None
         topics.update(subscription.topics)
-        last_list = metadata[2 : end - len(subscription.user_data or b"") - _LENGTH_BYTES]
+        last_list = _encoded_topics(metadata, subscription.topics)
     return frozenset(topics)
 
 

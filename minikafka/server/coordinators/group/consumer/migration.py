@@ -29,7 +29,7 @@ from minikafka.server.coordinators.group.classic.member import Member
 from minikafka.server.coordinators.group.classic.subscriptions import (
     decode_assignment,
     read_assignment,
-    read_subscription,
+    read_subscriptions,
     write_assignment,
 )
 from minikafka.server.coordinators.group.consumer import membership
@@ -43,6 +43,9 @@ from minikafka.server.coordinators.group.modern.membership import have_topics_ch
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+    from minikafka.protocol.messages.consumer_protocol_subscription import (
+        ConsumerProtocolSubscription,
+    )
     from minikafka.server.coordinators.decision import CurrentTime
     from minikafka.server.coordinators.group.consumer.member import ConsumerMember
     from minikafka.server.coordinators.group.state import GroupsState
@@ -62,27 +65,29 @@ def upgrade(
     Pending JoinGroup and SyncGroup requests fail with REBALANCE_IN_PROGRESS. Raises
     GROUP_ID_NOT_FOUND if the group cannot be upgraded.
     """
-    if group.members:
-        _require_upgradable(state, group)
+    subscriptions = _require_upgradable(state, group) if group.members else []
     draft = GroupDraft(ConsumerGroup(group.group_id), decision)
     decision.records.append(records.group_tombstone(group.group_id))
     _fail_pending_requests(group, decision)
     if group.members:
         epoch = max(group.generation, FIRST_EPOCH)
-        for member in group.members.values():
-            _convert_member(state, draft, group, member)
+        for member, subscription in zip(group.members.values(), subscriptions, strict=True):
+            _convert_member(state, draft, group, member, subscription)
         draft.set_epoch(epoch, 0)
         # A timestamp of 0 bypasses the assignment interval, so the new member is assigned now.
         draft.set_target_epoch(epoch, 0)
     return draft
 
 
-def _require_upgradable(state: GroupsState, group: ClassicGroup) -> None:
+def _require_upgradable(
+    state: GroupsState, group: ClassicGroup
+) -> list[ConsumerProtocolSubscription]:
+    """Return the members' subscriptions, or raise GROUP_ID_NOT_FOUND if there is an obstacle."""
     reason: str | None
     if state.settings.group_consumer_migration_policy.upper() not in _UPGRADE:
         reason = "online upgrade is disabled"
-    elif group.protocol_type != CONSUMER_PROTOCOL_TYPE or not all(
-        read_subscription(member.protocols[0][1]) for member in group.members.values()
+    elif group.protocol_type != CONSUMER_PROTOCOL_TYPE or not (
+        subscriptions := read_subscriptions(each.protocols[0][1] for each in group.members.values())
     ):
         reason = "the group does not use the consumer embedded protocol"
     elif len(group.members) > state.settings.group_consumer_max_size:
@@ -94,6 +99,7 @@ def _require_upgradable(state: GroupsState, group: ClassicGroup) -> None:
             ErrorCode.GROUP_ID_NOT_FOUND,
             f"Cannot upgrade classic group {group.group_id} to consumer group because {reason}.",
         )
+    return subscriptions
 
 
 def _assignment_obstacle(group: ClassicGroup) -> str | None:
@@ -126,20 +132,22 @@ def _fail_pending_requests(group: ClassicGroup, decision: Decision) -> None:
 
 
 def _convert_member(
-    state: GroupsState, draft: GroupDraft[ConsumerGroup], group: ClassicGroup, member: Member
+    state: GroupsState,
+    draft: GroupDraft[ConsumerGroup],
+    group: ClassicGroup,
+    member: Member,
+    subscription: ConsumerProtocolSubscription,
 ) -> None:
     """Add a classic member to the consumer group that replaces its classic group.
 
     The member's partitions become both its current assignment and its target assignment.
     """
-    subscription = read_subscription(member.protocols[0][1])
-    assert subscription is not None, "_require_upgradable has validated all subscriptions"
     metadata = ConsumerGroupMemberMetadataValue(
         instance_id=member.instance_id,
         rack_id=subscription.rack_id,
         client_id=member.client_id,
         client_host=member.client_host,
-        subscribed_topic_names=sorted(set(subscription.topics)),
+        subscribed_topic_names=subscription.topics,
         subscribed_topic_regex="",
         rebalance_timeout_ms=member.rebalance_timeout_ms,
         server_assignor=None,
@@ -240,7 +248,6 @@ def _downgrade(
     classic.generation, classic.leader = group.epoch, leader
     classic.protocol = classic.select_protocol()
     classic.enter(GroupState.STABLE, now.wall_ms)
-    classic.update_subscribed_topics()
     decision.records.extend(group.tombstones())
     assignments = {each.member_id: each.assignment for each in classic.members.values()}
     decision.records.append(records.group_metadata(classic, assignments))
