@@ -34,7 +34,7 @@ from minikafka.server.log.producers.unstable_transactions import UnstableTransac
 from minikafka.server.log.producers.verification_state import VerificationState
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.sim.cluster.cluster import AVAILABLE, NO_EXCEPTION
-from minikafka.sim.cluster.paused_assignments import MEMBERS_ONLY
+from minikafka.sim.cluster.paused_assignments import DISJOINT_TARGETS, MEMBERS_ONLY
 from minikafka.sim.transactions import group_checker
 from minikafka.sim.transactions.group_checker import EXACTLY_ONCE, OFFSETS, ONE_OWNER
 from minikafka.sim.transactions.parameters import FAULTS
@@ -147,6 +147,11 @@ def assign_to_former_members(original: Any, group: Any, former: Any) -> Any:
     return original(group, former) or former
 
 
+@wrap(pending_assignment, "_intersection")
+def record_no_losses_first(original: Any, former: Any, target: Any) -> Any:
+    return former
+
+
 def allow_more_partitions(topic: str) -> Plant:
     return lambda patch: patch.setattr(
         partitions,
@@ -206,6 +211,7 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "partition assigned before it is revoked": mutant(assign_what_others_own, ONE_OWNER),
     "stale assignment installed": mutant(assign_to_former_members, MEMBERS_ONLY),
+    "gains recorded before losses": mutant(record_no_losses_first, DISJOINT_TARGETS),
     "a handler raises": mutant(raise_in_a_handler, NO_EXCEPTION),
     "no sessions after loading": mutant(
         replace(modern_timers, "watch_members"), AVAILABLE, faults=("kill",)

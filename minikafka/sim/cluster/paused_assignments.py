@@ -19,6 +19,7 @@ BRANCHES: Final = (
     "coordinator replaced during a paused assignment",
 )
 MEMBERS_ONLY: Final = "only members get a target assignment"
+DISJOINT_TARGETS: Final = "no partition is in two targets of a consumer group"
 _PAUSING_SHARE: Final = 0.5
 _STALLING_SHARE: Final = 0.3
 _LONGEST_STALL_S: Final = 1.5
@@ -39,6 +40,8 @@ def pause_assignments(cluster: SimCluster) -> Iterator[AbstractContextManager[ob
         if cluster.loop.now < paused.get(group.group_id, 0):
             return False
         is_done: bool = original(pending, draft, *args)
+        if group.kind.name == "consumer":
+            _check_disjoint(cluster, draft.group)
         if is_done:
             paused.pop(group.group_id, None)
         elif group.group_id not in paused:
@@ -66,3 +69,13 @@ def pause_assignments(cluster: SimCluster) -> Iterator[AbstractContextManager[ob
     yield wrap(PendingAssignment, "advance", advance)
     yield wrap(GroupCoordinatorShard, "on_loaded", on_loaded)
     yield wrap(GroupDraft, "set_target", set_target)
+
+
+def _check_disjoint(cluster: SimCluster, group: Any) -> None:
+    listed = [
+        (topic_id, index)
+        for target in group.targets.values()
+        for topic_id, indexes in target.items()
+        for index in indexes
+    ]
+    cluster.findings.require(len(listed) == len(set(listed)), DISJOINT_TARGETS, group.group_id)
