@@ -158,11 +158,13 @@ async def test_the_calls_run_in_the_order_of_the_table(shared_broker: RunningBro
             for client, call in zip(THEIRS[role], calls, strict=True):
                 assert not call or hasattr(client, call.partition("(")[0])
             result = eval(here.removeprefix("await "), scope)
-            results[calls[0]] = await result if here.startswith("await ") else result
+            results[calls[0] or calls[2]] = await result if here.startswith("await ") else result
     assert results["getone"].value == b"a"
     assert [each.value for each in results["getmany"]] == [b"b"]
+    assert [each.value for each in results["consume"]] == [b"c", b"d"]
+    assert results["offsets_for_times"][tp].offset == 0
     assert (results["committed"], results["end_offsets"]) == ({tp: 1}, {tp: 4})
-    assert results["list_consumer_group_offsets"] == {tp: 2}
+    assert results["list_consumer_group_offsets"] == {tp: 4}
 
 
 async def test_constructor_calls_of_other_clients_work(shared_broker: RunningBroker) -> None:

@@ -7,16 +7,16 @@ from types import ModuleType
 from harness.broker import PROJECT
 
 
-def examples(page: str) -> str:
-    """Return the Python code blocks of a page in docs/, joined into the source of one module."""
-    text = (PROJECT / "docs" / page).read_text()
+def examples(page: str, heading: str = "") -> str:
+    """Return the Python code blocks of a page in docs/, or of one section, as one module."""
+    text = _section(page, heading) if heading else (PROJECT / "docs" / page).read_text()
     return "\n".join(re.findall(r"```python\n(.*?)```", text, re.DOTALL))
 
 
-def load_examples(page: str) -> ModuleType:
-    """Execute the Python examples of a page, and return them as a module."""
+def load_examples(page: str, heading: str = "") -> ModuleType:
+    """Execute the Python examples of a page or of one section, and return them as a module."""
     module = sys.modules[page] = ModuleType(page)
-    exec(compile(examples(page), page, "exec"), vars(module))
+    exec(compile(examples(page, heading), page, "exec"), vars(module))
     return module
 
 

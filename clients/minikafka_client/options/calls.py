@@ -24,7 +24,8 @@ _METHODS: Final = {
         "stop": "use close()",
     },
     "Consumer": {
-        "consume getmany getone": "use poll(max_records=..., timeout_ms=...)",
+        "consume": "use poll(max_records=..., timeout_ms=..., fill=True)",
+        "getmany getone": "use poll(max_records=..., timeout_ms=...)",
         "seek_to_beginning": "use seek_to_start()",
         "commit_async store_offsets": "use commit(), or rely on auto_commit_ms",
         "get_watermark_offsets highwater": "use beginning_offsets() and end_offsets()",
