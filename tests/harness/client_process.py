@@ -78,13 +78,13 @@ class ClientProcess:
         def answered() -> list[dict[str, Any]]:
             return [each for each in self.events[before:] if each["event"] in answers]
 
-        self._command(command)
+        self.tell(command)
         self.wait_until(lambda: bool(answered()))
         return answered()[0]
 
     def finish(self) -> None:
         """Make the client leave its group, and check that it exits with status 0."""
-        self._command("leave")
+        self.tell("leave")
         self._wait_for_exit()
         assert self.process.returncode == 0, self.diagnostics()
 
@@ -93,7 +93,8 @@ class ClientProcess:
         self.process.kill()
         self._wait_for_exit()
 
-    def _command(self, word: str) -> None:
+    def tell(self, word: str) -> None:
+        """Send a command without waiting for an answer."""
         assert self.process.stdin is not None
         self.process.stdin.write(word + "\n")
         self.process.stdin.flush()

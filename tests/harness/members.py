@@ -134,7 +134,7 @@ class Member(ClientProcess):
 
         A static member stays in the group.
         """
-        self._command("leave")
+        self.tell("leave")
         self._wait_for_exit()
         assert self._events_of("left"), self.diagnostics()
 

@@ -55,7 +55,7 @@ class Writer(ClientProcess):
 
     def stop(self) -> dict[Row, int]:
         """Flush and stop the producer. Return the number of acknowledged records per partition."""
-        self._command("stop")
+        self.tell("stop")
         self._wait_for_exit(_FLUSH_TIMEOUT_S)
         assert self._events_of("totals"), self.diagnostics()
         assert not self._events_of("failure"), self.diagnostics()
