@@ -11,6 +11,7 @@ import pytest
 from simulation.mutant import Mutant, Plant
 
 from minikafka.server.controller_core.replicas import alter_partition
+from minikafka.server.coordinators.group.consumer import migration
 from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
 from minikafka.server.log.compaction.compaction_pass import Compaction
 from minikafka.server.log.directories import offset_checkpoint
@@ -28,6 +29,7 @@ from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka.server.replication.repair.log_checker import LogChecker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
+from minikafka.sim.cluster.downgrade_checker import ALL_OWNED
 from minikafka.sim.cluster.metadata_changes import ONLINE
 from minikafka.sim.combined.audit import (
     COMPACTED,
@@ -57,6 +59,14 @@ def mutant(plant: Plant, names: str, *symptoms: str, topology: str = "1") -> Mut
     omitted = [name for name in PARTS if name not in forced]
     run = partial(run_combined, topology=topology, faults=(), forced=forced, omitted=omitted)
     return Mutant(plant, run, symptoms)
+
+
+def trust_the_replaced_member(patch: pytest.MonkeyPatch) -> None:
+    def have_others_reached(_: Any, group: Any, replaced: Any) -> bool:
+        others = [each for each in group.members.values() if each is not replaced]
+        return all(each.has_reached(group.epoch) for each in others)
+
+    patch.setattr(migration, "_is_assignment_complete", have_others_reached)
 
 
 def finish_instead_of_giving_back(patch: pytest.MonkeyPatch) -> None:
@@ -315,6 +325,9 @@ MUTANTS: dict[str, Mutant] = {
         ignore_topic_id_of_offsets,
         "member, second topic, recreate topic, refused writes, pause client",
         "did not get",
+    ),
+    "downgrade keeps a stale assignment": mutant(
+        trust_the_replaced_member, "migrant, second topic", ALL_OWNED
     ),
     "offline replica joins the ISR": mutant(
         ignore_failed_directories, "second topic, failed data disk", ONLINE, topology="1+3"

@@ -16,6 +16,7 @@ from minikafka.sim.cluster.branch_probes import (
     loading_in_chunks,
 )
 from minikafka.sim.cluster.coordinator_checker import watch_refused_writes
+from minikafka.sim.cluster.downgrade_checker import watch_downgrades
 from minikafka.sim.cluster.fault_injector import FaultInjector
 from minikafka.sim.cluster.findings import BRANCHES, Findings
 from minikafka.sim.cluster.metadata_changes import MetadataChangeChecker
@@ -170,6 +171,7 @@ class SimCluster:
                 frequent_snapshots() if self.parameters.frequent_snapshots else nullcontext(),
                 watch_producer_state(findings, self.has_producer_expired),
                 watch_refused_writes(findings),
+                watch_downgrades(findings),
                 report_logged_exceptions(partial(findings.violate, NO_EXCEPTION)),
             ):
                 loop.run_until_complete(scenario)

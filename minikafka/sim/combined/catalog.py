@@ -119,6 +119,11 @@ PARTS: Final = {
     "reader": PartSpec(0.2, _clients(readers.reader)),
     "seeker": PartSpec(0.25, _clients(readers.seeker, exits=True)),
     "member": PartSpec(0.2, _clients(readers.member, 2)),
+    "migrant": PartSpec(
+        0.15,
+        _clients(readers.migrant, 3),
+        settings={"group.consumer.assignment.interval.ms": (0, 0, 1_000)},
+    ),
     "sink": PartSpec(0.15, _clients(readers.sink, 2)),
     "backfill": PartSpec(0.15, _clients(readers.backfill, exits=True)),
     "latecomer": PartSpec(0.12, _clients(readers.latecomer)),

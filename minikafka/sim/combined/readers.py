@@ -4,6 +4,7 @@ A lone reader must get the records in order. A group may repeat records, but mus
 """
 
 import asyncio
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, Final
 from unittest.mock import patch
@@ -20,6 +21,8 @@ IN_ORDER: Final = "a reader never moves back"
 BOUNDED: Final = "a bounded read stops at its bound"
 SESSION_MS: Final = 1_500
 HEARTBEAT_MS: Final = 400
+_DEPLOYMENTS_S: Final = ((1.3,), (2.0,), (1.3, 2.4))
+"""The seed chooses one of these lists of the times at which the migrants restart."""
 _SHARE_GROUP: Final = "sharers"
 
 
@@ -44,9 +47,9 @@ def consumer_options(world: World, random: Random, **own: Any) -> dict[str, Any]
     if "group" in own:
         options["rebalance_timeout_ms"] = 2_000
         stays_classic = "mixed protocols" in world.parts and random() < 0.5
-        if "consumer protocol" in world.parts and not stays_classic:
-            options["group_protocol"] = "consumer"
-        else:
+        is_modern = "consumer protocol" in world.parts and not stays_classic
+        protocol = own.setdefault("group_protocol", "consumer" if is_modern else "classic")
+        if protocol == "classic":
             options |= {"session_timeout_ms": SESSION_MS, "heartbeat_interval_ms": HEARTBEAT_MS}
     return options | own
 
@@ -133,6 +136,37 @@ async def member(world: World, name: str, random: Random) -> None:
     async with Consumer(world.cluster.bootstrap, *world.topics, **options) as consumer:
         async for record in consumer:
             await _process(world, group, record)
+
+
+async def migrant(world: World, name: str, random: Random) -> None:
+    """Read in a group whose static and dynamic members are redeployed with either protocol.
+
+    All members stop at about the same times. The first is usually static and returns last, so that
+    the group changes while it is away. The others may never return.
+    """
+
+    async def read(protocol: str) -> None:
+        own = {"group": group, "group_protocol": protocol, "group_instance_id": instance_id}
+        options = consumer_options(world, random, auto_commit_ms=400, **own)
+        async with Consumer(world.cluster.bootstrap, *world.topics, **options) as consumer:
+            async for record in consumer:
+                await _process(world, group, record)
+
+    _expect_everything(world, group := "migrants")
+    is_first = name.endswith("0")
+    instance_id = name if random() < (0.9 if is_first else 0.3) else None
+    protocol = "consumer" if random() < 0.8 else "classic"
+    started_s = world.loop.time()
+    for deployment_s in pick(world.loop.stream("deployments").random, _DEPLOYMENTS_S):
+        if not world.is_calm and random() < 0.9:
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(started_s + deployment_s + 0.3 * random()):
+                    await read(protocol)
+            if not is_first and random() < 0.5:
+                return
+            await asyncio.sleep(0.5 * random() + (0.6 if is_first else 0))
+            protocol = "consumer" if random() < 0.25 else "classic"
+    await read(protocol)
 
 
 async def _next_list(consumer: Consumer, random: Random) -> list[ConsumerRecord]:
