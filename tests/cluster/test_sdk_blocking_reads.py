@@ -125,9 +125,27 @@ def test_a_commit_raises_between_leaving_and_the_next_read(stage, monkeypatch, p
                 consumer.commit(given)
             assert not raised.value.retriable
         assert stage.committed() is None
+        consumer.give_back()  # The records of a lost partition must not return twice.
         assert len(consumer.poll()) == 3  # The commit in the hook does not fail this read.
         consumer.commit()
         assert stage.committed() == 3
+
+
+def test_filling_a_list_does_not_count_towards_the_poll_interval(stage, monkeypatch):
+    def clock():  # Time passes only while the list is filling.
+        nonlocal now_s
+        now_s += is_joined and consumer._driver.runtime.subscriptions.filling_count
+        return now_s
+
+    stage.fill(3)
+    now_s, is_joined, lost = 0, False, []
+    monkeypatch.setattr(consumer_driver, "monotonic_s", clock)
+    options = {"max_poll_interval_ms": 50, "rebalance_timeout_ms": 30_000, "on_lost": lost.extend}
+    with stage.member(**options) as consumer:
+        is_joined = bool(consumer.poll(max_records=1))
+        assert offsets(consumer.poll(timeout_ms=300, fill=True), 3) == [1, 2]
+        consumer.commit()
+        assert (stage.committed(), lost) == (3, [])
 
 
 def test_waiting_for_a_slow_member_does_not_count_towards_the_poll_interval(stage):

@@ -61,7 +61,7 @@ async def by_lists(consumer):
 @simulated("1+3")
 async def test_a_read_ends_at_the_end_offsets_of_its_start(world, read, group):
     await prepare(world)
-    async with reader(world, group=group, auto_commit_ms=60_000) as consumer:
+    async with reader(world, group=group) as consumer:
         await write_more(world)
         assert not consumer.stopped
         assert await read(consumer) == ALL

@@ -222,3 +222,56 @@ async def test_a_retried_commit_keeps_the_progress_of_an_owner_in_between(
         assert len(await consumer.poll()) == 2
         await consumer.commit(offsets)
         assert await consumer.committed([INPUT]) == {INPUT: max(2, meanwhile)}
+
+
+def delay_next_commit(monkeypatch):
+    """Delay the next OffsetCommit response. Return an event that is set when it is on its way."""
+
+    async def delay(_):
+        is_stored.set()
+        await asyncio.sleep(1)
+
+    is_stored = asyncio.Event()
+    intercept(monkeypatch, OffsetCommitResponse, delay)
+    return is_stored
+
+
+@pytest.mark.parametrize(("final", "in_flight"), [(4, 2), (2, 4)])
+@simulated(1)
+async def test_a_commit_in_flight_does_not_outlast_a_seek(world, monkeypatch, final, in_flight):
+    await write(world, b"0", b"1", b"2", b"3", b"4")
+    async with member(world, auto_commit_ms=100) as consumer:
+        await consumer.poll(max_records=final, fill=True)
+        await consumer.commit()
+        consumer.seek(INPUT, in_flight)
+        await delay_next_commit(monkeypatch).wait()
+        consumer.seek(INPUT, final)
+    async with member(world, []) as other:
+        assert await other.committed([INPUT]) == {INPUT: final}
+
+
+@simulated(1)
+async def test_a_commit_in_flight_does_not_cover_records_that_are_given_back(world, monkeypatch):
+    await write(world, b"0", b"1", b"2", b"3", b"4")
+    async with member(world, auto_commit_ms=100) as consumer:
+        await consumer.poll(max_records=2, fill=True)
+        await consumer.poll(max_records=3, fill=True)
+        await delay_next_commit(monkeypatch).wait()
+        consumer.give_back()
+    async with member(world, []) as other:
+        assert await other.committed([INPUT]) == {INPUT: 2}
+
+
+@simulated(1)
+async def test_giving_back_undoes_a_commit_whose_outcome_is_unknown(world, monkeypatch):
+    await write(world, b"0", b"1", b"2", b"3", b"4")
+    async with member(world, auto_commit_ms=60_000) as consumer:
+        await consumer.poll(max_records=2, fill=True)
+        await consumer.commit()
+        await consumer.poll(max_records=3, fill=True)
+        committing = asyncio.ensure_future(consumer.commit())
+        await delay_next_commit(monkeypatch).wait()
+        committing.cancel()
+        consumer.give_back()
+    async with member(world, []) as other:
+        assert await other.committed([INPUT]) == {INPUT: 2}

@@ -167,3 +167,45 @@ async def test_a_commit_still_times_out_if_the_coordinator_is_unreachable(world)
         async with asyncio.timeout(15):
             with pytest.raises(Timeout):
                 await fast.commit()
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@simulated(1)
+async def test_a_list_that_is_given_back_or_is_filling_does_not_delay_a_rebalance(world, kind):
+    await fill(world)
+    options = {"auto_commit_ms": 100, **KINDS[kind]}
+    async with member(world, **options) as first:
+        await first.poll(max_records=20, fill=True)
+        async with member(world, **options) as second:
+            await asyncio.sleep(8)
+            first.give_back()
+            lists = await asyncio.gather(
+                *(each.poll(timeout_ms=15_000, fill=True) for each in (first, second))
+            )
+            for consumer, records in zip((first, second), lists, strict=True):
+                (owned,) = consumer.assignment
+                assert [each[:3] for each in records] == [(*owned, at) for at in range(10)]
+
+
+@pytest.mark.parametrize("shares_topic", [False, True])
+@simulated(1)
+async def test_a_bounded_read_outlasts_the_wait_for_a_slow_member(world, shares_topic):
+    async def revoked(_):
+        await asyncio.sleep(jobs.pop() if jobs else 0)
+
+    jobs, topic = [], "t" if shares_topic else "in"
+    await fill(world)
+    options = {"assignors": ["cooperative-sticky", "range"], "rebalance_timeout_ms": 300_000}
+    async with (
+        Consumer(world.bootstrap, topic, group="g", on_revoked=revoked, **options) as slow,
+        Consumer(world.bootstrap, topic, group="g") as newcomer,
+    ):
+        await newcomer.unsubscribe()
+        async with member(world, until="end", auto_commit_ms=600_000) as bounded:
+            await until(lambda: slow.assignment and bounded.assignment)
+            owned = bounded.assignment
+            jobs.append(50)
+            await newcomer.subscribe("in")
+            await asyncio.sleep(4)
+            assert len([record async for record in bounded]) == 10 * len(owned)
+        assert await newcomer.committed(owned) == dict.fromkeys(owned, 10)

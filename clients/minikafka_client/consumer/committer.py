@@ -182,8 +182,8 @@ class OffsetCommitter:
                 is_new = state.was_read or self._is_member
             else:
                 stored = state.initial_offset if state.committed == UNKNOWN else state.committed
-                is_new = state.was_read and offset != stored
-            if is_new and offset > state.commit_floor:
+                is_new = state.was_read and (offset != stored or state.has_unconfirmed_commit)
+            if is_new and offset >= max(state.commit_floor, 0):
                 pending[state.topic_partition] = PendingOffset.of(offset, state, Origin.AUTOMATIC)
         return pending
 
@@ -328,6 +328,9 @@ class OffsetCommitter:
         for topic_partition in pending.keys() & self._unassigned.keys():
             if self._unassigned[topic_partition] is not pending[topic_partition]:
                 del self._unassigned[topic_partition]
+        for each in pending.values():
+            if each.state is not None and each.offset != each.state.committed:
+                each.state.has_unconfirmed_commit = True
         began, pending = self._cluster.deadline(0), dict(pending)
         grace_s = self._join_timeout_s if outlasts_rebalance else 0.0
         limit = CommitDeadline(self._cluster, self.coordinator, deadline, grace_s)
@@ -413,6 +416,9 @@ class OffsetCommitter:
             state = self._subscriptions.assigned.get(topic_partition)
             if state is not None:
                 state.committed = offset
+                state.has_unconfirmed_commit = any(
+                    topic_partition in waiting for waiting in self._queued.values()
+                )
                 if state is not sent.state or state.version == sent.version:
                     state.commit_floor = offset
                     self._subscriptions.leases.finish_below(state, offset)

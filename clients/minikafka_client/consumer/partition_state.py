@@ -119,6 +119,10 @@ class PartitionState:
     was_read: bool = False
     committed: int = UNKNOWN
     """The group's committed offset, as far as this consumer knows."""
+    has_unconfirmed_commit: bool = False
+    """Whether a commit that is under way or has failed may replace `committed` at the coordinator.
+    Auto commit must then store the processed offset even if that equals `committed`.
+    """
     commit_floor: int = UNKNOWN
     """The latest offset that was committed since the last seek. Auto commit never stores a lower
     offset, but the application may commit one explicitly.
