@@ -219,6 +219,13 @@ def test_followers_of_a_leader_are_spread_over_many_brokers() -> None:
     assert all(len(found) == 3 and max(found.values()) <= 3 for found in followers.values())
 
 
+def test_small_topics_give_a_leader_different_followers() -> None:
+    nodes, random = brokers(*(broker(n) for n in range(9))), Random(1)
+    placed = [place_replicas(nodes, 1, 3, random)[0] for _ in range(300)]
+    for leader in nodes:
+        assert len({second for first, second, _ in placed if first == leader}) >= 6
+
+
 def test_a_fenced_broker_follows_but_does_not_lead() -> None:
     nodes = brokers(broker(0), broker(1), broker(2, fenced=True))
     placed = place_replicas(nodes, 10, 3, Random(1))

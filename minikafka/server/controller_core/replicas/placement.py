@@ -7,9 +7,9 @@ The goals, in order of priority, are:
 3. Give each broker the same number of replicas.
 4. Vary the followers of each leader, so that many brokers share the load of a failed broker.
 
-Brokers and racks are used round-robin from a random starting point, so that small topics do not all
-start on the first broker. A fenced broker gets a replica only if no other broker is left on its
-rack, and is never chosen as the leader.
+Brokers and racks are used round-robin in a random order, so that small topics neither start on the
+same broker nor give a leader the same followers. A fenced broker gets a replica only if no other
+broker is left on its rack, and is never chosen as the leader.
 """
 
 from __future__ import annotations
@@ -51,10 +51,10 @@ class _ReplicaPlacer:
         by_rack: dict[str, list[BrokerImage]] = {}
         for broker in sorted(brokers, key=lambda b: b.broker_id):
             by_rack.setdefault(broker.rack or "", []).append(broker)
-        self._racks = _rotated(sorted(by_rack), random)
+        self._racks = _mixed(sorted(by_rack), random)
         # The order alternates between racks: the first broker of each rack, then the second, and so
         # on.
-        rows = [_rotated(by_rack[rack], random) for rack in self._racks]
+        rows = [_mixed(by_rack[rack], random) for rack in self._racks]
         dealt = [row[k] for k in range(max(map(len, rows))) for row in rows if k < len(row)]
         self._candidates = [_Candidate(broker, turn) for turn, broker in enumerate(dealt)]
         self._pair_counts: dict[tuple[int, int], int] = {}
@@ -139,8 +139,13 @@ def place_replicas(
     return list(islice(cycle(placed), partitions))
 
 
-def _rotated(items: list[ItemT], random: Random) -> list[ItemT]:
+def _mixed(items: list[ItemT], random: Random) -> list[ItemT]:
+    """Return the items in a random order. Up to three are only rotated, because each of them is
+    already a neighbor of the others.
+    """
     # Use only `random()`, which returns the same sequence in every Python version.
+    if len(items) > 3:
+        return sorted(items, key=lambda _: random.random())
     start = int(random.random() * len(items))
     return items[start:] + items[:start]
 
