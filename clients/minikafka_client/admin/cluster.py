@@ -155,16 +155,7 @@ class ClusterAdmin(AdminCalls):
 
         def read(answer: describe_log_dirs.DescribeLogDirsResponse) -> list[LogDirDescription]:
             check(answer.error_code, f"broker {node_id}")
-            return [
-                LogDirDescription(
-                    each.log_dir,
-                    error_code(each.error_code),
-                    each.total_bytes,
-                    each.usable_bytes,
-                    _replica_sizes(each),
-                )
-                for each in answer.results
-            ]
+            return [_log_dir(each) for each in answer.results]
 
         request = describe_log_dirs.DescribeLogDirsRequest(topics=None)
         response = describe_log_dirs.DescribeLogDirsResponse
@@ -373,6 +364,18 @@ def _replica_size(found: describe_log_dirs.DescribeLogDirsPartition) -> ReplicaS
     replica.lost_offsets = found.lost_offsets
     replica.first_remaining_offset = found.first_remaining_offset
     return replica
+
+
+def _log_dir(result: describe_log_dirs.DescribeLogDirsResult) -> LogDirDescription:
+    directory = LogDirDescription(
+        result.log_dir,
+        error_code(result.error_code),
+        result.total_bytes,
+        result.usable_bytes,
+        _replica_sizes(result),
+    )
+    directory.is_cordoned = result.is_cordoned
+    return directory
 
 
 def _quorum_replica(

@@ -180,7 +180,15 @@ class ReplicaSize(_ReplicaSizeFields):
     first_remaining_offset: int = -1
 
 
-class LogDirDescription(NamedTuple):
+class _LogDirFields(NamedTuple):
+    path: str
+    error_code: ErrorCode
+    total_bytes: int
+    usable_bytes: int
+    replicas: dict[TopicPartition, ReplicaSize]
+
+
+class LogDirDescription(_LogDirFields):
     """A log directory of a broker.
 
     Attributes:
@@ -189,13 +197,11 @@ class LogDirDescription(NamedTuple):
         total_bytes: The size of its file system, or -1 if unknown.
         usable_bytes: The free space on its file system, or -1 if unknown.
         replicas: The replicas in the directory, by partition.
+        is_cordoned: Whether the directory accepts no new replicas (KIP-1066). This attribute is not
+            an element of the tuple.
     """
 
-    path: str
-    error_code: ErrorCode
-    total_bytes: int
-    usable_bytes: int
-    replicas: dict[TopicPartition, ReplicaSize]
+    is_cordoned: bool = False
 
 
 class _QuorumReplicaFields(NamedTuple):
