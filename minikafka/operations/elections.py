@@ -6,8 +6,13 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from minikafka.operations.survey import Survey
-from minikafka.operations.topics import describe_topics, partition_name, partition_states
-from minikafka_client import BrokerError, PartitionInfo, TopicPartition
+from minikafka.operations.topics import (
+    describe_topics,
+    in_batches,
+    partition_name,
+    partition_states,
+)
+from minikafka_client import BrokerError, ErrorCode, PartitionInfo, TopicPartition
 
 
 class Election(NamedTuple):
@@ -47,7 +52,9 @@ async def elect_leaders(
     """
     if not planned:
         return []
-    refused = await survey.admin.elect_leaders(planned, unclean=unclean)
+    refused: dict[TopicPartition, ErrorCode] = {}
+    for batch in in_batches(list(planned)):
+        refused |= await survey.admin.elect_leaders(batch, unclean=unclean)
     for topic_partition, code in refused.items():
         survey.record_gap(partition_name(topic_partition), BrokerError(code))
     held = [topic_partition for topic_partition in planned if topic_partition not in refused]

@@ -13,8 +13,21 @@ from minikafka.operations.errors import OperationError
 from minikafka.operations.placement import PartitionPlacement, place_replicas
 from minikafka.operations.sizes import log_dirs
 from minikafka.operations.survey import CONTROLLER, Survey
-from minikafka.operations.topics import describe_topics, partition_name, partition_states
-from minikafka_client import BrokerError, ClientError, PartitionInfo, Reassignment, TopicPartition
+from minikafka.operations.topics import (
+    describe_topics,
+    in_batches,
+    partition_name,
+    partition_states,
+)
+from minikafka.wording import some_of
+from minikafka_client import (
+    BrokerError,
+    ClientError,
+    ErrorCode,
+    PartitionInfo,
+    Reassignment,
+    TopicPartition,
+)
 
 _FIRST_PAUSE_S: Final = 0.05
 _LONGEST_PAUSE_S: Final = 1.0
@@ -43,17 +56,30 @@ class MoveProgress(NamedTuple):
 
 class Replicas(NamedTuple):
     """The cluster state from which reassignments are planned: the brokers, the state of every
-    partition, and the reassignments that are already running.
+    partition, the reassignments that are already running, and the brokers whose log directories
+    are all cordoned (KIP-1066).
     """
 
     brokers: list[Broker]
     states: dict[TopicPartition, PartitionInfo]
     moving: dict[TopicPartition, Move]
+    cordoned: frozenset[int] = frozenset()
 
     @property
     def living(self) -> set[int]:
         """The ids of the brokers that are not fenced."""
         return {broker.node_id for broker in self.brokers if not broker.is_fenced}
+
+    @property
+    def unused(self) -> set[int]:
+        """The ids of the brokers that hold no replica once the running reassignments finish."""
+        used = {broker for each in self.states for broker in self.settled(each)}
+        return {broker.node_id for broker in self.brokers} - used
+
+    @property
+    def draining(self) -> set[int]:
+        """The ids of the brokers from which running reassignments remove the last replicas."""
+        return self.unused & {broker for move in self.moving.values() for broker in move.before}
 
     def settled(self, topic_partition: TopicPartition) -> list[int]:
         """Return the replicas that a partition will have after any running reassignment
@@ -66,21 +92,33 @@ class Replicas(NamedTuple):
 async def read_replica_state(survey: Survey) -> Replicas:
     """Fetch the brokers, partitions and running reassignments.
 
-    Raises ClientError if the brokers or the controller do not respond.
+    Only a broker that responds can report that it is cordoned. Raises ClientError if no broker
+    responds, or if the controller does not.
     """
     brokers = await list_brokers(survey)
     moving = await list_moves(survey)
-    return Replicas(brokers, dict(partition_states(await describe_topics(survey))), moving)
+    states = dict(partition_states(await describe_topics(survey)))
+    cordoned = frozenset(
+        broker_id
+        for broker_id, directories in (await log_dirs(survey.for_optional_data())).items()
+        if {each.is_cordoned for each in directories if not each.error_code} == {True}
+    )
+    return Replicas(brokers, states, moving, cordoned)
 
 
 async def list_moves(survey: Survey) -> dict[TopicPartition, Move]:
     """Return the running reassignments by partition."""
     listing = survey.admin.list_partition_reassignments
-    found = await survey.request(lambda ms: listing(timeout_ms=ms), CONTROLLER)
-    return {
-        topic_partition: _as_move(topic_partition, each)
-        for topic_partition, each in sorted(found.items())
-    }
+    return _as_moves(await survey.request(lambda ms: listing(timeout_ms=ms), CONTROLLER))
+
+
+async def running_moves(survey: Survey) -> dict[TopicPartition, Move]:
+    """Return the running reassignments. Unlike `list_moves`, wait out a controller failover."""
+    return _as_moves(await survey.admin.list_partition_reassignments())
+
+
+def _as_moves(found: Mapping[TopicPartition, Reassignment]) -> dict[TopicPartition, Move]:
+    return {p: _as_move(p, each) for p, each in sorted(found.items())}
 
 
 def _as_move(topic_partition: TopicPartition, reassignment: Reassignment) -> Move:
@@ -99,31 +137,46 @@ def plan_moves(
     broker_ids: Collection[int],
     *,
     balance: bool,
+    receivers: Collection[int] | None = None,
+    last_resort: Collection[int] = (),
+    counts_all: bool = False,
 ) -> list[Move]:
     """Return the fewest reassignments that give the partitions the replication factors in
     `factors`.
 
-    Replicas are placed only on `broker_ids`, as described in `place_replicas`. Raises
-    OperationError if that is impossible.
+    Replicas are placed only on `broker_ids`, as described in `place_replicas`. A broker that is
+    being drained is a last resort too. The partitions are spread evenly among themselves, unless
+    `counts_all` is true, in which case they even out the whole cluster. Raises OperationError if
+    there is no such placement.
     """
     racks = {broker.node_id: broker.rack for broker in now.brokers}
-    _require_registered(broker_ids, racks)
-    partitions = {
-        topic_partition: PartitionPlacement(
-            now.settled(topic_partition), now.states[topic_partition].isr, factor
+    _require_registered([*broker_ids, *(receivers or ())], racks)
+    partitions, others = {}, Counter[int]()
+    for each, state in now.states.items():
+        replicas = now.settled(each)
+        if each in factors:
+            partitions[each] = PartitionPlacement(replicas, state.isr, factors[each])
+        elif counts_all:
+            partitions[each] = PartitionPlacement(replicas, (), len(replicas), is_pinned=True)
+        else:
+            others.update(replicas)
+    try:
+        targets = place_replicas(
+            dict(sorted(partitions.items())),
+            {broker_id: racks[broker_id] for broker_id in broker_ids},
+            fenced=racks.keys() - now.living,
+            cordoned=now.cordoned,
+            receivers=receivers,
+            last_resort={*last_resort, *now.draining},
+            other_replicas=others,
+            balance=balance,
         )
-        for topic_partition, factor in factors.items()
-    }
-    others = Counter(
-        b for p, state in now.states.items() if p not in factors for b in state.replicas
-    )
-    targets = place_replicas(
-        partitions,
-        {broker_id: racks[broker_id] for broker_id in broker_ids},
-        fenced=racks.keys() - now.living,
-        other_replicas=others,
-        balance=balance,
-    )
+    except OperationError as error:
+        closed = [
+            f"broker {broker_id} is {'cordoned' if broker_id in now.cordoned else 'down'}"
+            for broker_id in sorted(set(broker_ids) - (now.living - now.cordoned))
+        ]
+        raise OperationError("; ".join([str(error), *closed])) from error
     return moves_to(survey, now, targets)
 
 
@@ -134,7 +187,7 @@ def moves_to(
     `targets`.
 
     A reassignment that cannot finish while a broker is down is omitted and recorded as a failure in
-    `survey`. Raises OperationError for an unknown partition or broker.
+    `survey`. Raises OperationError for an unknown partition, and for an unknown or cordoned broker.
     """
     registered, living = {broker.node_id for broker in now.brokers}, now.living
     moves = []
@@ -147,6 +200,11 @@ def moves_to(
         before = now.settled(topic_partition) if under_way is None else under_way.before
         move = Move(topic_partition, before, list(target))
         _require_registered(move.adding, registered)
+        if cordoned := now.cordoned.intersection(target):
+            raise OperationError(
+                f"{partition_name(topic_partition)} cannot be assigned to broker {min(cordoned)}, "
+                "because all its log directories are cordoned (cordoned.log.dirs)"
+            )
         if obstacle := _obstacle(move, now.states[topic_partition], living):
             survey.record_gap(partition_name(topic_partition), f"cannot be reassigned: {obstacle}")
         else:
@@ -168,6 +226,8 @@ def _obstacle(move: Move, state: PartitionInfo, living: Collection[int]) -> str 
     if state.leader < 0:
         return "the partition has no leader to copy from"
     needed = move.adding or ([] if set(move.after) & set(living) else move.after)
+    if len(move.after) < len(move.before):  # The controller waits for all remaining replicas.
+        needed = move.after
     down = [broker for broker in needed if broker not in living]
     return f"broker {down[0]} is down" if down else None
 
@@ -185,16 +245,20 @@ async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
     if targets := {move.topic_partition: move.after for move in moves}:
         under_way = [
             move
-            for topic_partition, move in (await list_moves(survey)).items()
+            for topic_partition, move in (await running_moves(survey)).items()
             if topic_partition in targets
         ]
         replaced = [m for m in under_way if m.after != targets[m.topic_partition]]
+        for move in under_way:
+            if move.after == targets[move.topic_partition]:
+                del targets[move.topic_partition]
         await cancel_moves(survey, replaced)
         try:
             await _submit(survey, targets, "started")
         except ClientError as error:
             if names := [partition_name(move.topic_partition) for move in replaced]:
-                raise PartialChangeError(error, "cancelled the earlier moves of", names) from error
+                verb = "cancelled the earlier moves of"
+                raise PartialChangeError(error, verb, [some_of(names)]) from error
             raise
 
 
@@ -207,14 +271,43 @@ async def cancel_moves(survey: Survey, moves: Iterable[Move]) -> None:
 async def _submit(
     survey: Survey, targets: Mapping[TopicPartition, Sequence[int] | None], verb: str
 ) -> None:
+    done: list[str] = []
     try:
-        await survey.admin.alter_partition_reassignments(targets)
-    except BrokerError as error:
-        # If the controller rejects only some partitions, the error lists them.
-        names, rejected = set(map(partition_name, targets)), set(error.where.split(", "))
-        if rejected < names:
-            raise PartialChangeError(error, verb, sorted(names - rejected)) from error
+        for batch in in_batches(list(targets)):
+            await _submit_batch(survey, {each: targets[each] for each in batch}, done)
+    except ClientError as error:
+        if done:
+            raise PartialChangeError(error, verb, [some_of(done)]) from error
         raise
+
+
+async def _submit_batch(
+    survey: Survey, targets: Mapping[TopicPartition, Sequence[int] | None], done: list[str]
+) -> None:
+    """Submit reassignments or cancellations, and add the accepted partitions' names to `done`.
+
+    It is no error if a topic has been deleted, or a reassignment has ended, since it was listed.
+    """
+    while targets:
+        names = {partition_name(each): each for each in targets}
+        try:
+            await survey.admin.alter_partition_reassignments(targets)
+        except BrokerError as error:
+            # The error lists the rejected partitions, and has the error code of the first one.
+            rejected = [names[name] for name in error.where.split(", ") if name in names]
+            if not rejected:
+                raise
+            done += sorted(names.keys() - map(partition_name, rejected))
+            if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                targets = {p: targets[p] for p in rejected if p.topic != rejected[0].topic}
+            elif error.code is ErrorCode.NO_REASSIGNMENT_IN_PROGRESS:
+                moving = await running_moves(survey)
+                targets = {p: targets[p] for p in rejected[1:] if p in moving}
+            else:
+                raise
+        else:
+            done += names
+            return
 
 
 async def move_progress(survey: Survey, moves: Collection[Move]) -> list[MoveProgress]:
@@ -253,13 +346,7 @@ async def await_moves(
     loop = asyncio.get_running_loop()
     wanted, pause_s, advanced_at = set(topic_partitions), _FIRST_PAUSE_S, loop.time()
     while True:
-        # Use the client's default timeout, which is long enough to survive a controller failover.
-        found = await survey.admin.list_partition_reassignments()
-        left = [
-            _as_move(topic_partition, each)
-            for topic_partition, each in sorted(found.items())
-            if topic_partition in wanted
-        ]
+        left = [move for p, move in (await running_moves(survey)).items() if p in wanted]
         await on_poll(left)
         if not left:
             return []

@@ -1,75 +1,119 @@
-"""Decommissions a broker by moving its replicas away and then unregistering it."""
+"""Decommissions brokers by moving their replicas away and then unregistering them."""
 
 from __future__ import annotations
+
+from collections.abc import Collection
 
 from minikafka.operations.cluster import list_brokers
 from minikafka.operations.errors import OperationError
 from minikafka.operations.reassignments import Move, Replicas, plan_moves
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics, partition_name, partition_states
-from minikafka.wording import counted
+from minikafka.wording import counted, some_of
 from minikafka_client import TopicPartition
 
 
 def plan_retirement(
-    survey: Survey, now: Replicas, broker_id: int, *, allow_fewer_replicas: bool = False
+    survey: Survey,
+    now: Replicas,
+    leaving: Collection[int],
+    *,
+    receivers: Collection[int] | None = None,
+    allow_fewer_replicas: bool = False,
 ) -> list[Move]:
-    """Return the reassignments that move all replicas off a broker and leave other replicas in
-    place.
+    """Return the reassignments that move all replicas off the `leaving` brokers.
+
+    The replicas go to `receivers`. By default they go to any other broker, but to an empty one only
+    as a last resort, because that broker may have been retired a moment ago.
 
     A partition that cannot be copied, for example because its only replica is on a stopped broker,
-    is omitted and recorded as a failure in `survey`. Raises OperationError if the broker is unknown
-    or is the only one. Unless `allow_fewer_replicas` is true, also raises it if too few brokers
+    is omitted and recorded as a failure in `survey`. Raises OperationError if a broker is unknown
+    or none would remain. Unless `allow_fewer_replicas` is true, also raises it if too few brokers
     would remain for a partition's replication factor.
     """
-    staying = [broker.node_id for broker in now.brokers if broker.node_id != broker_id]
-    held = [
-        topic_partition
-        for topic_partition in now.states
-        if broker_id in now.settled(topic_partition)
-    ]
-    if len(staying) == len(now.brokers) and not held:
-        there = ", ".join(map(str, staying))
-        raise OperationError(f"there is no broker {broker_id}; the brokers are {there}")
-    if not staying:
-        raise OperationError(f"broker {broker_id} cannot be retired, because it is the only broker")
-    factors = {topic_partition: len(now.settled(topic_partition)) for topic_partition in held}
-    for topic_partition, factor in factors.items():
-        if factor > len(staying) and not allow_fewer_replicas:
+    registered = [broker.node_id for broker in now.brokers]
+    held = {
+        p: replicas for p in now.states if not set(leaving).isdisjoint(replicas := now.settled(p))
+    }
+    unknown = set(leaving).difference(registered, *held.values())
+    # If nothing is left to move, an earlier run may have unregistered some of the brokers.
+    if unknown and (held or unknown == set(leaving)):
+        there = ", ".join(map(str, registered))
+        raise OperationError(f"there is no broker {min(unknown)}; the brokers are {there}")
+    if both := set(leaving).intersection(receivers or ()):
+        raise OperationError(
+            f"broker {min(both)} cannot receive replicas while it is being retired"
+        )
+    if not (staying := [broker_id for broker_id in registered if broker_id not in leaving]):
+        why = "it is the only broker" if len(leaving) == 1 else "no broker would remain"
+        raise OperationError(f"{broker_names(leaving)} cannot be retired, because {why}")
+    cordoned = now.cordoned.intersection(staying)
+    usable = len(staying) - len(cordoned)
+    for topic_partition, replicas in held.items():
+        if len(replicas) > usable and not (allow_fewer_replicas and usable):
+            besides = f" besides the cordoned {broker_names(cordoned)}" if cordoned else ""
             raise OperationError(
-                f"{partition_name(topic_partition)} has {counted(factor, 'replica')}, but only "
-                f"{counted(len(staying), 'broker')} would remain; add a broker, or use "
+                f"{partition_name(topic_partition)} has {counted(len(replicas), 'replica')}, but "
+                f"only {counted(usable, 'broker')} would remain{besides}; add a broker, or use "
                 "--allow-fewer-replicas"
             )
-    factors = {
-        topic_partition: min(factor, len(staying)) for topic_partition, factor in factors.items()
-    }
-    return plan_moves(survey, now, factors, staying, balance=False)
+    return plan_moves(
+        survey,
+        now,
+        {topic_partition: min(len(each), usable) for topic_partition, each in held.items()},
+        staying,
+        balance=False,
+        counts_all=True,
+        receivers=receivers,
+        last_resort=now.unused if receivers is None else (),
+    )
 
 
-async def finish_retirement(survey: Survey, broker_id: int) -> bool:
-    """Unregister a stopped broker and return True.
+def plan_warnings(now: Replicas, moves: Collection[Move]) -> list[str]:
+    """Describe the effects of a retirement plan that the operator may not expect."""
+    racks = {b.node_id: b.rack for b in now.brokers if b.rack is not None}
 
-    Return False if the broker is still running, because it would register again. Raises
-    OperationError if the broker still holds a replica, for example of a newly created topic.
+    def sharing(replicas: Collection[int]) -> int:
+        return len(replicas) - len({racks.get(broker_id, broker_id) for broker_id in replicas})
+
+    warnings = []
+    if filled := now.unused & {broker_id for move in moves for broker_id in move.adding}:
+        warnings.append(f"The plan moves replicas to the empty {broker_names(filled)}.")
+    if crowded := sum(sharing(move.after) > sharing(move.before) for move in moves):
+        warnings.append(f"{counted(crowded, 'partition')} will have more replicas on one rack.")
+    return warnings
+
+
+async def finish_retirement(survey: Survey, leaving: Collection[int], done: list[int]) -> None:
+    """Unregister those of the `leaving` brokers that have stopped, and add their ids to `done`.
+
+    A running broker is left alone, because it would register again. Raises OperationError if one of
+    the brokers still holds a replica, for example of a newly created topic.
     """
-    held: list[TopicPartition] = []
+    held: dict[TopicPartition, set[int]] = {}
 
-    async def is_empty() -> bool:
-        states = partition_states(await describe_topics(survey))
-        held[:] = [
-            topic_partition for topic_partition, state in states if broker_id in state.replicas
-        ]
+    async def are_empty() -> bool:
+        held.clear()
+        for topic_partition, state in partition_states(await describe_topics(survey)):
+            if holders := set(leaving).intersection(state.replicas):
+                held[topic_partition] = holders
         return not held
 
-    if not await survey.until(is_empty):
-        names = ", ".join(map(partition_name, held[:5])) + (", …" if len(held) > 5 else "")
+    if not await survey.until(are_empty):
+        broker_id = min(map(min, held.values()))
+        names = [partition_name(each) for each, holders in held.items() if broker_id in holders]
         raise OperationError(
-            f"broker {broker_id} cannot be unregistered, because it still holds replicas of {names}"
+            f"broker {broker_id} cannot be unregistered, because it still holds replicas of "
+            f"{some_of(names, 5)}; run the command again"
         )
-    for broker in await list_brokers(survey):
-        if broker.node_id == broker_id:
-            if not broker.is_fenced:
-                return False
-            await survey.admin.unregister_broker(broker_id)
-    return True
+    running = {broker.node_id: not broker.is_fenced for broker in await list_brokers(survey)}
+    for broker_id in leaving:
+        if not running.get(broker_id):
+            if broker_id in running:
+                await survey.admin.unregister_broker(broker_id)
+            done.append(broker_id)
+
+
+def broker_names(broker_ids: Collection[int]) -> str:
+    """Name brokers as in "broker 4" or "brokers 4, 5"."""
+    return f"broker{'s' * (len(broker_ids) > 1)} {', '.join(map(str, sorted(broker_ids)))}"

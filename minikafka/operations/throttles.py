@@ -2,26 +2,43 @@
 
 A throttle consists of a rate on each broker and a list of throttled replicas on each topic. A
 forgotten throttle can slow down a follower that needs to catch up months later.
+
+A list that would exceed the limit on a config value is replaced by the wildcard `*`. Operators also
+set that wildcard deliberately, so a *marker* among the cluster-wide broker configs records which
+wildcards are temporary.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from minikafka.operations.cluster import list_brokers
-from minikafka.operations.reassignments import Move, list_moves, start_moves
+from minikafka.operations.reassignments import Move, running_moves, start_moves
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics
-from minikafka_client import ClientError, ConfigSource, ResourceType, TopicPartition
+from minikafka_client import (
+    BrokerError,
+    ClientError,
+    ConfigOperation,
+    ConfigSource,
+    ErrorCode,
+    ResourceType,
+    TopicPartition,
+)
+
+T = TypeVar("T")
 
 _LEADERS: Final = "leader.replication.throttled.replicas"
 _FOLLOWERS: Final = "follower.replication.throttled.replicas"
 THROTTLE_KEYS: Final = (_LEADERS, _FOLLOWERS)
 _RATES: Final = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
 _ALL: Final = "*"
+_MARKER: Final = "minikafka.temporary."
+"""The prefix of a marker's config name. The name of the list, a dot and the topic follow."""
+MAX_LIST_BYTES: Final = 32_767
 
 _Lists = dict[str, set[str]]
 """Maps the name of each topic config that lists throttled replicas (one for leaders and one for
@@ -30,12 +47,17 @@ followers) to the `partition:broker` pairs in that config.
 
 
 async def start_with_throttle(
-    survey: Survey, moves: Collection[Move], bytes_per_s: int | None, warn: Callable[[str], None]
+    survey: Survey,
+    moves: Collection[Move],
+    bytes_per_s: int | None,
+    warn: Callable[[str], None],
+    earlier: Collection[Move] = (),
 ) -> None:
     """Set the replication throttle, if a rate is given, and start the reassignments.
 
     If a request fails or the call is cancelled, the throttle is removed again before the exception
-    propagates, and `warn` receives a message for each rate that remains.
+    propagates, together with that of the `earlier` moves. `warn` receives a message for each rate
+    that remains.
     """
     if bytes_per_s is None:
         await start_moves(survey, moves)
@@ -44,21 +66,35 @@ async def start_with_throttle(
         await _set_throttle(survey, moves, bytes_per_s)
         await start_moves(survey, moves)
     except (ClientError, asyncio.CancelledError):
-        for message in await remove_throttles(survey, {m.topic_partition for m in moves}, moves):
+        both = [*earlier, *moves]
+        for message in await remove_throttles(survey, {m.topic_partition for m in both}, both):
             warn(message)
         raise
 
 
 async def _set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: int) -> None:
     """Limit the rate at which each broker sends and fetches data for the given reassignments."""
-    admin = survey.admin
-    for topic, lists in _throttled(moves).items():
-        present = await _read(survey, topic, survey.timeout_ms)
-        merged = {
-            key: _text(present[key] | lists[key]) for key in lists if _ALL not in present[key]
-        }
-        if merged:
-            await admin.alter_configs(ResourceType.TOPIC, topic, merged)
+    admin, wanted = survey.admin, _throttled(moves)
+
+    async def add(topic: str, timeout_ms: float) -> None:
+        changes: dict[str, str | tuple[ConfigOperation, str]] = {}
+        for key, present in (await _read(survey, topic, timeout_ms)).items():
+            if _ALL in present or not (text := _text(wanted[topic][key])):
+                continue
+            if len(",".join(present | wanted[topic][key])) <= MAX_LIST_BYTES:
+                # The broker's view may be stale, so the controller must do the merging.
+                changes[key] = (ConfigOperation.APPEND, text)
+            else:
+                await admin.alter_configs(ResourceType.BROKER, "", {_marker(topic, key): "true"})
+                changes[key] = _ALL
+        if changes:
+            await admin.alter_configs(ResourceType.TOPIC, topic, changes, timeout_ms=timeout_ms)
+
+    # This survey has no liveness check, so its requests wait out a controller failover.
+    patient = Survey(admin, survey.timeout_ms / 1000)
+    await patient.each(wanted, str, partial(_unless_deleted, add))
+    for gap in patient.gaps:
+        raise gap.error or ClientError(str(gap))
     involved = {broker for move in moves for broker in (*move.before, *move.after)}
     for broker in await list_brokers(survey):
         if broker.node_id in involved and not broker.is_fenced:
@@ -66,62 +102,125 @@ async def _set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: in
             await admin.alter_configs(ResourceType.BROKER, broker.node_id, rates)
 
 
+def list_bytes(move: Move) -> int:
+    """Return how many bytes a reassignment adds to the longer of its topic's throttle lists."""
+    lists = _throttled([move])[move.topic_partition.topic]
+    return max(sum(len(pair) + 1 for pair in pairs) for pairs in lists.values())
+
+
 async def remove_throttles(
     survey: Survey,
     topic_partitions: Collection[TopicPartition] | None = None,
     throttled: Collection[Move] = (),
+    *,
+    keep_rates: bool = False,
 ) -> list[str]:
     """Remove the replication throttles of the given partitions, or of all partitions. A partition
     that is still being reassigned keeps its throttle.
 
-    When no throttled replica remains, also remove the throttle rates from the brokers. `throttled`
-    lists reassignments whose throttles are so recent that some brokers may not report them yet. A
-    topic that is throttled with `*` was configured deliberately and stays unchanged. Return a
-    message for each throttle rate that could not be removed.
+    When no throttled replica remains, also remove the throttle rates from the brokers, unless
+    `keep_rates` is true. `throttled` lists reassignments whose throttles are so recent that some
+    brokers may not report them yet. A wildcard without a marker was configured deliberately and
+    stays unchanged. Return a message for each throttle rate that could not be removed.
     """
-    topics = await _read_all(
-        survey, None if topic_partitions is None else {p.topic for p in topic_partitions}
-    )
+    known_gaps = len(survey.gaps)
+    marked = await _read_markers(survey.for_optional_data())
+    names = None
+    if topic_partitions is not None:
+        names = {p.topic for p in topic_partitions} | {topic for topic, _ in marked}
+    topics = await _read_all(survey, names)
     for topic, lists in _throttled(throttled).items():
         for key, pairs in topics.get(topic, {}).items():
             pairs |= set() if _ALL in pairs else lists[key]
-    moving = await list_moves(survey)
+    moving = await running_moves(survey)
+    busy = {topic_partition.topic for topic_partition in moving}
+    expired = {(topic, key) for topic, key in marked if topic not in busy}
 
-    def stays(topic: str, pair: str) -> bool:
+    def stays(topic: str, key: str, pair: str) -> bool:
         topic_partition = _partition_of(topic, pair)
-        return (
-            topic_partition is None
-            or topic_partition in moving
-            or (topic_partitions is not None and topic_partition not in topic_partitions)
+        if topic_partition is None:
+            return (topic, key) not in expired
+        return topic_partition in moving or (
+            topic_partitions is not None and topic_partition not in topic_partitions
         )
 
     kept = {
-        topic: {key: {p for p in pairs if stays(topic, p)} for key, pairs in lists.items()}
+        topic: {key: {p for p in pairs if stays(topic, key, p)} for key, pairs in lists.items()}
         for topic, lists in topics.items()
     }
     freed = [topic for topic in topics if kept[topic] != topics[topic]]
-
-    async def free(topic: str, timeout_ms: float) -> None:
-        changes = {key: _text(pairs) for key, pairs in kept[topic].items()}
-        await survey.admin.alter_configs(ResourceType.TOPIC, topic, changes, timeout_ms=timeout_ms)
-
-    await survey.each(freed, "the throttle of {}".format, free)
-    was_throttled = bool(freed or throttled)
-    if topic_partitions is not None:
-        if not was_throttled:
-            return []
-        kept = await _read_all(survey, None) | kept
-    if left := sorted(topic for topic, lists in kept.items() if any(lists.values())):
-        is_reported = was_throttled and not moving
-        return (
-            [
-                f"The brokers' throttle rates were not removed, because the topic {left[0]} is "
+    was_throttled = bool(freed or throttled or expired)
+    messages = []
+    # The rates go first and the markers last, so that a repeated call can finish an aborted one.
+    if not keep_rates and (was_throttled or topic_partitions is None):
+        everywhere = kept if names is None else await _read_all(survey, None) | kept
+        if not (left := [topic for topic, lists in everywhere.items() if any(lists.values())]):
+            messages = await _remove_rates(survey, are_set=was_throttled)
+        elif was_throttled and not moving:
+            messages = [
+                f"The brokers' throttle rates were not removed, because the topic {min(left)} is "
                 "still throttled."
             ]
-            if is_reported
-            else []
+
+    async def free(topic: str, timeout_ms: float) -> None:
+        changes = {
+            key: _text(pairs) for key, pairs in kept[topic].items() if pairs != topics[topic][key]
+        }
+        await survey.admin.alter_configs(ResourceType.TOPIC, topic, changes, timeout_ms=timeout_ms)
+
+    await survey.each(freed, "the throttle of {}".format, partial(_unless_deleted, free))
+    if len(survey.gaps) == known_gaps:
+        await _remove_markers(survey, expired)
+    return messages
+
+
+async def throttled_on(survey: Survey, broker_ids: Collection[int]) -> set[TopicPartition]:
+    """Return the partitions that list a throttled replica on one of the given brokers."""
+    wanted = set(map(str, broker_ids))
+    return {
+        topic_partition
+        for topic, lists in (await _read_all(survey, None)).items()
+        for pair in lists[_LEADERS] | lists[_FOLLOWERS]
+        if pair.partition(":")[2] in wanted and (topic_partition := _partition_of(topic, pair))
+    }
+
+
+def _marker(topic: str, key: str) -> str:
+    return f"{_MARKER}{key}.{topic}"
+
+
+async def _read_markers(survey: Survey) -> set[tuple[str, str]]:
+    """Return the topic and the config name of each temporary wildcard."""
+    names = await survey.try_request(
+        "cluster-wide broker configs",
+        lambda ms: survey.admin.describe_configs(ResourceType.BROKER, "", timeout_ms=ms),
+    )
+    return {
+        (name.removeprefix(_marker("", key)), key)
+        for name in names or ()
+        for key in THROTTLE_KEYS
+        if name.startswith(_marker("", key))
+    }
+
+
+async def _remove_markers(survey: Survey, wildcards: Iterable[tuple[str, str]]) -> None:
+    if changes := dict.fromkeys(_marker(*each) for each in wildcards):
+        await survey.try_request(
+            "cluster-wide broker configs",
+            lambda ms: survey.admin.alter_configs(ResourceType.BROKER, "", changes, timeout_ms=ms),
         )
-    return await _remove_rates(survey, are_set=was_throttled)
+
+
+async def _unless_deleted(
+    call: Callable[[str, float], Awaitable[T]], topic: str, timeout_ms: float
+) -> T | None:
+    """Run a request about a topic, and return None if the topic no longer exists."""
+    try:
+        return await call(topic, timeout_ms)
+    except BrokerError as error:
+        if error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise
+        return None
 
 
 async def _remove_rates(survey: Survey, *, are_set: bool) -> list[str]:
@@ -189,7 +288,9 @@ def _partition_of(topic: str, pair: str) -> TopicPartition | None:
 
 async def _read_all(survey: Survey, names: Iterable[str] | None) -> dict[str, _Lists]:
     topics = await describe_topics(survey, names, if_exists=True)
-    return await survey.each(topics, "configs of {}".format, partial(_read, survey))
+    read = partial(_unless_deleted, partial(_read, survey))
+    found = await survey.each(topics, "configs of {}".format, read)
+    return {topic: lists for topic, lists in found.items() if lists is not None}
 
 
 async def _read(survey: Survey, topic: str, timeout_ms: float) -> _Lists:

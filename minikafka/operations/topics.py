@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from typing import Final
 
 from minikafka.operations.survey import Survey
 from minikafka_client import (
@@ -20,6 +21,9 @@ from minikafka_client import (
 )
 
 Topics = Mapping[str, TopicDescription]
+
+BATCH_PARTITIONS: Final = 2000
+"""The number of partitions that one request changes. A controller refuses more than 10,000."""
 
 
 async def describe_topics(
@@ -50,6 +54,12 @@ def partition_states(topics: Topics) -> Iterator[tuple[TopicPartition, Partition
     for name, topic in topics.items():
         for number, state in topic.partitions.items():
             yield TopicPartition(name, number), state
+
+
+def in_batches(topic_partitions: Sequence[TopicPartition]) -> Iterator[Sequence[TopicPartition]]:
+    """Split partitions into groups that the controller can change in one request."""
+    for start in range(0, len(topic_partitions), BATCH_PARTITIONS):
+        yield topic_partitions[start : start + BATCH_PARTITIONS]
 
 
 def partition_name(topic_partition: TopicPartition) -> str:

@@ -52,7 +52,7 @@ AREAS = {
     "tools": """
         unit/cli/* cluster/cli* */console/* */doctor/* */*registry* unit/operations/*
         cluster/changes/* cluster/up cluster/scripts* cluster/daily_tasks experiments/*
-        unit/upstream_verdict
+        unit/upstream_verdict simulation/moving_replicas
     """,
     "kit": """
         testing/* platforms/kit_* simulation/services/*

@@ -195,7 +195,12 @@ class _Actions:
         if resized and _SAME_FACTOR in self._options:
             raise ToolError(f"The plan changes the replication factor of {_names(resized)}")
         moves = now.moving | {m.topic_partition: m for m in moves_to(self._survey, now, targets)}
-        return [moves.get(each, Move(each, after, after)) for each, after in targets.items()]
+        # The controller would reject even an unchanged assignment that names a cordoned broker.
+        return [
+            moves.get(each, Move(each, after, after))
+            for each, after in targets.items()
+            if now.cordoned.isdisjoint(after)
+        ]
 
     async def _verify(self) -> int:
         targets, directories = read_reassignment(self._options.require(_PLAN))

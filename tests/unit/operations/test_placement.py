@@ -95,6 +95,82 @@ def test_every_plan_is_valid_minimal_and_balanced(
         assert max(loads) - min(loads) <= 1
 
 
+THREE_RACKS = {broker: "abc"[broker % 3] for broker in range(1, 10)}
+
+
+def spread(numbers) -> int:
+    return max(numbers) - min(numbers)
+
+
+@pytest.mark.parametrize("racks", [THREE_RACKS, dict.fromkeys(THREE_RACKS)], ids=["racks", "none"])
+def test_after_growing_many_brokers_share_the_load_of_a_failed_one(racks) -> None:
+    before = around(3, 3, 180)
+    after = planned(before, racks, balance=True)
+    assert copies(before, after) == 360
+    assert set(counts(after).values()) == {60}
+    assert set(Counter(each[0] for each in after).values()) == {20}
+    assert all(len({racks[broker] or broker for broker in each}) == 3 for each in after)
+    for broker in racks:
+        peers = counts([each for each in after if broker in each])
+        successors = Counter(each[1] for each in after if each[0] == broker)
+        assert len(peers) - 1 == (6 if racks[broker] else 8)
+        assert max(successors.values()) <= 6
+    assert planned(after, racks, balance=True) == after
+
+
+def test_after_growing_each_topic_uses_the_new_brokers() -> None:
+    partitions = {
+        TopicPartition(topic, number): PartitionPlacement(replicas, replicas, 3)
+        for topic in "abcdef"
+        for number, replicas in enumerate(around(3, 3, 30))
+    }
+    after = place_replicas(partitions, THREE_RACKS, balance=True)
+    for topic in "abcdef":
+        held = counts([replicas for each, replicas in after.items() if each.topic == topic])
+        assert spread([held[broker] for broker in THREE_RACKS]) <= 3
+
+
+def test_plan_that_was_half_carried_out_is_finished_without_extra_copies() -> None:
+    before = around(3, 3, 90)
+    halfway = planned(before, THREE_RACKS, balance=True)[:45] + before[45:]
+    after = planned(halfway, THREE_RACKS, balance=True)
+    assert copies(before, halfway) + copies(halfway, after) == 180
+
+
+def test_leaders_are_balanced_through_a_chain_of_handovers() -> None:
+    before = [[1, 2], [1, 2], [2, 3]]
+    after = planned(before, dict.fromkeys((1, 2, 3)), receivers=[], balance=True)
+    assert sorted(each[0] for each in after) == [1, 2, 3]
+
+
+def test_partition_leaves_a_cordoned_broker_only_if_it_moves_anyway() -> None:
+    after = planned([[1, 4, 5], [1, 2, 4]], dict.fromkeys((1, 2, 3, 4)), cordoned=[4])
+    assert [sorted(after[0]), after[1]] == [[1, 2, 3], [1, 2, 4]]
+    before = [[1, 2, 3]] * 6
+    assert planned(before, dict.fromkeys((1, 2, 3, 4)), cordoned=[2, 3], balance=True) == before
+
+
+@given(
+    before=st.lists(st.lists(st.integers(1, 7), min_size=1, max_size=3, unique=True), max_size=12),
+    racks=st.fixed_dictionaries(dict.fromkeys(range(1, 7), st.sampled_from([None, "a", "b"]))),
+    cordoned=st.sets(st.integers(1, 6), max_size=3),
+    balance=st.booleans(),
+)
+def test_no_changed_assignment_names_a_cordoned_broker(before, racks, cordoned, balance) -> None:
+    after = planned(before, racks, cordoned=cordoned, balance=balance)
+    for old, new in zip(before, after, strict=True):
+        assert len(set(new)) == len(old)
+        assert set(new) <= set(racks)
+        assert new == old or cordoned.isdisjoint(new)
+
+
+def test_last_resort_is_used_only_to_keep_the_replicas_or_their_racks() -> None:
+    racks = dict.fromkeys((1, 2, 3))
+    assert 3 not in counts(planned([[1, 9], [2, 9]] * 3, racks, last_resort=[3]))
+    assert 3 in counts(planned([[1, 2, 9]], racks, last_resort=[3]))
+    assert planned([[1, 9]], {1: "a", 2: "a", 3: "b"}, last_resort=[3]) == [[1, 3]]
+
+
 def test_changing_the_replication_factor_balances_without_extra_copies() -> None:
     for before, factor in (([[1], [2], [3]], 2), ([[1, 2], [2, 1], [3, 1]], 1)):
         partitions = {

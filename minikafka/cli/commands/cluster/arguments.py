@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from argparse import ArgumentParser
 
-from minikafka.cli.commands.partitions.arguments import add_throttle
+from minikafka.cli.commands.partitions.arguments import add_throttle, broker_ids
 from minikafka.cli.connecting.arguments import add_admin_connection, add_yes
 
 
@@ -50,7 +50,7 @@ def parser() -> ArgumentParser:
     )
     _add_retiring(
         actions.add_parser(
-            "retire", help="decommission a broker: move its replicas away and unregister it"
+            "retire", help="decommission brokers: move their replicas away and unregister them"
         )
     )
     _add_new_voter(
@@ -70,7 +70,16 @@ def parser() -> ArgumentParser:
 
 
 def _add_retiring(parser: ArgumentParser) -> None:
-    parser.add_argument("node", type=int, metavar="ID", help="the id of the broker")
+    parser.add_argument(
+        "nodes", nargs="+", type=broker_ids, metavar="ID", help="the ids of the brokers"
+    )
+    parser.add_argument(
+        "--brokers",
+        type=broker_ids,
+        metavar="ID,ID",
+        help="move the replicas only to these brokers (default: any other broker, but an empty one "
+        "only if there is no other choice)",
+    )
     parser.add_argument(
         "--dry-run",
         action="store_true",

@@ -6,7 +6,7 @@ import re
 from argparse import Namespace
 
 from minikafka.cli.commands.partitions.moving import (
-    finish,
+    execute,
     plan_json,
     plan_summary,
     print_plan,
@@ -16,9 +16,14 @@ from minikafka.cli.notation.node_files import controller_listeners, read_node_se
 from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import joined, print_json, print_message
 from minikafka.operations import Survey, cluster_overview, voters
-from minikafka.operations.reassignments import read_replica_state
-from minikafka.operations.retirement import finish_retirement, plan_retirement
-from minikafka.operations.throttles import start_with_throttle
+from minikafka.operations.reassignments import Move, Replicas, read_replica_state
+from minikafka.operations.retirement import (
+    broker_names,
+    finish_retirement,
+    plan_retirement,
+    plan_warnings,
+)
+from minikafka.operations.throttles import throttled_on
 from minikafka.protocol.json_form import uuid_text
 from minikafka.wording import counted
 
@@ -26,51 +31,75 @@ _Listeners = dict[str, tuple[str, int]]
 
 
 async def retire(survey: Survey, options: Namespace) -> None:
-    """Decommission a broker: move all replicas off the broker, and unregister it if it is stopped.
+    """Decommission brokers: move all replicas off them, and unregister those that are stopped.
     With `--dry-run`, only print the planned reassignments.
 
-    It is safe to run this action again, for example after stopping the broker.
+    It is safe to run this action again, for example after stopping the brokers.
     """
-    node = options.node
+    nodes = list(dict.fromkeys(node for each in options.nodes for node in each))
     now = await read_replica_state(survey)
-    moves = plan_retirement(survey, now, node, allow_fewer_replicas=options.allow_fewer_replicas)
+    moves = plan_retirement(
+        survey,
+        now,
+        nodes,
+        receivers=options.brokers,
+        allow_fewer_replicas=options.allow_fewer_replicas,
+    )
     if not options.json:
         print_plan(moves)
     summary = await plan_summary(survey, moves) if moves else "no replicas that need to move"
-    what = f"Broker {node} holds {summary}"
-    is_unregistered = False
+    what = " ".join([f"{_holding(nodes)} {summary}.", *plan_warnings(now, moves)])
+    unregistered: list[int] = []
     try:
         if options.dry_run:
-            print_message(f"{what}.")
+            print_message(what)
             return
         await confirm(
-            f"{what}. The broker will be unregistered once it is empty and stopped.",
+            f"{what} {'The' if len(nodes) == 1 else 'Each'} broker will be unregistered once it is "
+            "empty and stopped.",
             yes=options.yes,
         )
-        changed = {move.topic_partition for move in moves}
-        under_way = [m for p, m in now.moving.items() if node in m.before and p not in changed]
-        if all_moves := [*moves, *under_way]:
-            await start_with_throttle(survey, all_moves, options.throttle, print_message)
-            await finish(
-                survey, all_moves, [move.topic_partition for move in all_moves], options.throttle
-            )
-        if survey.gaps:
-            raise ToolError(
-                f"broker {node} was not unregistered, because it may hold the only copy of the "
-                "partitions listed above"
-            )
-        is_unregistered = await finish_retirement(survey, node)
+        await _drain(survey, now, nodes, moves, options.throttle)
+        await finish_retirement(survey, nodes, unregistered)
     finally:
         if options.json:
-            print_json({**plan_json(moves), "broker": node, "unregistered": is_unregistered})
-    if is_unregistered:
-        print_message(f"Broker {node} is unregistered.")
-    else:
-        print_message(
-            f"Broker {node} holds no replicas. Stop the broker, then run this command again to "
-            "unregister it."
+            brokers = [{"id": node, "unregistered": node in unregistered} for node in nodes]
+            whole = {"broker": nodes[0], "unregistered": unregistered == nodes}
+            print_json({**plan_json(moves), **whole, "brokers": brokers})
+    for node in nodes:
+        if node in unregistered:
+            print_message(f"Broker {node} is unregistered.")
+        else:
+            print_message(
+                f"Broker {node} holds no replicas. Stop the broker, then run `minikafka cluster "
+                f"retire {node}` to unregister it."
+            )
+        await _mention_voter(survey, node)
+
+
+def _holding(nodes: list[int]) -> str:
+    return f"{broker_names(nodes).capitalize()} {'holds' if len(nodes) == 1 else 'hold'}"
+
+
+async def _drain(
+    survey: Survey, now: Replicas, nodes: list[int], moves: list[Move], throttle: int | None
+) -> None:
+    """Run a retirement plan, and finish what an interrupted run of the command has begun."""
+    changed = {move.topic_partition for move in moves}
+    under_way = [
+        move
+        for topic_partition, move in now.moving.items()
+        if topic_partition not in changed and not set(nodes).isdisjoint(move.before)
+    ]
+    moves = [*under_way, *moves]
+    selected = await throttled_on(survey.for_optional_data(), nodes)
+    await execute(survey, now, moves, selected | {m.topic_partition for m in moves}, throttle)
+    if survey.gaps:
+        were, they = ("was", "it") if len(nodes) == 1 else ("were", "they")
+        raise ToolError(
+            f"{broker_names(nodes)} {were} not unregistered, because {they} may hold the only copy "
+            "of the partitions listed above"
         )
-    await _mention_voter(survey, node)
 
 
 async def add_voter(survey: Survey, options: Namespace) -> None:

@@ -78,7 +78,7 @@ def _add_reassigning(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--brokers",
         "--broker-list",
-        type=_broker_ids,
+        type=broker_ids,
         metavar="ID,ID",
         help="place replicas only on these brokers (default: all)",
     )
@@ -97,7 +97,7 @@ def _add_reassigning(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--no-wait",
         action="store_true",
-        help="start the planned reassignments without waiting for them; to wait for them later, "
+        help="start all planned reassignments without waiting for them; to wait for them later, "
         "run `minikafka partitions moves --wait`",
     )
     add_throttle(parser)
@@ -120,7 +120,8 @@ def _rate(text: str) -> int:
     return int(found[1]) << 10 * " KMG".index(found[2] or " ")
 
 
-def _broker_ids(text: str) -> list[int]:
+def broker_ids(text: str) -> list[int]:
+    """Parse an argument such as `1,2,3`."""
     words = text.replace(",", " ").split()
     if not words or not all(word.isdecimal() for word in words):
         raise ArgumentTypeError(f"expected broker ids such as 1,2,3, not {text!r}")

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from typing import Final
 
 from minikafka.cli.commands.partitions.moving import (
-    finish,
+    execute,
     plan_json,
     plan_summary,
     print_plan,
@@ -24,6 +24,7 @@ from minikafka.operations import Survey, describe_topics, partitions_of
 from minikafka.operations.elections import elect_leaders, plan_elections
 from minikafka.operations.reassignments import (
     Move,
+    Replicas,
     cancel_moves,
     list_moves,
     move_progress,
@@ -49,7 +50,7 @@ def run(options: Namespace) -> int:
 
 
 async def _reassign(survey: Survey, options: Namespace) -> None:
-    topic_partitions, moves, under_way = await _plan(survey, options)
+    now, topic_partitions, moves, under_way = await _plan(survey, options)
     if options.json:
         print_json(plan_json(moves))
     else:
@@ -66,25 +67,25 @@ async def _reassign(survey: Survey, options: Namespace) -> None:
         )
     else:
         print_message(f"{summary}.")
-    moves += under_way
+    moves = under_way + moves
+    if not options.no_wait:
+        await execute(survey, now, moves, topic_partitions, options.throttle)
+        return
     await start_with_throttle(survey, moves, options.throttle, print_message)
-    if options.no_wait:
-        if options.throttle is not None:
-            print_message(
-                "Run `minikafka partitions moves --wait` to remove the throttle when the "
-                "reassignments have finished."
-            )
-    else:
-        await finish(survey, moves, topic_partitions, options.throttle)
+    if options.throttle is not None:
+        print_message(
+            "Run `minikafka partitions moves --wait` to remove the throttle when the "
+            "reassignments have finished."
+        )
 
 
 async def _plan(
     survey: Survey, options: Namespace
-) -> tuple[Collection[TopicPartition], list[Move], list[Move]]:
+) -> tuple[Replicas, Collection[TopicPartition], list[Move], list[Move]]:
     """Plan a partition reassignment from the command-line options.
 
-    Return the selected partitions, the reassignments to start, and the running reassignments that
-    already match the plan.
+    Return the state of the cluster, the selected partitions, the reassignments to start, and the
+    running reassignments that already match the plan.
     """
     topic_partitions: Collection[TopicPartition]
     if options.from_file is not None:
@@ -108,7 +109,7 @@ async def _plan(
         for topic_partition, m in now.moving.items()
         if topic_partition in topic_partitions and topic_partition not in changed
     ]
-    return topic_partitions, moves, fitting
+    return now, topic_partitions, moves, fitting
 
 
 async def _moves(survey: Survey, options: Namespace) -> None:

@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Collection, Iterable
-from typing import Any
+from typing import Any, Final
 
 from minikafka.cli.notation.partition_files import partitions_document
 from minikafka.cli.terminal.output import joined, print_message, print_table
 from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import Survey
-from minikafka.operations.reassignments import Move, await_moves, move_progress
+from minikafka.operations.reassignments import Move, Replicas, await_moves, move_progress
+from minikafka.operations.rounds import PlanRun
 from minikafka.operations.throttles import remove_throttles
 from minikafka.wording import counted
 from minikafka_client import TopicPartition
+
+_STILL_RUNNING: Final = (
+    "The reassignments are still running. Run `minikafka partitions moves --wait` to wait for them "
+    "and remove their throttle, or `minikafka partitions cancel` to cancel them."
+)
 
 
 def plan_json(moves: Collection[Move]) -> dict[str, Any]:
@@ -52,34 +58,48 @@ async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
     )
 
 
-async def finish(
+async def execute(
     survey: Survey,
+    now: Replicas,
     moves: Collection[Move],
-    topic_partitions: Iterable[TopicPartition],
+    selected: Collection[TopicPartition],
     throttle: int | None,
 ) -> None:
-    """Wait for the reassignments to finish, then remove the throttle from the given partitions.
+    """Run a plan in rounds, show its progress, and remove the selected partitions' throttles.
 
-    This also removes a throttle that an earlier run of the command left behind.
+    Without a terminal, print one line for each round of a plan that has several.
     """
-    if moves:
-        await watch(survey, moves)
-    # A user who set no throttle may lack permission to read configs, so failures are ignored.
-    if throttle is None:
-        await unthrottle(survey.for_optional_data(), topic_partitions)
-    else:
-        await unthrottle(survey, topic_partitions, moves)
+    run, announced = PlanRun(survey, now, moves, throttle, print_message), set[int]()
+
+    async def show() -> None:
+        done = f"{run.moved_count:,} of {counted(len(moves), 'partition')} moved"
+        stage = f"round {run.round_number} of {len(run.rounds)}"
+        if sys.stderr.isatty():
+            await _show(survey, done, run.running, f" in {stage}" if len(run.rounds) > 1 else "")
+        elif len(run.rounds) > 1 and run.round_number not in announced:
+            announced.add(run.round_number)
+            print_message(f"{done} in {stage}.")
+
+    try:
+        await run.run(selected, show)
+    finally:
+        if sys.stderr.isatty() and run.round_number:
+            sys.stderr.write("\n")
+        if run.running:
+            print_message(_STILL_RUNNING)
+        if run.waiting_count and run.waiting_count < len(moves):
+            print_message(
+                f"{counted(run.waiting_count, 'reassignment')} did not start. Repeat the command "
+                "to continue."
+            )
 
 
 async def unthrottle(
-    survey: Survey,
-    topic_partitions: Iterable[TopicPartition] | None = None,
-    throttled: Collection[Move] = (),
+    survey: Survey, topic_partitions: Iterable[TopicPartition] | None = None
 ) -> None:
     """Remove replication throttles, and print a note about each throttle that remains."""
-    for line in await remove_throttles(
-        survey, None if topic_partitions is None else set(topic_partitions), throttled
-    ):
+    selected = None if topic_partitions is None else set(topic_partitions)
+    for line in await remove_throttles(survey, selected):
         print_message(line)
 
 
@@ -88,26 +108,25 @@ async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
 
     Return the reassignments that cannot finish because a broker is down.
     """
-    is_shown = sys.stderr.isatty()
 
     async def show(left: list[Move]) -> None:
-        if is_shown:
-            progress = await move_progress(survey.for_optional_data(), left) if left else []
-            missing = sum(each.total_bytes - each.copied_bytes for each in progress)
+        if sys.stderr.isatty():
             done = f"{len(moves) - len(left):,} of {counted(len(moves), 'partition')} moved"
-            sys.stderr.write(f"\r{done}, {size_text(missing)} remaining\x1b[K")
-            sys.stderr.flush()
+            await _show(survey, done, left)
 
     left = list(moves)
     try:
         left = await await_moves(survey, [move.topic_partition for move in moves], show)
     finally:
-        if is_shown:
+        if sys.stderr.isatty():
             sys.stderr.write("\n")
         if left:
-            print_message(
-                "The reassignments are still running. Run `minikafka partitions moves --wait` to "
-                "wait for them and remove their throttle, or `minikafka partitions cancel` to "
-                "cancel them."
-            )
+            print_message(_STILL_RUNNING)
     return left
+
+
+async def _show(survey: Survey, done: str, left: Collection[Move], stage: str = "") -> None:
+    progress = await move_progress(survey.for_optional_data(), left) if left else []
+    missing = sum(each.total_bytes - each.copied_bytes for each in progress)
+    sys.stderr.write(f"\r{done}, {size_text(missing)} remaining{stage}\x1b[K")
+    sys.stderr.flush()
