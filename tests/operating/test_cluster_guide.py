@@ -1,8 +1,10 @@
 """Runs the commands of docs/operating/cluster.md in a shell, exactly as the page shows them."""
 
+import asyncio
 import json
 import shutil
 import signal
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -10,6 +12,8 @@ import pytest
 from harness import systemctl
 from harness.documents import shell_blocks
 from harness.machines import Machine, assert_orders, block, machines, write_orders
+
+from minikafka_client import Admin, Producer
 
 START = "Starting a new cluster of three nodes"
 DISK = "Replacing a failed disk"
@@ -50,22 +54,34 @@ def assert_no_problems(machine: Machine) -> None:
     machine.run(f"{UNTIL_HEALTHY}\nminikafka doctor /etc/minikafka/server.properties")
 
 
+def set_rack(machine: Machine) -> None:
+    """Put the machines 1, 4 and 7 on one host, 2, 5 and 8 on a second, and the rest on a third."""
+    machine.run(f"echo broker.rack=host{machine.number % 3} >> /etc/minikafka/server.properties")
+
+
+def start_cluster(all_machines: list[Machine], *, racks: bool = False) -> None:
+    """Install the software on all machines, and start a cluster on the first three."""
+    first, *others = cluster = all_machines[:3]
+    for machine in all_machines:
+        machine.borrow_software()
+    run_step(first, START, 0)
+    for machine in others:
+        shutil.copy(first.root / "cluster.env", machine.root)
+    for machine in cluster:
+        run_step(machine, START, 1)
+        if racks:
+            set_rack(machine)
+        run_step(machine, START, 2)
+    run_concurrently(cluster, block("Install", 2))
+    run_step(first, START, 3)
+    assert voter_ids(first) == [1, 2, 3]
+
+
 @pytest.fixture
 def nodes() -> Iterator[list[Machine]]:
     """A new cluster on three machines, and a fourth machine that has only the software."""
     with machines(4) as all_machines:
-        first, *others = cluster = all_machines[:3]
-        for machine in all_machines:
-            machine.borrow_software()
-        run_step(first, START, 0)
-        for machine in others:
-            shutil.copy(first.root / "cluster.env", machine.root)
-        for machine in cluster:
-            run_step(machine, START, 1)
-            run_step(machine, START, 2)
-        run_concurrently(cluster, block("Install", 2))
-        run_step(first, START, 3)
-        assert voter_ids(first) == [1, 2, 3]
+        start_cluster(all_machines)
         yield all_machines
 
 
@@ -220,3 +236,56 @@ async def test_broker_is_added_and_decommissioned(nodes: list[Machine]) -> None:
     assert sorted(replica_counts(first)) == [1, 2, 3]
     assert_no_problems(first)
     await assert_orders(first, b"three", b"four")
+
+
+def add_brokers(first: Machine, added: list[Machine]) -> None:
+    for machine in added:
+        settings = shell_blocks("operating/cluster.md", "Adding a broker")[0]
+        machine.run(settings.replace("id=4 host=10.0.0.4", "id=1 host=10.0.0.1"))
+        set_rack(machine)
+    run_concurrently(added, block("Install", 2))
+    run_step(first, "Adding a broker", 1)
+
+
+def remove_brokers(first: Machine, leaving: list[Machine]) -> None:
+    run_step(first, "Decommissioning several brokers", 0)
+    run_concurrently(leaving, "systemctl stop minikafka")
+    assert run_step(first, "Decommissioning several brokers", 1).count("is unregistered") == 6
+
+
+async def replicas_per_broker(machine: Machine) -> Counter[int]:
+    """Count the replicas of `orders`, and assert that no partition has two on one host."""
+    async with Admin(machine.bootstrap) as admin:
+        topics = await admin.describe_topics()
+    for topic in topics.values():
+        for partition in topic.partitions.values():
+            assert sorted(broker % 3 for broker in partition.replicas) == [0, 1, 2]
+    return Counter(b for each in topics["orders"].partitions.values() for b in each.replicas)
+
+
+async def test_cluster_grows_to_nine_brokers_and_shrinks_to_three_under_load() -> None:
+    with machines(9) as all_machines:
+        first, added = all_machines[0], all_machines[3:]
+        start_cluster(all_machines, racks=True)
+        first.run("minikafka topics create orders -p 18")
+        written: list[str] = []
+
+        async def under_load(change) -> None:
+            changing = asyncio.ensure_future(asyncio.to_thread(change, first, added))
+            try:
+                async with Producer(first.bootstrap) as producer:
+                    while not changing.done():
+                        value = str(len(written))
+                        await producer.send("orders", value.encode(), partition=len(written) % 18)
+                        written.append(value)
+                        await asyncio.wait([changing], timeout=0.05)
+            finally:
+                await changing
+
+        await under_load(add_brokers)
+        assert await replicas_per_broker(first) == dict.fromkeys(range(1, 10), 6)
+        await under_load(remove_brokers)
+        assert await replicas_per_broker(first) == dict.fromkeys((1, 2, 3), 18)
+        assert_no_problems(first)
+        assert "throttled" not in first.run("minikafka configs describe topic orders")
+        assert sorted(first.run("minikafka consume orders -e").split(), key=int) == written
