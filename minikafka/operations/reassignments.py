@@ -145,12 +145,13 @@ def plan_moves(
     `factors`.
 
     Replicas are placed only on `broker_ids`, as described in `place_replicas`. A broker that is
-    being drained is a last resort too. The partitions are spread evenly among themselves, unless
-    `counts_all` is true, in which case they even out the whole cluster. Raises OperationError if
+    being drained receives none, unless `receivers` names it. The partitions are spread evenly among
+    themselves, or even out the whole cluster if `counts_all` is true. Raises OperationError if
     there is no such placement.
     """
     racks = {broker.node_id: broker.rack for broker in now.brokers}
     _require_registered([*broker_ids, *(receivers or ())], racks)
+    draining = now.draining if receivers is None else set()
     partitions, others = {}, Counter[int]()
     for each, state in now.states.items():
         replicas = now.settled(each)
@@ -166,15 +167,19 @@ def plan_moves(
             {broker_id: racks[broker_id] for broker_id in broker_ids},
             fenced=racks.keys() - now.living,
             cordoned=now.cordoned,
-            receivers=receivers,
-            last_resort={*last_resort, *now.draining},
+            receivers=racks.keys() - draining if receivers is None else receivers,
+            last_resort=last_resort,
             other_replicas=others,
             balance=balance,
         )
     except OperationError as error:
+        states = {
+            "down": racks.keys() - now.living,
+            "cordoned": now.cordoned,
+            "being drained": draining,
+        }
         closed = [
-            f"broker {broker_id} is {'cordoned' if broker_id in now.cordoned else 'down'}"
-            for broker_id in sorted(set(broker_ids) - (now.living - now.cordoned))
+            f"broker {b} is {word}" for word, ids in states.items() for b in broker_ids if b in ids
         ]
         raise OperationError("; ".join([str(error), *closed])) from error
     return moves_to(survey, now, targets)

@@ -185,6 +185,9 @@ async def test_broker_that_another_command_is_draining_receives_nothing(world):
     await run(world, "partitions reassign u --execute")
     assert {broker for (broker,) in replicas(world, "u")} == {2, 3, 4, 5, 6}
     assert throttle_configs(world)["t", LEADERS] == "0:1,1:1", "the other move keeps its throttle"
+    assert throttle_configs(world)["1", "leader.replication.throttled.rate"] == "1"
+    with pytest.raises(OperationError, match="broker 1 is being drained"):
+        await run(world, "cluster retire 2 3 4 5 6")
 
 
 @on_three_brokers

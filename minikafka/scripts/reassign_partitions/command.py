@@ -142,7 +142,9 @@ class _Actions:
             raise ToolError("Not all brokers have rack information. Add --disable-rack-aware.")
         current = {each: now.settled(each) for each in now.states if each.topic in topics}
         factors = {each: len(replicas) for each, replicas in current.items()}
-        moves = plan_moves(self._survey, now, factors, broker_ids, balance=True)
+        moves = plan_moves(
+            self._survey, now, factors, broker_ids, balance=True, receivers=broker_ids
+        )
         self._require_no_gaps()
         proposed = current | {move.topic_partition: move.after for move in moves}
         print(f"Current partition replica assignment\n{await self._located_json(current)}\n")

@@ -102,7 +102,9 @@ async def _plan(
         brokers = options.brokers or [broker.node_id for broker in now.brokers]
         # If the user only changes the replication factor, existing replicas stay where they are.
         balance = options.brokers is not None or options.replication_factor is None
-        moves = plan_moves(survey, now, factors, brokers, balance=balance)
+        moves = plan_moves(
+            survey, now, factors, brokers, balance=balance, receivers=options.brokers
+        )
     changed = {move.topic_partition for move in moves}
     fitting = [
         m
