@@ -52,11 +52,14 @@ _PERIODIC = "supervision: one failure must not end the periodic work for ever"
 _ASYNCIO = "what asyncio asks of a loop and of a transport"
 _CIRCLE = "a circle that is still to be opened"
 _SDK = "one object with all that a program may call"
+_ONE_OWNER = "one class owns the log's offsets, and its parts would have to share them"
 _UNUSED_PLUGIN = "every pytest run loads the plugin, and pays only for what it uses"
 EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/admin/client.py", rules.sizes, "Admin", _SDK),
     ("clients/minikafka_client/consumer/consumer.py", rules.sizes, "Consumer", _SDK),
     ("clients/*/consumer/consumer.py", rules.sizes, "__init__", "it only lists the options"),
+    ("minikafka/server/log/partition_log.py", rules.sizes, "PartitionLog has", _ONE_OWNER),
+    ("minikafka/server/log/partition_log.py", rules.sizes, "lines in a file", _ONE_OWNER),
     ("minikafka/records/record.py", rules.sizes, "_decode", "a call costs as much as a field"),
     ("minikafka/cli/commands/consume/printing.py", rules.imports, "decoding", _OPTIONAL),
     ("minikafka/cli/commands/produce/command.py", rules.imports, "encoding", _OPTIONAL),

@@ -19,13 +19,13 @@ from minikafka.server.log.directories.directory_checkpoints import DirectoryChec
 from minikafka.server.log.formats.batches import find_batch
 from minikafka.server.log.formats.transaction_index import TransactionIndex
 from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.integrity import BatchVerifier
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.segment import Segment
-from minikafka.server.log.writing.appending import LogAppender
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 
 Mutant = Callable[[], Any]
@@ -35,9 +35,9 @@ def _replace_with(owner: Any, name: str, replacement: Any) -> Mutant:
     return lambda: patch.object(owner, name, replacement)
 
 
-async def _flush_nothing(unflushed: Any) -> None:
+async def _flush_nothing(unflushed: Any, recovery_point: int) -> bool:
     unflushed._take_paths()
-    unflushed._log.recovery_point = unflushed._log.log_end_offset
+    return True
 
 
 def _take_no_paths(unflushed: Any) -> list[str]:
@@ -54,19 +54,19 @@ async def _checkpoint_log_ends(checkpoints: Any) -> None:
 @contextmanager
 def _index_before_append() -> Iterator[None]:
     """Add the index entry before the write, which may then fail."""
-    original = LogAppender.append
+    original = PartitionLog.append
 
     def append(self: Any, batch: memoryview, header: Any, leader_epoch: int, wall_ms: int) -> int:
-        segment = self._segments.active
-        if segment.size - segment.indexes._entry_position > self._segments.index_interval_bytes:
-            last_offset = self._log.log_end_offset + header.last_offset_delta
+        segment = self.segments.active
+        if segment.size - segment.indexes._entry_position > self.segments.index_interval_bytes:
+            last_offset = self.log_end_offset + header.last_offset_delta
             run_to_completion(load_offset_index(segment)).add(
                 last_offset - segment.base_offset, segment.size
             )
             segment.indexes._entry_position = segment.size
         return original(self, batch, header, leader_epoch, wall_ms)
 
-    with patch.object(LogAppender, "append", append):
+    with patch.object(PartitionLog, "append", append):
         yield
 
 
@@ -99,7 +99,7 @@ def _verify_nothing(verifier: Any, segment: Segment, start: int, size: int) -> A
 
 
 CRASHES: dict[str, Mutant] = {
-    "fsync left out": _replace_with(UnflushedFiles, "_flush_once", _flush_nothing),
+    "fsync left out": _replace_with(UnflushedFiles, "flush_once", _flush_nothing),
     "names never made durable": _replace_with(UnflushedFiles, "_take_paths", _take_no_paths),
     "no CRC check in recovery": _replace_with(
         minikafka.server.log.formats.batches, "has_valid_crc", lambda batch: True

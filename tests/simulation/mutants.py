@@ -52,16 +52,15 @@ POWER_LOSSES = ("power", "power at an operation")
 def acknowledge_without_fsync(patch: pytest.MonkeyPatch) -> None:
     """Skip the fsync that flush.messages=1 requires."""
 
-    flush_once = UnflushedFiles._flush_once
+    flush_once = UnflushedFiles.flush_once
 
-    async def forget(self: UnflushedFiles) -> None:
-        if self._log.topic.startswith("__"):
-            await flush_once(self)
-        else:
-            self._log.recovery_point = self._log.log_end_offset
-            self._paths = []
+    async def forget(self: UnflushedFiles, recovery_point: int) -> bool:
+        if self._directory.rpartition("/")[2].startswith("__"):
+            return await flush_once(self, recovery_point)
+        self._paths = []
+        return True
 
-    patch.setattr(UnflushedFiles, "_flush_once", forget)
+    patch.setattr(UnflushedFiles, "flush_once", forget)
 
 
 def acknowledge_before_the_write(patch: pytest.MonkeyPatch) -> None:

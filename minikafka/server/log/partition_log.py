@@ -10,7 +10,6 @@ A change that fails for lack of space or file descriptors has not taken effect, 
 readable. `pending_operations` explains how.
 """
 
-import weakref
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -20,39 +19,66 @@ from typing import Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.types import Buffer
-from minikafka.runtime.disk import Disk
+from minikafka.records.batch import (
+    CONTROL_BIT,
+    HEADER_BYTES,
+    BatchHeader,
+    assign_offsets,
+    has_valid_crc,
+    walk,
+)
+from minikafka.records.errors import CorruptRecordError
+from minikafka.runtime.disk import Disk, FileRegion, Wait
 from minikafka.runtime.slices import Steps, run_to_completion
-from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
+from minikafka.server.log.errors import (
+    BatchAroundStartError,
+    CorruptLogError,
+    OffsetGapError,
+    tolerating_shortage,
+)
+from minikafka.server.log.formats.batches import begins_with_batch, with_max_timestamp
 from minikafka.server.log.formats.checkpoints import LEADER_EPOCHS
+from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.leader_epochs import NO_EPOCH
+from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.producers.replay import has_producer_batches, rebuild_producers
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
+from minikafka.server.log.reading.requests import NOTHING, BatchRange, LogRead, ReadRequest
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
-from minikafka.server.log.recovery.log_loader import load
+from minikafka.server.log.recovery.log_loader import load, load_moved
 from minikafka.server.log.recovery.losses import Expectations
 from minikafka.server.log.recovery.only_copy import report_lost_start
+from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.gaps import end_of_batches
 from minikafka.server.log.segments.indexing import find_offset, load_indexes, write_indexes
 from minikafka.server.log.segments.log_segments import LogSegments, check_end
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.retention import deletable_counts
 from minikafka.server.log.segments.segment import Segment
-from minikafka.server.log.writing.appending import LogAppender
 from minikafka.server.log.writing.snapshotter import Snapshotter
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 from minikafka.server.settings.topic import TopicSettings
+
+_RECENT_BATCHES = 16
+"""The number of recently appended batches whose file positions are cached.
+
+A consumer that reads older batches needs an index lookup. Such a consumer receives more batches per
+fetch, so the lookup costs little per batch.
+"""
 
 
 class PartitionLog:
     """The log of one partition. It must not be used after `close`.
 
     `log_start_offset` is the first readable offset, and `log_end_offset` is the offset of the next
-    record. Everything below `recovery_point` is known to be durable.
+    record. Everything below `recovery_point` is known to be durable. Only the methods of this class
+    change these offsets.
 
-    `append` and `read` are the bound methods of the log's appender and reader. They are stored as
-    attributes to save a call in every produce and fetch. `reader` offers further read-only queries.
-    `snapshotter` takes the snapshots at which recovery and truncation resume.
+    `reader` does the searching for all reads but `read_recent`, and offers further queries.
+    `snapshotter` takes the snapshots at which recovery and truncation resume. `segments` is only
+    for the modules of this package.
 
     `on_flush_due`, if set, is called when the log should be flushed soon, because a segment was
     sealed or a new log is getting its first batch. `may_have_gaps` is true if recovery will accept
@@ -62,11 +88,9 @@ class PartitionLog:
 
     __slots__ = (
         "__weakref__",
-        "_appender",
         "_disk",
         "_snapshots",
         "_unflushed",
-        "append",
         "directory",
         "leader_epochs",
         "log_end_offset",
@@ -76,7 +100,6 @@ class PartitionLog:
         "on_flush_due",
         "partition",
         "producers",
-        "read",
         "reader",
         "recovery_point",
         "segments",
@@ -106,20 +129,15 @@ class PartitionLog:
         self.may_have_gaps = False
         self.lost_offsets = loaded.lost_offsets
         self.on_flush_due: Callable[[PartitionLog], None] | None = None
-        self._unflushed = UnflushedFiles(disk, directory, segments, self._snapshots, self)
+        self._unflushed = UnflushedFiles(disk, directory, segments, self._snapshots)
         self._unflushed.add(*loaded.written_paths)
         self.snapshotter = Snapshotter(
             self, segments, self.producers, self._snapshots, self._unflushed
         )
         self.snapshotter.batch_count = loaded.replayed_count
-        self._appender = LogAppender(
-            self, segments, self.leader_epochs, self.producers, self.snapshotter, self._unflushed
-        )
-        self.append = self._appender.append
         self.reader = LogReader(
             self, segments, self.leader_epochs, self._snapshots, self._unflushed.add
         )
-        self.read = self.reader.read
         self.producers.earlier_batches = self.reader.earlier_batches
 
     @classmethod
@@ -192,6 +210,27 @@ class PartitionLog:
         log.leader_epochs.truncate_from_start(log.log_start_offset)
         return log
 
+    def reopen_at(
+        self, path: str, producers: ProducerStates, settings: TopicSettings, wall_ms: int
+    ) -> "PartitionLog":
+        """Return an open log for this cleanly closed one, whose directory was renamed to `path`."""
+        loaded = load_moved(self._disk, path, self.leader_epochs, producers, self.log_end_offset)
+        segments = LogSegments(
+            self._disk,
+            path,
+            loaded.segments,
+            loaded.gaps,
+            loaded.inventory,
+            settings,
+            None,
+            wall_ms,
+        )
+        log = PartitionLog(self._disk, path, self.topic, self.partition, segments, loaded)
+        log.log_start_offset = self.log_start_offset
+        # Closing may have left out the snapshot.
+        log.snapshotter.batch_count = self.snapshotter.batch_count
+        return log
+
     @property
     def settings(self) -> TopicSettings:
         """The topic's settings. Assign to this property to reconfigure the open log."""
@@ -209,6 +248,162 @@ class PartitionLog:
                 return f"{segment.files.path(LOG_SUFFIX)}: {segment.damage}"
         return ""
 
+    # -- appending --------------------------------------------------------------------------------
+
+    def append(
+        self, batch: memoryview, header: BatchHeader, leader_epoch: int, wall_ms: int
+    ) -> int:
+        """Append a validated batch as the leader, and return its base offset.
+
+        The base offset and the leader epoch are written into `batch` in place. If the write fails,
+        this method raises `OSError`, leaves the log unchanged, and resets those two fields.
+        """
+        segments = self.segments
+        if segments.pending.queue:
+            segments.pending.finish()
+        base_offset = self.log_end_offset
+        last_offset = base_offset + header.last_offset_delta
+        if not segments.has_space(header.max_timestamp, last_offset, len(batch), wall_ms):
+            self._roll_if_due(header, base_offset, len(batch), wall_ms)
+        if leader_epoch != segments.last_batch_epoch:
+            # Do this before the write, because nothing may fail once the batch is in the log.
+            self._begin_epoch(leader_epoch, base_offset)
+        assign_offsets(batch, base_offset, leader_epoch)
+        try:
+            segments.active.open_file().append((batch,))
+        except OSError:
+            assign_offsets(batch, 0, NO_EPOCH)
+            raise
+        self._batch_written(header, base_offset, batch)
+        return base_offset
+
+    def append_replicated(
+        self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True
+    ) -> int:
+        """Append batches that were fetched from the leader, and return the new log end offset.
+
+        A truncated batch at the end is ignored. All batches are checked before anything is written.
+        Raises `CorruptRecordError` if a batch is corrupt or overlaps the log, `OffsetGapError` if
+        offsets are skipped and `may_have_gaps` is false, and `BatchAroundStartError` if the log is
+        empty and the batch starts before the log start offset. After an `OSError`, the log keeps
+        only those of the batches that went into an earlier segment.
+        """
+        segments = self.segments
+        if segments.pending.queue:
+            segments.pending.finish()
+        found = self._require_consecutive(batches, may_have_gaps=may_have_gaps)
+        fitting: list[tuple[BatchHeader, memoryview]] = []
+        fitting_bytes = 0
+        for header, batch in found:
+            if not segments.has_space(
+                header.max_timestamp, header.last_offset, fitting_bytes + len(batch), wall_ms
+            ):
+                self._write(fitting)
+                fitting, fitting_bytes = [], 0
+                self._roll_if_due(header, header.base_offset, len(batch), wall_ms)
+            fitting.append((header, batch))
+            fitting_bytes += len(batch)
+        self._write(fitting)
+        return self.log_end_offset
+
+    def _require_consecutive(
+        self, batches: Buffer, *, may_have_gaps: bool
+    ) -> list[tuple[BatchHeader, memoryview]]:
+        """Check the CRCs and offsets of record batches from the leader, and return a (header,
+        bytes) pair for each batch.
+
+        Raises the same exceptions as `append_replicated`.
+        """
+        view = memoryview(batches)
+        end_offset = self.log_end_offset
+        found = []
+        for position, header in walk(view):
+            batch = view[position : position + header.size_bytes]
+            base_offset = header.base_offset
+            if not has_valid_crc(batch):
+                raise CorruptRecordError(
+                    f"{self._name()}: the fetched batch has a wrong CRC at offset {base_offset}"
+                )
+            if base_offset != end_offset:
+                reason = (
+                    f"{self._name()}: expected offset {end_offset}, but the fetched batch starts "
+                    f"at offset {base_offset}"
+                )
+                if base_offset < end_offset:
+                    if self.log_start_offset == end_offset <= header.last_offset:
+                        raise BatchAroundStartError(base_offset)
+                    raise CorruptRecordError(reason)
+                if not may_have_gaps:
+                    raise OffsetGapError(reason)
+            end_offset = header.next_offset
+            found.append((with_max_timestamp(header), batch))
+        return found
+
+    def _name(self) -> str:
+        return f"{self.topic}-{self.partition}"
+
+    def _write(self, batches: list[tuple[BatchHeader, memoryview]]) -> None:
+        if not batches:
+            return
+        segments = self.segments
+        try:
+            for header, _ in batches:
+                if header.partition_leader_epoch != segments.last_batch_epoch:
+                    # Do this first, because nothing may fail once the batches are in the log.
+                    self._begin_epoch(header.partition_leader_epoch, header.base_offset)
+            segments.active.open_file().append([batch for _, batch in batches])
+        except OSError:
+            # A follower must not report an epoch of which it has no batch. The next append
+            # rewrites the checkpoint, and recovery ignores the entries beyond the log end.
+            self.leader_epochs.truncate_from_end(self.log_end_offset)
+            segments.last_batch_epoch = NO_EPOCH
+            raise
+        for header, batch in batches:
+            self._batch_written(header, header.base_offset, batch)
+            if not header.record_count:
+                note_if_empty_marker(segments.active, segments.active.size - len(batch), header)
+                segments.recent_positions.clear()  # Only the general read handles empty batches.
+
+    def _batch_written(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
+        segments = self.segments
+        segment, recent = segments.active, segments.recent_positions
+        if len(recent) >= _RECENT_BATCHES:
+            del recent[next(iter(recent))]
+        recent[base_offset] = segment.size
+        last_offset = base_offset + header.last_offset_delta
+        # This is `segment.batch_appended`, without the extra call.
+        segment.indexes.add(
+            last_offset, header.max_timestamp, segment.size, segments.index_interval_bytes
+        )
+        segment.size += len(batch)
+        self.log_end_offset = last_offset + 1
+        self.snapshotter.batch_count += 1
+        if header.producer_id < 0:
+            return
+        marker = read_marker(header, batch) if header.attributes & CONTROL_BIT else None
+        completed = self.producers.update(header, base_offset, marker)
+        if completed is not None and completed.aborted:
+            index = segment.transaction_index
+            with tolerating_shortage():  # The entry stays in memory until the next flush.
+                index.append(self.producers.transactions.aborted_entry(completed))
+            self._unflushed.add(index.path)
+
+    def _begin_epoch(self, epoch: int, offset: int) -> None:
+        """Record a new leader epoch in the checkpoint file before its first batch is written."""
+        epochs = self.leader_epochs
+        if self._unflushed.is_directory_new and self.recovery_point <= self.log_start_offset:
+            # Records that survive a power failure are unusable without `partition.metadata`.
+            self._request_flush()
+        self.segments.record_inventory()  # An empty log has nothing to lose, so it has none yet.
+        if epoch >= 0:
+            epochs.assign(epoch, offset)
+            if epochs.latest_start == offset:
+                # `assign_leader_epoch` added this epoch in memory, but did not write the
+                # checkpoint.
+                epochs.dirty = True
+            self._unflushed.write_leader_epochs(epochs)
+        self.segments.last_batch_epoch = epoch
+
     def assign_leader_epoch(self, epoch: int) -> None:
         """Record that this replica is the leader in `epoch`, starting at the log end offset.
 
@@ -221,21 +416,106 @@ class PartitionLog:
         epochs.assign(epoch, self.log_end_offset)
         epochs.dirty = was_dirty
 
-    def append_replicated(
-        self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True
-    ) -> int:
-        """Append record batches that were fetched from the leader, keeping their offsets, and
-        return the new log end offset.
-
-        `LogAppender.append_replicated` lists the exceptions.
+    def write_delay(self, writer: object, size: int) -> Wait | None:
+        """Return what `writer`, which has just appended `size` bytes, should wait for before it
+        appends more, or None unless it is outrunning the storage device (ADR 68).
         """
-        return self._appender.append_replicated(batches, wall_ms, may_have_gaps=may_have_gaps)
+        active = self.segments.active
+        return (active.file or active.open_file()).write_delay(writer, size)
 
-    # -- segments ---------------------------------------------------------------------------------
+    # -- rolling ----------------------------------------------------------------------------------
+
+    def _roll_if_due(self, header: BatchHeader, base_offset: int, size: int, wall_ms: int) -> None:
+        segments = self.segments
+        segments.wall_ms = wall_ms
+        last_offset = base_offset + header.last_offset_delta
+        if segments.is_roll_due(header, last_offset, size, wall_ms):
+            self.roll(wall_ms, base_offset)
+        if not segments.active.size:
+            segments.set_roll_limits(header.max_timestamp)
 
     def roll(self, wall_ms: int, base_offset: int = -1) -> None:
-        """Seal the active segment and start a new one. See `LogAppender.roll`."""
-        self._appender.roll(wall_ms, base_offset)
+        """Seal the active segment and start a new segment.
+
+        The new segment starts at `base_offset` or at the log end offset, whichever is higher.
+
+        The indexes of the sealed segment are written and a producer snapshot is started. If the
+        active segment is empty and already starts at that offset, nothing happens.
+        """
+        segments, unflushed = self.segments, self._unflushed
+        segments.wall_ms = wall_ms
+        base_offset = max(base_offset, self.log_end_offset)
+        if base_offset == segments.active.base_offset:
+            return
+        segments.pending.finish()
+        sealed = segments.active
+        unflushed.add(*write_indexes(sealed))
+        if base_offset > self.log_end_offset:
+            segments.gaps.add(self.log_end_offset)
+        self.snapshotter.begin(base_offset)
+        try:
+            segments.add(base_offset)
+        except OSError:
+            self.snapshotter.withdraw()
+            raise
+        # A follower may have skipped offsets that the leader has compacted away. The log must not
+        # end before its active segment, even if the batch that caused the roll is refused.
+        self.log_end_offset = base_offset
+        sealed.forget_indexes()
+        unflushed.add(segments.active.files.path(LOG_SUFFIX))
+        self._request_flush()
+
+    # -- reading ----------------------------------------------------------------------------------
+
+    def read_recent(
+        self,
+        offset: int,
+        max_offset: int,
+        max_bytes: int,
+        in_memory_max_bytes: int,
+        with_aborted: bool = False,
+    ) -> bytes | FileRegion | None:
+        """Read the newest batches without an index lookup, for clients at the log end (ADR 26).
+
+        Return None unless `offset` is the base offset of a recent batch and all data up to
+        `max_offset` is cached and fits into `max_bytes`. Data larger than `in_memory_max_bytes` is
+        returned as a region. A caller that sets `with_aborted` needs the aborted transactions too,
+        so it gets the batches only if there are none.
+        """
+        segments = self.segments
+        positions, active = segments.recent_positions, segments.active
+        if with_aborted and not active.transaction_index.has_none_from(offset):
+            return None
+        start = positions.get(offset)
+        end = active.size if max_offset == self.log_end_offset else positions.get(max_offset, 0)
+        if start is None or not 0 < end - start <= max_bytes or offset < self.log_start_offset:
+            return None
+        file, size = active.open_file(), end - start
+        if size <= in_memory_max_bytes:
+            data = file.pread_cached(size, start)
+            return data if len(data) == size and begins_with_batch(data, offset, size) else None
+        header = file.pread(HEADER_BYTES, start) if file.is_cached(start, size) else b""
+        return file.region(start, size) if begins_with_batch(header, offset, size) else None
+
+    def read(self, offset: int, max_bytes: int, *, max_offset: int, min_one_batch: bool) -> LogRead:
+        """Read batches as `ReadRequest` describes, and block if they are not cached.
+
+        Raises `OFFSET_OUT_OF_RANGE`, or `CorruptLogError` if the first batch is damaged.
+        """
+        request = ReadRequest(offset, max_bytes, max_offset, min_one_batch)
+        found = run_to_completion(self.reader.locate_once(request))
+        return LogRead(found.region(), found.size) if isinstance(found, BatchRange) else NOTHING
+
+    def read_in_steps(
+        self, offset: int, max_bytes: int, *, max_offset: int, min_one_batch: bool
+    ) -> Steps[LogRead]:
+        """Like `read`, but pause instead of blocking."""
+        found = yield from self.reader.locate(
+            ReadRequest(offset, max_bytes, max_offset, min_one_batch)
+        )
+        return LogRead(found.region(), found.size) if isinstance(found, BatchRange) else NOTHING
+
+    # -- changing existing segments ---------------------------------------------------------------
 
     def replace_segments(self, old: Sequence[Segment], cleaned: Segment) -> Segment:
         """Replace sealed segments with a flushed, compacted segment, and return the new segment.
@@ -264,7 +544,7 @@ class PartitionLog:
             # epochs outside the log.
             self._unflushed.write_leader_epochs(self.leader_epochs)
         if pending.queue:
-            self._unflushed.request_flush()
+            self._request_flush()
 
     # -- truncating and deleting ----------------------------------------------------------------
 
@@ -292,17 +572,23 @@ class PartitionLog:
             self.leader_epochs.truncate_from_start(offset)
             self.producers.transactions.forget_ended_below(offset)
             # The records that supersede the deleted ones should be durable as soon as possible.
-            self._unflushed.request_flush()
+            self._request_flush()
+
+    def is_full_truncation(self, offset: int) -> bool:
+        """Return whether a truncation to `offset` deletes all segments and restarts the log."""
+        return offset < self.segments.base_offsets[0]
 
     def producers_after_truncation(self, offset: int) -> Steps[ProducerStates]:
         """Return the producer state that the log would have after a truncation to `offset`.
 
-        Run the steps through `reader.consistently`, and do not append between them. They also load
-        the indexes that the truncation needs.
+        Do not append between the steps. They also load the indexes that the truncation needs.
         """
+        return self.reader.consistently(lambda: self._replay_producers(offset))
+
+    def _replay_producers(self, offset: int) -> Steps[ProducerStates]:
         segments = self.segments
         producers = ProducerStates(self.producers.expiration_ms)
-        if offset < segments.base_offsets[0]:
+        if self.is_full_truncation(offset):
             return producers
         if offset >= self.log_end_offset:
             return self.producers
@@ -329,7 +615,21 @@ class PartitionLog:
         self.snapshotter.batch_count = max(self.snapshotter.batch_count, replayed_count)
         return producers
 
-    def recovery_point_after_truncation(self, offset: int) -> int:
+    def truncation_limits(self, offset: int) -> LogOffsets:
+        """Return the highest offsets that may be checkpointed during a truncation to `offset`."""
+        if self.is_full_truncation(offset):
+            return LogOffsets.of_restarted_log(offset)
+        segment, batch_start = self.segments.from_offset(offset)[0], offset
+        if offset < self.log_end_offset:
+            _, _, batch_start, _ = run_to_completion(find_offset(segment, offset))
+        return LogOffsets(
+            recovery_point=self._recovery_point_after_truncation(offset),
+            log_start_offset=offset,
+            high_watermark=min(offset, batch_start),
+            first_dirty=segment.base_offset,
+        )
+
+    def _recovery_point_after_truncation(self, offset: int) -> int:
         """Return the highest recovery point that is safe for a truncation to `offset`.
 
         A power failure can bring back the truncated data, so recovery must start before it, at a
@@ -342,8 +642,9 @@ class PartitionLog:
         """Truncate the log so that it ends at `offset`. Do nothing if the log ends at or before
         that offset.
 
-        If `offset` is inside a batch, the whole batch is removed. A `FileRegion` from an earlier
-        read that covers removed data becomes invalid, and its `intact` property becomes false.
+        If `offset` is inside a batch, the whole batch is removed. If it precedes the first segment,
+        the log restarts there. A `FileRegion` from an earlier read that covers removed data becomes
+        invalid, and its `intact` property becomes false.
 
         `producers` is the result of `producers_after_truncation`. Without it, this method blocks
         while it computes that result, which is quick only if no removed batch has a producer id.
@@ -351,12 +652,12 @@ class PartitionLog:
         segments = self.segments
         if offset >= self.log_end_offset:
             return
-        if offset < segments.base_offsets[0]:
-            self.truncate_fully_and_start_at(offset)
+        if self.is_full_truncation(offset):
+            self.truncate_fully_and_start_at(offset, reset_recovery_point=True)
             return
         if producers is None:
-            producers = run_to_completion(self.producers_after_truncation(offset))
-        recovery_point = self.recovery_point_after_truncation(offset)
+            producers = run_to_completion(self._replay_producers(offset))
+        recovery_point = self._recovery_point_after_truncation(offset)
         with self._change() as pending:
             end_offset = self.log_end_offset = segments.truncate(offset)
             self.log_start_offset = min(self.log_start_offset, end_offset)
@@ -382,8 +683,14 @@ class PartitionLog:
             if end_offset < self.log_end_offset:
                 self.segments.gaps.add(end_offset)
 
-    def truncate_fully_and_start_at(self, offset: int) -> None:
-        """Delete all data and restart the log at `offset`, as after fetching a Raft snapshot."""
+    def truncate_fully_and_start_at(
+        self, offset: int, *, reset_recovery_point: bool = False
+    ) -> None:
+        """Delete all data and restart the log at `offset`, as after fetching a Raft snapshot.
+
+        The recovery point becomes `offset`. A log whose recovery point is checkpointed needs
+        `reset_recovery_point`, which makes it 0 instead (see `LogOffsets.of_restarted_log`).
+        """
 
         def remove_derived_files() -> None:
             self._snapshots.delete_above(-1)
@@ -397,6 +704,8 @@ class PartitionLog:
             self._snapshots.cancel_above(-1)
             self.producers.clear()
             self._unflushed.add(self.segments.active.files.path(LOG_SUFFIX))
+        if reset_recovery_point:
+            self.recovery_point = 0
 
     def delete_old_segments(self, wall_ms: int, high_watermark: int) -> int:
         """Delete the segments that the topic's retention settings no longer keep, and return their
@@ -462,7 +771,19 @@ class PartitionLog:
         Concurrent callers share an fsync. After an `OSError`, none of the log's data can be assumed
         to be durable, and the caller must take the directory offline.
         """
-        return await self._unflushed.flush()
+        unflushed, wanted = self._unflushed, self.log_end_offset
+        async with unflushed.lock:
+            while not unflushed.is_closed and (
+                self.recovery_point < min(wanted, self.log_end_offset) or unflushed.has_changes
+            ):
+                end_offset = self.log_end_offset
+                if await unflushed.flush_once(self.recovery_point):
+                    self.recovery_point = max(self.recovery_point, end_offset)
+            return self.recovery_point
+
+    def _request_flush(self) -> None:
+        if self.on_flush_due is not None:
+            self.on_flush_due(self)
 
     def close(self, clean: bool = True, *, finish_snapshots: bool = True) -> list[str]:
         """Close the log.
@@ -488,7 +809,7 @@ class PartitionLog:
             if finish_snapshots:
                 run_to_completion(self._snapshots.finish())
             unflushed.write_leader_epochs(self.leader_epochs)
-            paths = unflushed.take_all()
+            paths = unflushed.take_all(self.recovery_point, end_offset)
             self.recovery_point = end_offset
         unflushed.is_closed = True
         self.segments.pending.queue.clear()  # Another log may take over the paths.
@@ -496,10 +817,6 @@ class PartitionLog:
         self.reader.close()
         for segment in segments:
             segment.close()
-        # Break the reference cycles, so that the log is freed with its last user. The garbage
-        # collector would free it late, or never if it was opened at startup.
-        for part in (self.reader, self._appender, self.snapshotter, unflushed):
-            part._log = weakref.proxy(self)
         return paths
 
     # -- queries for replication ------------------------------------------------------------------

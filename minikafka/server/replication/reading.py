@@ -238,12 +238,9 @@ class PartitionReader:
         limit = min(fetch.max_bytes, params.max_bytes - answer_bytes)
         with_aborted = params.reads_committed and params.replica_id == CONSUMER
         aborted: list[AbortedTransaction] | None = [] if with_aborted else None
-        records: bytes | FileRegion | None = None
         try:
-            if not with_aborted or log.segments.active.transaction_index.has_none_from(offset):
-                records = log.reader.read_recent(
-                    offset, bound, limit, self._in_memory_max_bytes - answer_bytes
-                )
+            in_memory_max_bytes = self._in_memory_max_bytes - answer_bytes
+            records = log.read_recent(offset, bound, limit, in_memory_max_bytes, with_aborted)
             if records is None:
                 request = ReadRequest(
                     offset,

@@ -25,7 +25,7 @@ from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.errors import BatchAroundStartError
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.reading.log_reader import LogRead
+from minikafka.server.log.reading.requests import LogRead
 
 
 def fill(log: PartitionLog, sizes: list[int]) -> list[int]:

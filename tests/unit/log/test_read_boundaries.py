@@ -61,7 +61,7 @@ def test_read_recent_returns_the_same_data_as_read(tmp_path: Path, seed: int) ->
             offset = log.log_end_offset - random.randrange(-1, 40)
             bound = log.log_end_offset - random.choice((0, random.randrange(10)))
             limit = random.randrange(1, 40_000)
-            if (data := log.reader.read_recent(offset, bound, limit, limit)) is not None:
+            if (data := log.read_recent(offset, bound, limit, limit)) is not None:
                 found_count += 1
                 assert data == read(log, offset, limit, bound, 0)
     assert found_count > 100
@@ -69,11 +69,11 @@ def test_read_recent_returns_the_same_data_as_read(tmp_path: Path, seed: int) ->
 
 def test_a_recent_batch_that_is_damaged_on_disk_is_not_served(tmp_path: Path) -> None:
     log, ends = log_of(tmp_path / "t-0", [100] * 8)
-    assert len(log.reader.read_recent(14, 16, 1 << 16, 1 << 16)) == ends[7] - ends[6]
+    assert len(log.read_recent(14, 16, 1 << 16, 1 << 16)) == ends[7] - ends[6]
     with (tmp_path / "t-0" / "00000000000000000000.log").open("r+b") as file:
         file.seek(ends[6] + 16)
         file.write(b"\7")
-    assert log.reader.read_recent(14, 16, 1 << 16, 1 << 16) is None
+    assert log.read_recent(14, 16, 1 << 16, 1 << 16) is None
 
 
 def test_wrong_index_entry_is_not_trusted(tmp_path: Path) -> None:

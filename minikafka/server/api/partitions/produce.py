@@ -229,8 +229,7 @@ def _append_one(
         return None
     results.append((requested, appended))
     assert requested.partition is not None, "the partition is known after an append"
-    file = requested.partition.log.segments.active.open_file()
-    return file.write_delay(context.exchange.connection, len(records or b""))
+    return requested.partition.log.write_delay(context.exchange.connection, len(records or b""))
 
 
 def _acknowledge(

@@ -88,7 +88,7 @@ class CoordinatorLoader:
         if self._offset >= self._end_offset:
             return True
         try:
-            found = yield from self.log.reader.read_in_steps(
+            found = yield from self.log.read_in_steps(
                 self._offset, size_bytes, max_offset=self._end_offset, min_one_batch=True
             )
         except KafkaError as error:

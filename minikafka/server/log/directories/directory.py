@@ -24,7 +24,7 @@ from minikafka.runtime.jobs import while_valid
 from minikafka.runtime.slices import Steps, in_slices, run_to_completion
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.disk_reserve import DirectorySpace, SpaceLevel, Writer
-from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints, LogOffsets
+from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.directories.partition_directories import (
     DELETE_SUFFIX,
     FUTURE_SUFFIX,
@@ -46,9 +46,9 @@ from minikafka.server.log.formats.checkpoints import (
     encode_clean_shutdown,
 )
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX
+from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
-from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import grace_period
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.topic import TopicSettings
@@ -353,14 +353,13 @@ class LogDirectory:
         the log has been appended to or closed.
         """
         log = self.logs[topic, partition]
-        if offset < log.segments.base_offsets[0]:
-            await self.truncate_log_fully(topic, partition, offset, is_wanted)
-            return
-        preparing = log.reader.consistently(lambda: log.producers_after_truncation(offset))
-        producers = await in_slices(while_valid(preparing, is_wanted))
-        if not is_wanted():
-            return
-        async with self.checkpoints.lowered((topic, partition), _truncation_limits(log, offset)):
+        producers = None
+        if not log.is_full_truncation(offset):  # An empty log has no producers to replay.
+            preparing = log.producers_after_truncation(offset)
+            producers = await in_slices(while_valid(preparing, is_wanted))
+            if not is_wanted():
+                return
+        async with self.checkpoints.lowered((topic, partition), log.truncation_limits(offset)):
             if is_wanted():
                 log.truncate_to(offset, producers)
 
@@ -376,14 +375,11 @@ class LogDirectory:
         The log's checkpointed offsets are first lowered to at most `offset`, and its recovery point
         to 0. If `is_wanted` returns false after that, the log is left unchanged.
         """
-        # Until the next flush, a power failure can bring back the old log, a part of it or no
-        # segment at all. Recovery must not take any of these for a loss of flushed records.
-        limits = LogOffsets(0, offset, offset, offset)
+        limits = LogOffsets.of_restarted_log(offset)
         async with self.checkpoints.lowered((topic, partition), limits):
             if is_wanted():
                 log = self.logs[topic, partition]
-                log.truncate_fully_and_start_at(offset)
-                log.recovery_point = 0
+                log.truncate_fully_and_start_at(offset, reset_recovery_point=True)
 
     def schedule_delete(
         self, topic: str, partition: int, unique: UUID, *, wall_ms: int, delay_ms: int
@@ -511,17 +507,3 @@ class LogDirectory:
                 await self.disk.replace_atomically(marker, encode_clean_shutdown(broker_epoch))
         finally:
             self._lock.release()
-
-
-def _truncation_limits(log: PartitionLog, offset: int) -> LogOffsets:
-    """Return the highest offsets that may be checkpointed when `log` is truncated to `offset`."""
-    segment = log.segments.from_offset(offset)[0]
-    batch_start = offset
-    if segment.base_offset <= offset < log.log_end_offset:
-        _, _, batch_start, _ = run_to_completion(find_offset(segment, offset))
-    return LogOffsets(
-        recovery_point=log.recovery_point_after_truncation(offset),
-        log_start_offset=offset,
-        high_watermark=min(offset, batch_start),
-        first_dirty=min(offset, segment.base_offset),
-    )

@@ -19,7 +19,6 @@ files is damaged (ADR 79).
 import logging
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping
 from contextlib import ExitStack, asynccontextmanager
-from typing import NamedTuple
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk
@@ -31,19 +30,11 @@ from minikafka.server.log.formats.checkpoints import (
     LOG_START_OFFSETS,
     RECOVERY_POINTS,
 )
+from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.recovery.losses import Expectations
 
 _LOG = logging.getLogger("minikafka.log")
-
-
-class LogOffsets(NamedTuple):
-    """The checkpointed offsets of one log. The defaults describe a new log."""
-
-    recovery_point: int = 0
-    log_start_offset: int = 0
-    high_watermark: int = 0
-    first_dirty: int = 0
 
 
 class DirectoryCheckpoints:

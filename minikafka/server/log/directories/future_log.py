@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 from uuid import UUID
 
 from minikafka.protocol.errors import KafkaError
-from minikafka.server.log.directories.directory_checkpoints import LogOffsets
 from minikafka.server.log.directories.partition_directories import (
     DELETE_SUFFIX,
     FUTURE_SUFFIX,
@@ -22,10 +21,9 @@ from minikafka.server.log.directories.partition_directories import (
 )
 from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError
 from minikafka.server.log.formats.checkpoints import PARTITION_METADATA, encode_partition_metadata
+from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.requests import ReadRequest
-from minikafka.server.log.recovery.log_loader import load_moved
-from minikafka.server.log.segments.log_segments import LogSegments
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -243,16 +241,7 @@ def _reopen(
     wall_ms: int,
 ) -> PartitionLog:
     """Open a closed copy under the final name that it has just received."""
-    disk, topic, partition = directory.disk, future.topic, future.partition
-    path = directory.log_path(topic, partition)
-    loaded = load_moved(disk, path, future.leader_epochs, producers, future.log_end_offset)
-    settings = replaced.settings
-    segments = LogSegments(
-        disk, path, loaded.segments, loaded.gaps, loaded.inventory, settings, None, wall_ms
-    )
-    log = PartitionLog(disk, path, topic, partition, segments, loaded)
-    log.log_start_offset = future.log_start_offset
-    # Closing the copy may have left out its snapshot.
-    log.snapshotter.batch_count = future.snapshotter.batch_count
+    path = directory.log_path(future.topic, future.partition)
+    log = future.reopen_at(path, producers, replaced.settings, wall_ms)
     log.may_have_gaps = replaced.may_have_gaps or future.may_have_gaps
     return log

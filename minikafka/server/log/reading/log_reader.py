@@ -5,19 +5,17 @@ A read of cached, verified data does not pause. The methods that do not return `
 generator to completion, so they may block.
 """
 
+import weakref
 from bisect import bisect_left
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import takewhile
-from typing import NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import HEADER_BYTES
-from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.jobs import restarting
 from minikafka.runtime.slices import ResultT, Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.formats.batches import begins_with_batch
 from minikafka.server.log.formats.transaction_index import AbortedTransaction
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.log_state import LogState
@@ -39,23 +37,8 @@ _SMALL_INDEX_ENTRIES = 1024
 """An offset index up to this size is not worth freeing as soon as a reader has passed it."""
 
 
-class LogRead(NamedTuple):
-    """The result of a log read: `region` is the byte range of a segment file that holds the
-    batches, and `size` is its length.
-
-    If there is no data, `region` is None and `size` is 0. The caller must call `region.release()`
-    so that the file can be closed.
-    """
-
-    region: FileRegion | None
-    size: int
-
-
-NOTHING = LogRead(None, 0)
-
-
 class LogReader:
-    """The read-only operations of a log."""
+    """Finds batches, timestamps and aborted transactions in a log. It changes no offset."""
 
     __slots__ = ("_is_closed", "_log", "_segments", "rebuilder", "verifier")
 
@@ -77,6 +60,10 @@ class LogReader:
 
     def close(self) -> None:
         """Fail the reads that are paused, because the log's files are being closed."""
+        if not self._is_closed:
+            # Break the reference cycle, so that the log is freed with its last user. The garbage
+            # collector would free it late, or never if it was opened at startup.
+            self._log = weakref.proxy(self._log)
         self._is_closed = True
         self._segments.version += 1
 
@@ -94,19 +81,6 @@ class LogReader:
     def require_open(self) -> None:
         if self._is_closed:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-
-    def read(self, offset: int, max_bytes: int, *, max_offset: int, min_one_batch: bool) -> LogRead:
-        """Read batches as `ReadRequest` describes. Raises the errors of `locate_once`."""
-        request = ReadRequest(offset, max_bytes, max_offset, min_one_batch)
-        found = run_to_completion(self.locate_once(request))
-        return LogRead(found.region(), found.size) if isinstance(found, BatchRange) else NOTHING
-
-    def read_in_steps(
-        self, offset: int, max_bytes: int, *, max_offset: int, min_one_batch: bool
-    ) -> Steps[LogRead]:
-        """Do the work of `read`."""
-        found = yield from self.locate(ReadRequest(offset, max_bytes, max_offset, min_one_batch))
-        return LogRead(found.region(), found.size) if isinstance(found, BatchRange) else NOTHING
 
     def locate(self, request: ReadRequest) -> Steps[ReadOutcome]:
         """Like `locate_once`, but start over if the segments change."""
@@ -211,28 +185,6 @@ class LogReader:
             yield
         return last_offset
 
-    def read_recent(
-        self, offset: int, max_offset: int, max_bytes: int, in_memory_max_bytes: int
-    ) -> bytes | FileRegion | None:
-        """Read the newest batches without an index lookup, for clients at the log end (ADR 26).
-
-        Return None unless `offset` is the base offset of a recent batch and all data up to
-        `max_offset` is cached and fits into `max_bytes`. Data larger than `in_memory_max_bytes` is
-        returned as a region.
-        """
-        log, segments = self._log, self._segments
-        positions, active = segments.recent_positions, segments.active
-        start = positions.get(offset)
-        end = active.size if max_offset == log.log_end_offset else positions.get(max_offset, 0)
-        if start is None or not 0 < end - start <= max_bytes or offset < log.log_start_offset:
-            return None
-        file, size = active.open_file(), end - start
-        if size <= in_memory_max_bytes:
-            data = file.pread_cached(size, start)
-            return data if len(data) == size and begins_with_batch(data, offset, size) else None
-        header = file.pread(HEADER_BYTES, start) if file.is_cached(start, size) else b""
-        return file.region(start, size) if begins_with_batch(header, offset, size) else None
-
     def earlier_batches(self, producer: ProducerState) -> list[CachedBatch]:
         """Read from the log a producer's recent batches that are too old to be cached in its state,
         for duplicate detection.
@@ -276,7 +228,7 @@ class LogReader:
         If `timestamp` is None, return the first record that has the log's largest timestamp.
         """
         log, segments = self._log, self._segments
-        limit_bytes = log.settings.max_decompressed_message_bytes
+        limit_bytes = segments.settings.max_decompressed_message_bytes
         if timestamp is None:
             return (yield from self.consistently(lambda: latest(segments, limit_bytes)))
         while True:

@@ -71,3 +71,18 @@ class BatchRange(NamedTuple):
 
 
 ReadOutcome = BatchRange | NoBatches
+
+
+class LogRead(NamedTuple):
+    """The result of a log read: `region` is the byte range of a segment file that holds the
+    batches, and `size` is its length.
+
+    If there is no data, `region` is None and `size` is 0. The caller must call `region.release()`
+    so that the file can be closed.
+    """
+
+    region: FileRegion | None
+    size: int
+
+
+NOTHING = LogRead(None, 0)

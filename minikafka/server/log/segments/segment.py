@@ -39,8 +39,9 @@ It causes the next append to compute the real time at which the segment must rol
 class Segment:
     """Gives access to the batches in the first `size` bytes of a `.log` file.
 
-    `rebuilds` belongs to `rebuilding`. `empty_markers` has the positions of the empty markers among
-    the verified and appended batches. A batch later than `roll_at` (ms) needs a new segment.
+    `file` is the `.log` file while it is open. `rebuilds` belongs to `rebuilding`. `empty_markers`
+    has the positions of the empty markers among the verified and appended batches. A batch later
+    than `roll_at` (ms) needs a new segment.
 
     `damage` describes the first damage that was found in the segment, and is otherwise empty.
     `on_damage` is called when that happens.
@@ -51,11 +52,11 @@ class Segment:
     """
 
     __slots__ = (
-        "_file",
         "base_offset",
         "created_ms",
         "damage",
         "empty_markers",
+        "file",
         "files",
         "indexes",
         "on_damage",
@@ -79,7 +80,7 @@ class Segment:
         file_suffix: str = "",
     ) -> None:
         self.files = SegmentFiles(disk, directory, base_offset, file_suffix)
-        self._file: DataFile | None = None
+        self.file: DataFile | None = None
         self.indexes = SegmentIndexes(base_offset, size)
         self.transaction_index = TransactionIndex(self.files, exists=has_transaction_index)
         self.base_offset = base_offset
@@ -114,16 +115,16 @@ class Segment:
 
     def create_file(self, reserved_bytes: int) -> None:
         """Create the empty `.log` file, and preallocate it if the disk has the space."""
-        self._file = self.files.disk.open(self.files.path(LOG_SUFFIX))
-        self._file.truncate(0)
+        self.file = self.files.disk.open(self.files.path(LOG_SUFFIX))
+        self.file.truncate(0)
         with tolerating_shortage():
-            self._file.reserve(reserved_bytes)
+            self.file.reserve(reserved_bytes)
 
     def open_file(self) -> DataFile:
         """Return the `.log` file, and open it if necessary. It stays open until `close`."""
-        file = self._file
+        file = self.file
         if file is None:
-            file = self._file = self.files.disk.open(self.files.path(LOG_SUFFIX), create=False)
+            file = self.file = self.files.disk.open(self.files.path(LOG_SUFFIX), create=False)
         return file
 
     def use_indexes(self, new: SegmentIndexes) -> None:
@@ -162,7 +163,7 @@ class Segment:
 
         Raises `CorruptLogError` if somebody has deleted the file.
         """
-        if self._file is None or not self._file.is_cached(position, size):
+        if self.file is None or not self.file.is_cached(position, size):
             yield self.files.prefetch(LOG_SUFFIX, position, size)
             try:
                 self.open_file().pread(0, position)  # This opens a file that has no descriptor.
@@ -234,8 +235,8 @@ class Segment:
 
     def trim(self) -> None:
         """Free the space that was preallocated for the `.log` file."""
-        if self._file is not None:
-            self._file.trim()
+        if self.file is not None:
+            self.file.trim()
 
     def truncate_file(self) -> None:
         """Truncate the segment's `.log` file to `self.size`, which recovery or `truncate` has
@@ -251,6 +252,6 @@ class Segment:
     def close(self) -> None:
         """Close the `.log` file. It is reopened on the next read."""
         self._cancel_rebuilds()
-        if self._file is not None:
-            self._file.close()
-            self._file = None
+        if self.file is not None:
+            self.file.close()
+            self.file = None

@@ -1,1 +1,1 @@
-"""Appends to a log, flushes it, and takes the snapshots that shorten its recovery."""
+"""Flushes a log, and takes the snapshots that shorten its recovery."""

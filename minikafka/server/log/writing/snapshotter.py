@@ -4,6 +4,7 @@ A snapshot leaves the same files as a clean shutdown: the active segment's index
 snapshot at the log end offset, and flushed data. `resumption` reads them after a crash.
 """
 
+import weakref
 from functools import partial
 
 from minikafka.server.log.log_state import LogState
@@ -45,7 +46,7 @@ class Snapshotter:
         snapshots: ProducerSnapshots,
         unflushed: UnflushedFiles,
     ) -> None:
-        self._log = log
+        self._log: LogState = weakref.proxy(log)  # A cycle would keep a closed log in memory.
         self._segments = segments
         self._producers = producers
         self._snapshots = snapshots
@@ -92,6 +93,6 @@ class Snapshotter:
                 self._unflushed.add(*write_indexes(active, trim=False))
             self.begin(self._log.log_end_offset)
         self.batch_count, self._position = 0, active.size
-        await self._unflushed.flush()
+        await self._log.flush()
         if not self._unflushed.is_closed:
             self._snapshots.delete_superseded(self._segments.all)

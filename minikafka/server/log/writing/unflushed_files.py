@@ -12,7 +12,6 @@ from minikafka.server.log.formats.checkpoints import (
 )
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.leader_epochs import LeaderEpochs
-from minikafka.server.log.log_state import LogState
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.segments.log_segments import LogSegments
 
@@ -30,7 +29,6 @@ class UnflushedFiles:
         "_disk",
         "_failure",
         "_lock",
-        "_log",
         "_paths",
         "_segments",
         "_snapshots",
@@ -44,13 +42,11 @@ class UnflushedFiles:
         directory: str,
         segments: LogSegments,
         snapshots: ProducerSnapshots,
-        log: LogState,
     ) -> None:
         self._disk = disk
         self._directory = directory
         self._segments = segments
         self._snapshots = snapshots
-        self._log = log
         self._paths: list[str] = []
         # These are the paths whose fsync is in progress.
         self._being_flushed: tuple[str, ...] = ()
@@ -73,48 +69,37 @@ class UnflushedFiles:
             epochs.dirty = False
             self.add(path)
 
-    def request_flush(self) -> None:
-        """Ask for this log to be flushed soon, by calling its `on_flush_due` callback if one is
-        set.
-        """
-        if self._log.on_flush_due is not None:
-            self._log.on_flush_due(self._log)
-
-    async def flush(self) -> int:
-        """Flush the log and return its recovery point. See `PartitionLog.flush`."""
-        log = self._log
-        wanted = log.log_end_offset
+    @property
+    def lock(self) -> asyncio.Lock:
+        """The lock that a flush holds. It is created late, because most logs may stay idle."""
         if self._lock is None:
             self._lock = asyncio.Lock()
-        async with self._lock:
-            while not self.is_closed and (
-                log.recovery_point < min(wanted, log.log_end_offset)
-                or self._paths
-                or self._being_flushed
-                or self._segments.pending.queue
-            ):
-                await self._flush_once()
-            return log.recovery_point
+        return self._lock
 
-    async def _flush_once(self) -> None:
-        """Call fsync once on each file of the log that has unflushed changes, and advance the log's
-        recovery point.
+    @property
+    def has_changes(self) -> bool:
+        """Whether anything but appended batches needs a flush."""
+        return bool(self._paths or self._being_flushed or self._segments.pending.queue)
 
-        The recovery point is not advanced if the log was truncated in the meantime.
+    async def flush_once(self, recovery_point: int) -> bool:
+        """Call fsync once on each file of the log that has unflushed changes.
+
+        Return whether the log is now durable up to the end offset that it had at the call. That is
+        unknown if the log was truncated in the meantime.
         """
         self.require_no_failure()
-        log, segments = self._log, self._segments
+        segments = self._segments
         segments.pending.finish()
-        unflushed = segments.from_offset(log.recovery_point)
+        unflushed = segments.from_offset(recovery_point)
         for segment in unflushed:
             segment.transaction_index.write_missing()
-        end_offset, truncations = log.log_end_offset, segments.truncation_count
+        truncations = segments.truncation_count
         # Keep the paths until the fsync ends, so that a close or a cancellation cannot lose them.
         paths = self._being_flushed = (*self._being_flushed, *self._take_paths())
         if self._snapshots.has_unfinished:
             await in_slices(self._snapshots.finish())
             if self.is_closed:
-                return
+                return False
         try:
             for segment in unflushed:
                 if segment in segments.all:
@@ -127,9 +112,7 @@ class UnflushedFiles:
             self._failure = OSError(EIO, failure.strerror, failure.filename)
             raise self._failure from failure
         self._being_flushed = ()
-        # After a truncation, the flushed offset is meaningless.
-        if segments.truncation_count == truncations:
-            log.recovery_point = max(log.recovery_point, end_offset)
+        return segments.truncation_count == truncations
 
     def require_no_failure(self) -> None:
         """Raise `OSError` if an earlier flush failed, because the log's data may then not be on
@@ -138,14 +121,13 @@ class UnflushedFiles:
         if self._failure is not None:
             raise self._failure
 
-    def take_all(self) -> list[str]:
+    def take_all(self, recovery_point: int, log_end_offset: int) -> list[str]:
         """Return the paths of all of the log's files that need an fsync in a clean shutdown. The
         caller must flush them.
         """
-        log = self._log
         logs: list[str] = []
-        if log.recovery_point < log.log_end_offset:
-            behind = self._segments.from_offset(log.recovery_point)
+        if recovery_point < log_end_offset:
+            behind = self._segments.from_offset(recovery_point)
             logs = [segment.files.path(LOG_SUFFIX) for segment in behind]
         return [*logs, *self._being_flushed, *self._take_paths()]
 

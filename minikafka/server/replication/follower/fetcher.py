@@ -343,7 +343,7 @@ class ReplicaFetcher:
             fetch_state.expect_batches_of(read_header(records).size_bytes)
         if partition.throttled_as_follower:
             self._context.quota.record(len(records), loop_time_ms())
-        wait = partition.log.segments.active.open_file().write_delay(fetch_state, len(records))
+        wait = partition.log.write_delay(fetch_state, len(records))
         if wait is not None:
             fetch_state.disk_turn = wait()
             self._session.remove(fetch_state.key)

@@ -106,7 +106,7 @@ class LeaderCopy:
             await let_loop_poll()
         future.advance_log_start(min(data.log_start_offset, future.log_end_offset))
         future.producers.transactions.forget_ended_below(data.high_watermark)
-        if wait := future.segments.active.open_file().write_delay(self, len(records)):
+        if wait := future.write_delay(self, len(records)):
             await wait()
         if partition.throttled_as_follower:
             context.quota.record(len(records), now_ms := loop_time_ms())

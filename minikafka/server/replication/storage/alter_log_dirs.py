@@ -290,7 +290,7 @@ class ReplicaAlterLogDirsManager:
             await in_slices(load_next_batches(future.partition.log, future.log))
             if not (step_bytes := self._copy_step(future)):
                 break
-            if wait := future.log.segments.active.open_file().write_delay(self, step_bytes):
+            if wait := future.log.write_delay(self, step_bytes):
                 await wait()
             copied_bytes += step_bytes
             now_ms = loop_time_ms()

@@ -68,9 +68,7 @@ class Originals:
         if not log.log_start_offset <= offset < log.log_end_offset:
             return None
         # A new leader's high watermark may still be below records that were delivered.
-        read = log.reader.read_in_steps(
-            offset, 1, max_offset=log.log_end_offset, min_one_batch=True
-        )
+        read = log.read_in_steps(offset, 1, max_offset=log.log_end_offset, min_one_batch=True)
         region = (yield from read).region
         if region is None:
             return None
