@@ -28,6 +28,7 @@ PRODUCT: tuple[Rule, ...] = (
     rules.circles,
     rules.module_state,
     rules.portable,
+    rules.log_boundary,
 )
 # The first pattern that matches a file's path decides.
 RULES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
@@ -60,6 +61,10 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/*/consumer/consumer.py", rules.sizes, "__init__", "it only lists the options"),
     ("minikafka/server/log/partition_log.py", rules.sizes, "PartitionLog has", _ONE_OWNER),
     ("minikafka/server/log/partition_log.py", rules.sizes, "lines in a file", _ONE_OWNER),
+    ("minikafka/sim/*", rules.log_boundary, "segment", "it damages and audits the segments"),
+    ("minikafka/testing/node/clock.py", rules.log_boundary, "segment", "it ages the segments"),
+    ("*/raft_runtime/inspection.py", rules.log_boundary, "private", "the log is not open yet"),
+    ("*/dump_log/segments.py", rules.log_boundary, "private", "it prints a segment file"),
     ("minikafka/records/record.py", rules.sizes, "_decode", "a call costs as much as a field"),
     ("minikafka/cli/commands/consume/printing.py", rules.imports, "decoding", _OPTIONAL),
     ("minikafka/cli/commands/produce/command.py", rules.imports, "encoding", _OPTIONAL),
@@ -356,6 +361,7 @@ PLANTED = {
     "a platform check": "'''doc'''\nimport sys\nx = sys.platform == 'win32'\n",
     "a probe for a system call": "'''doc'''\nimport os\nx = hasattr(os, 'pread')\n",
     "a module of one platform": "'''doc'''\nfrom fcntl import flock\n",
+    "an offset assigned from outside": "'''doc'''\ndef f(log):\n    log.recovery_point = 0\n",
     "a global": "'''doc'''\ndef f():\n    global x\n    x = 1\n",
 }
 #: what only two files together show; the rules are asked about the second
@@ -403,6 +409,20 @@ def alone(path: str, source: str) -> Module:
 @pytest.mark.parametrize("what", PLANTED)
 def test_the_rules_find_what_was_planted(what: str) -> None:
     assert offences(alone("minikafka/server/log/planted.py", PLANTED[what])) != []
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "size = partition.log.segments.active.size",
+        "file = found.segment.open_file()",
+        "from minikafka.server.log.segments.indexing import find_offset",
+    ],
+)
+def test_only_the_log_may_use_its_segments(line: str) -> None:
+    source = f"'''doc'''\n{line}\n"
+    assert offences(alone("minikafka/server/replication/planted.py", source)) != []
+    assert offences(alone("minikafka/server/log/planted.py", source)) == []
 
 
 def test_private_methods_do_not_count_toward_the_limit() -> None:

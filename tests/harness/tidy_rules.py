@@ -474,6 +474,26 @@ def portable(module: Module) -> Iterator[Offence]:
             yield Offence(node.lineno, f"{ast.unparse(node)} is a platform check")
 
 
+def log_boundary(module: Module) -> Iterator[Offence]:
+    """Only `PartitionLog` changes a log's offsets, and only its package knows the segments."""
+    is_outside = not module.path.startswith("minikafka/server/log/")
+    for name, line in module.project.outline(module.path).imports.items():
+        if is_outside and name.startswith("minikafka.server.log.segments"):
+            yield Offence(line, f"{name} is private to the log")
+    for node in module.nodes:
+        if not isinstance(node, ast.Attribute):
+            continue
+        if is_outside and node.attr in ("segments", "segment"):
+            yield Offence(node.lineno, f"{ast.unparse(node)} bypasses the methods of PartitionLog")
+        elif (
+            node.attr in ("log_start_offset", "log_end_offset", "recovery_point")
+            and isinstance(node.ctx, ast.Store)
+            and ast.unparse(node.value).endswith(("log", "future"))
+            and module.path != "minikafka/server/log/partition_log.py"
+        ):
+            yield Offence(node.lineno, f"only PartitionLog may assign {ast.unparse(node)}")
+
+
 def honest_tests(module: Module) -> Iterator[Offence]:
     """Unit tests use the real thing and wait for conditions, never for the clock alone."""
     loops = [node for node in module.nodes if isinstance(node, ast.While)]

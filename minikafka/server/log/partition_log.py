@@ -46,6 +46,7 @@ from minikafka.server.log.producers.replay import has_producer_batches, rebuild_
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.reading.requests import NOTHING, BatchRange, LogRead, ReadRequest
+from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
 from minikafka.server.log.recovery.log_loader import load, load_moved
 from minikafka.server.log.recovery.losses import Expectations
@@ -55,7 +56,7 @@ from minikafka.server.log.segments.gaps import end_of_batches
 from minikafka.server.log.segments.indexing import find_offset, load_indexes, write_indexes
 from minikafka.server.log.segments.log_segments import LogSegments, check_end
 from minikafka.server.log.segments.pending_operations import PendingOperations
-from minikafka.server.log.segments.retention import deletable_counts
+from minikafka.server.log.segments.retention import deletable_counts, load_ages
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.writing.snapshotter import Snapshotter
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
@@ -239,6 +240,26 @@ class PartitionLog:
     @settings.setter
     def settings(self, settings: TopicSettings) -> None:
         self.segments.configure(settings)
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of all batches, including those that retention has yet to delete."""
+        return self.segments.size_bytes
+
+    @property
+    def first_stored_offset(self) -> int:
+        """The base offset of the oldest segment, which can be below the log start offset."""
+        return self.segments.base_offsets[0]
+
+    @property
+    def sealed_end_offset(self) -> int:
+        """The offset at which the sealed segments end and the active segment begins."""
+        return self.segments.active.base_offset
+
+    @property
+    def unsealed_bytes(self) -> int:
+        """The size of the active segment."""
+        return self.segments.active.size
 
     @property
     def damage(self) -> str:
@@ -433,6 +454,10 @@ class PartitionLog:
             self.roll(wall_ms, base_offset)
         if not segments.active.size:
             segments.set_roll_limits(header.max_timestamp)
+
+    def prepare_roll(self) -> Steps[None]:
+        """Load the indexes that `roll` needs, so that it does not block."""
+        return load_indexes(self.segments.active)
 
     def roll(self, wall_ms: int, base_offset: int = -1) -> None:
         """Seal the active segment and start a new segment.
@@ -707,11 +732,28 @@ class PartitionLog:
         if reset_recovery_point:
             self.recovery_point = 0
 
+    def save_tail(
+        self, offset: int, wall_ms: int, claim_space: Callable[[int], None] = lambda size: None
+    ) -> Steps[list[str]]:
+        """Copy the batches that a truncation to `offset` would remove to unflushed `.cut` files,
+        and return their paths. `claim_space` raises `OSError` if the disk cannot spare the bytes.
+        """
+        cut_files = CutFiles(self._disk, self.directory, wall_ms)
+        return self.reader.consistently(
+            partial(cut_files.copy_tail, self.segments, offset, claim_space)
+        )
+
+    def prepare_retention(self, wall_ms: int) -> Steps[None]:
+        """Load the timestamps that `apply_retention` needs, so that it does not block."""
+        return self.reader.consistently(
+            lambda: load_ages(self.segments, self.log_start_offset, wall_ms)
+        )
+
     def delete_old_segments(self, wall_ms: int, high_watermark: int) -> int:
         """Delete the segments that the topic's retention settings no longer keep, and return their
         number.
 
-        The files are removed from the disk later, by `segments.purge`.
+        The files are removed from the disk later, by `purge`.
         """
         return sum(self.apply_retention(wall_ms, high_watermark, len(self.segments.all)).values())
 
@@ -762,6 +804,10 @@ class PartitionLog:
             self._start_at(segments.base_offsets[0])
             pending.add(partial(self._snapshots.delete_below, segments.base_offsets[0]))
         return counts
+
+    async def purge(self, wall_ms: int, *, at_once: bool = False) -> None:
+        """Remove the files of deleted segments after `file.delete.delay.ms`, or `at_once`."""
+        await self.segments.purge(wall_ms, at_once=at_once)
 
     # -- durability -------------------------------------------------------------------------------
 

@@ -123,7 +123,7 @@ def _inspect_segment(check: CompatibilityCheck, segment: Segment, offset: int) -
 
 def _position_before(segment: Segment, offset: int) -> int:
     """Return the position of a batch shortly before `offset`, or 0 if the index is missing or
-    wrong. Unlike `Segment.find`, this function leaves such an index to recovery.
+    wrong. Unlike `find_offset`, this function leaves such an index to recovery.
     """
     try:
         index = OffsetIndex.decode(segment.files.read(INDEX_SUFFIX))

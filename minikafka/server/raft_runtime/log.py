@@ -15,7 +15,6 @@ from minikafka.records.batch import HEADER_BYTES, read_header
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.disk_reserve import MIN_FREE_BYTES, DirectorySpace
 from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
-from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.raft_core.effects import ControlBatch, DataBatch
 from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
 from minikafka.server.raft_core.snapshots import (
@@ -93,7 +92,7 @@ class RaftLog:
         if has_peers and in_snapshot < self.log_start_offset:
             # The records are useless without the earlier ones, so the leader must send a snapshot.
             reached = max(reached, (self.last_epoch, self.log_end_offset))
-            saving = CutFiles(disk, directory, wall_clock.now_ms()).copy_tail(self.log.segments, 0)
+            saving = self.log.save_tail(0, wall_clock.now_ms())
             with tolerating_shortage():  # The snapshot may yet be restored from a backup.
                 disk.sync_paths_now(run_to_completion(saving))
             self.log.truncate_fully_and_start_at(in_snapshot)

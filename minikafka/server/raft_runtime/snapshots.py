@@ -107,7 +107,7 @@ class MetadataSnapshots:
         written.
         """
         self._image = image
-        new_bytes = self._log.segments.size_bytes - self._size_at_snapshot
+        new_bytes = self._log.size_bytes - self._size_at_snapshot
         settings = self._settings
         if new_bytes >= settings.metadata_log_max_record_bytes_between_snapshots or (
             settings.metadata_log_max_snapshot_interval_ms > 0
@@ -127,7 +127,7 @@ class MetadataSnapshots:
 
     def _start_snapshot(self, image: MetadataImage) -> None:
         if self._is_allowed() and (self._writing is None or self._writing.done()):
-            self._size_at_snapshot = self._log.segments.size_bytes
+            self._size_at_snapshot = self._log.size_bytes
             self._writing = self._scope.spawn(self._write(image), "metadata snapshot")
 
     async def _write(self, image: MetadataImage) -> None:
@@ -168,7 +168,7 @@ class MetadataSnapshots:
         log segments that the remaining snapshots cover.
         """
         present = self._snapshots_on_disk()
-        total = self._log.segments.size_bytes + sum(status.size for _, _, status in present)
+        total = self._log.size_bytes + sum(status.size for _, _, status in present)
         old: list[str] = []
         while len(present) > 1 and self._exceeds_retention(total, present[1][2]):
             _, _, status = present.pop(0)
@@ -178,11 +178,11 @@ class MetadataSnapshots:
             return
         self._quorum_log.advance_start_to_snapshot(*present[0][:2])
         wall_ms = self._wall_clock.now_ms()
-        size_before = self._log.segments.size_bytes
+        size_before = self._log.size_bytes
         self._log.delete_old_segments(wall_ms, max(self._node.high_watermark, 0))
-        self._size_at_snapshot -= size_before - self._log.segments.size_bytes
+        self._size_at_snapshot -= size_before - self._log.size_bytes
         await self._disk.remove(old)
-        await self._log.segments.purge(wall_ms)
+        await self._log.purge(wall_ms)
 
     def _exceeds_retention(self, total: int, second: FileStatus) -> bool:
         settings = self._settings
@@ -204,4 +204,4 @@ class MetadataSnapshots:
         log = self._log
         count = log.log_end_offset - log.log_start_offset
         below = min(max(offset - log.log_start_offset, 0), count)
-        return log.segments.size_bytes * below // count if count else 0
+        return log.size_bytes * below // count if count else 0

@@ -34,7 +34,7 @@ class PendingRead:
 
     def __init__(self, log: PartitionLog, request: ReadRequest) -> None:
         self._log = log
-        self._version = log.segments.version
+        self._version = log.reader.version
         self._state = ReadState.WAITING
         self._on_end: Callable[[], None] | None = None
         self._outcome: ReadOutcome | Exception | None = None
@@ -42,7 +42,7 @@ class PendingRead:
 
     @property
     def state(self) -> ReadState:
-        return self._state if self._version == self._log.segments.version else ReadState.STALE
+        return self._state if self._version == self._log.reader.version else ReadState.STALE
 
     def proceed(self, turns: Turns, on_end: Callable[[], None]) -> None:
         """Start the read in `turns`, unless it is running. `on_end` replaces earlier callbacks."""

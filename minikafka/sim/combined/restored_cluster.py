@@ -14,9 +14,9 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.server.log.damage.offline_repair import LogRepair
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.repair import LogRepair
 from minikafka.server.replication.repair import damaged_replica
 from minikafka.server.replication.repair.damaged_replica import DamagedReplica, RepairState
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S

@@ -127,7 +127,7 @@ def _saved_path(directory: str, partition: Partition) -> str:
 def _state(log: PartitionLog) -> LogState:
     end = log.log_end_offset
     epoch = max((epoch for epoch, start in log.leader_epochs.entries() if start < end), default=-1)
-    return LogState(log.log_start_offset, end, log.segments.size_bytes, epoch)
+    return LogState(log.log_start_offset, end, log.size_bytes, epoch)
 
 
 def _chunks(log: PartitionLog, offset: int, end_offset: int) -> Iterator[memoryview]:

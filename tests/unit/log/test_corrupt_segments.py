@@ -6,12 +6,12 @@ from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, open_l
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.damage.offline_repair import LogRepair
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES
 from minikafka.server.log.formats.transaction_index import ENTRY_BYTES, encode_aborted
 from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.repair import LogRepair
 
 # These are byte positions in a batch.
 LENGTH, MAGIC, ATTRIBUTES, PRODUCER_ID, MARKER_TYPE = 11, 16, 22, 50, 69

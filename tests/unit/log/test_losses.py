@@ -8,6 +8,7 @@ from unit.log.making import NOW_MS, append, batch, marker, settings
 from unit.log.stored_node import SIZE, Node, segment
 
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.damage.background_check import check_segment
 from minikafka.server.log.directories.partition_directories import (
     finish_replacements,
     renamed_directory_name,
@@ -17,7 +18,6 @@ from minikafka.server.log.formats.checkpoints import (
     CLEANER_OFFSETS,
     RECOVERY_POINTS,
 )
-from minikafka.server.log.reading.checking import check_segment
 from minikafka.server.log.segments.retention import load_ages
 from minikafka.sim.device import Fault
 from minikafka.sim.disk import SimDisk

@@ -13,6 +13,7 @@ from unit.log.test_log_repair import SIZE, Capture, offsets_of, repair
 
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.damage.background_check import check_segment
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import (
@@ -23,7 +24,6 @@ from minikafka.server.log.formats.checkpoints import (
     with_checksum,
 )
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.reading.checking import check_segment
 from minikafka.server.log.segments.indexing import load_timestamps
 
 

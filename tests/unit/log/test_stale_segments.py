@@ -6,10 +6,10 @@ import pytest
 from unit.log.making import NOW_MS, append, batch
 from unit.log.stored_node import SIZE, Node, segment
 
+from minikafka.server.log.damage.offline_repair import LogRepair
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS
 from minikafka.server.log.formats.placeholders import placeholder
-from minikafka.server.log.repair import LogRepair
 
 
 async def four_segments(make_batch=lambda offset: batch(timestamp=NOW_MS + offset)):

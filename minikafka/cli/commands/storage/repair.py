@@ -19,6 +19,7 @@ from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.damage.offline_repair import LogRepair, Loss
 from minikafka.server.log.directories.directory import LOCK_FILE
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.directories.partition_directories import (
@@ -27,7 +28,6 @@ from minikafka.server.log.directories.partition_directories import (
 )
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
-from minikafka.server.log.repair import LogRepair, Loss
 
 _Found = tuple[FoundPartition, LogRepair, list[Loss]]
 

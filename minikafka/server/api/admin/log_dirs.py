@@ -108,7 +108,7 @@ def _describe(
         described.partitions.append(
             DescribeLogDirsPartition(
                 partition_index=index,
-                partition_size=log.segments.size_bytes,
+                partition_size=log.size_bytes,
                 offset_lag=_offset_lag(context, topic, index),
                 repair_state=damaged.state_name if damaged else "",
                 first_remaining_offset=damaged.first_remaining_offset if damaged else -1,
@@ -129,7 +129,7 @@ def _describe(
             described.partitions.append(
                 DescribeLogDirsPartition(
                     partition_index=partition.index,
-                    partition_size=copied.segments.size_bytes,
+                    partition_size=copied.size_bytes,
                     offset_lag=max(partition.log.log_end_offset - copied.log_end_offset, 0),
                     is_future_key=True,
                 )

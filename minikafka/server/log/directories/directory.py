@@ -469,7 +469,7 @@ class LogDirectory:
             logs = [log for log in self.logs.values() if log.segments.deleted_files]
             self._may_have_deleted_files = bool(logs)
             for log in logs:
-                await log.segments.purge(wall_ms, at_once=at_once)
+                await log.purge(wall_ms, at_once=at_once)
         for key in list(self._pending):
             self.finish_deletion(key)
             await yield_to_loop()

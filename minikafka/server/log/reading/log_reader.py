@@ -67,6 +67,11 @@ class LogReader:
         self._is_closed = True
         self._segments.version += 1
 
+    @property
+    def version(self) -> int:
+        """A number that changes when segments are truncated, deleted, replaced or closed."""
+        return self._segments.version
+
     def release_memory(self) -> None:
         """Free the indexes of the sealed segments. Readers load them again on demand."""
         for segment in self._segments.all[:-1]:
@@ -91,10 +96,17 @@ class LogReader:
         if not self._log.log_start_offset <= offset <= self._log.log_end_offset:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
 
+    def missing_offset_error(self, offset: int) -> CorruptLogError:
+        """Return the error for a missing offset, for a caller that knows its log has no gaps."""
+        segment = self._segments.at(offset)
+        return CorruptLogError(
+            segment.open_file().path, segment.size, f"offset {offset} is missing"
+        )
+
     def locate_once(self, request: ReadRequest) -> Steps[ReadOutcome]:
         """Choose the batches for a read, load them into the page cache, and verify them.
 
-        The caller must abandon the steps if `LogSegments.version` changes during a pause. Raises
+        The caller must abandon the steps if `version` changes during a pause. Raises
         `OFFSET_OUT_OF_RANGE`, or `CorruptLogError` if the read cannot stop short of damage.
         """
         offset, found = yield from self._choose(request)

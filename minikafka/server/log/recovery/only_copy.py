@@ -29,7 +29,6 @@ from minikafka.server.log.recovery.losses import Expectations, missing_segments
 from minikafka.server.log.segments.discovery import offsets_of, refresh_files, remove_file
 from minikafka.server.log.segments.gaps import GAP_SUFFIX
 from minikafka.server.log.segments.inventory import Inventory, find_listed
-from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
 
 _LOG = logging.getLogger("minikafka.log")
@@ -66,16 +65,6 @@ def skip_lost_start(
         Inventory(disk, directory, listed).record(lost.stop, listed.segment_count)
     disk.fsync_dir_now(directory)
     refresh_files(disk, directory, names)
-
-
-def find_removed_start(segments: LogSegments, start: int) -> range:
-    """Return the offsets from `start` on whose sealed segments were removed from an open log."""
-    lost = range(0)
-    for segment, following in pairwise(segments.from_offset(start)):
-        if not segment.is_missing():
-            break
-        lost = range(start, following.base_offset)
-    return lost
 
 
 def report_lost_start(disk: Disk, directory: str, lost: range) -> None:

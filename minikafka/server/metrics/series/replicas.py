@@ -50,7 +50,7 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Steps[None]:
             f'{label("topic", partition.topic)},partition="{partition.index}"',
             partition.log,
         )
-        size.add(log.segments.size_bytes, labels)
+        size.add(log.size_bytes, labels)
         start.add(log.log_start_offset, labels)
         end.add(log.log_end_offset, labels)
         counts["replicas"] += 1

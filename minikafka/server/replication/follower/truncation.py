@@ -16,7 +16,6 @@ from minikafka.runtime.jobs import while_valid
 from minikafka.runtime.slices import in_slices
 from minikafka.server.disk_reserve import Writer
 from minikafka.server.log.errors import CorruptLogError, is_shortage
-from minikafka.server.log.recovery.cut_files import CutFiles
 
 if TYPE_CHECKING:
     from minikafka.protocol.messages.fetch import EpochEndOffset
@@ -74,11 +73,8 @@ async def _save_committed(
     """Log an error and save the records from `offset` on, which the leader has lost."""
     partition = fetch_state.partition
     log, disk = partition.log, _directory_of(context, partition).disk
-    cut_files = CutFiles(disk, log.directory, context.wall_clock.now_ms())
     claim_space = partial(partition.space.claim, writer=Writer.BACKGROUND)
-    copying = log.reader.consistently(
-        partial(cut_files.copy_tail, log.segments, offset, claim_space)
-    )
+    copying = log.save_tail(offset, context.wall_clock.now_ms(), claim_space)
     try:
         paths = await in_slices(while_valid(copying, lambda: fetch_state.is_current))
         if paths is None:

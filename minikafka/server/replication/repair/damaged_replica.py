@@ -6,6 +6,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.server.disk_reserve import Writer
+from minikafka.server.log.damage.missing_start import offset_after_missing_start
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.metadata.intact_replicas import better_replicas
 from minikafka.server.metadata.record_versions import has_directories
@@ -79,11 +80,8 @@ class DamagedReplica:
     @property
     def first_remaining_offset(self) -> int:
         """The offset that follows the log's missing oldest segments, or `NO_OFFSET`."""
-        log = self.partition.log
-        first, *later = log.segments.from_offset(log.log_start_offset)
-        if first.size or not first.damage or not later:
-            return NO_OFFSET
-        return next((each for each in later if each.size), later[-1]).base_offset
+        offset = offset_after_missing_start(self.partition.log)
+        return NO_OFFSET if offset is None else offset
 
     # -- the other replicas -----------------------------------------------------------------------
 
@@ -223,7 +221,7 @@ class DamagedReplica:
 
     def _copy_bytes(self) -> int:
         partition = self.partition
-        size = max(partition.log.segments.size_bytes, self._needed_bytes)
+        size = max(partition.log.size_bytes, self._needed_bytes)
         # A copy is never larger than the leader's log, which retention and compaction shrink.
         return min(size, self._peer_bytes.get(partition.leader, size))
 

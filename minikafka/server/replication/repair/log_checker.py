@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.slices import Steps, in_slices
+from minikafka.server.log.damage.background_check import SegmentCheck, first_modified
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.reading.checking import check_segment, clear_damage
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -113,10 +113,10 @@ class LogChecker:
             if max(since_ms, position_since_ms) > self._wall_clock.now_ms():
                 continue  # The clock was set back, so a modification can look older than it is.
             for key, log in list(directory.logs.items()):
-                if key in times.offsets and (yield from _first_modified(log, since_ms)) is None:
+                if key in times.offsets and (yield from first_modified(log, since_ms)) is None:
                     self._intact_ms[log] = times.offsets[key]
                 if (offset := position.offsets.get(key)) is not None:
-                    modified = yield from _first_modified(log, position_since_ms)
+                    modified = yield from first_modified(log, position_since_ms)
                     self._position = key, offset if modified is None else min(offset, modified)
         self._files = times, position
 
@@ -133,7 +133,7 @@ class LogChecker:
         while not partition.retired:
             offset = max(offset, partition.log.log_start_offset)
             if offset >= min(end_offset, partition.log.log_end_offset):
-                if partition.log.segments.size_bytes:
+                if partition.log.size_bytes:
                     self._intact_ms[partition.log] = self._wall_clock.now_ms()
                 return
             try:
@@ -144,13 +144,9 @@ class LogChecker:
 
     async def _check_segment(self, log: PartitionLog, offset: int) -> int:
         """Check the rest of the segment that contains `offset`, and return where to continue."""
-        segments = log.segments
-        version, segment = segments.version, segments.from_offset(offset)[0]
-        end_offset = segments.end_offset(segment, log.log_end_offset)
-        # Only a check of all readable records can show that earlier damage is gone.
-        may_clear = segment.damage and offset <= max(segment.base_offset, log.log_start_offset)
+        check = SegmentCheck(log, offset)
         try:
-            async with aclosing(check_segment(segments, log.reader, offset)) as blocks:
+            async with aclosing(check.blocks()) as blocks:
                 async for block in blocks:
                     offset, size = block.headers[-1][1].next_offset, block.end - block.start
                     self._position = (log.topic, log.partition), offset
@@ -158,13 +154,12 @@ class LogChecker:
                     await self._pace(max(size, len(block.headers) * _BATCH_COST_BYTES))
         except CorruptLogError:  # The log has reported it.
             await self._pace(0)
-            return max(offset, end_offset)
-        if segments.version != version:
+            return max(offset, check.end_offset)
+        if check.is_outdated:
             return offset
-        if may_clear:
-            clear_damage(segment)
-            _LOG.warning("%s: the damage in segment %d is gone", log.directory, segment.base_offset)
-        return max(offset, end_offset)
+        if (base_offset := check.clear_damage()) is not None:
+            _LOG.warning("%s: the damage in segment %d is gone", log.directory, base_offset)
+        return max(offset, check.end_offset)
 
     async def _pace(self, cost_bytes: int) -> None:
         rate = self._settings.minikafka_log_check_bytes_per_second
@@ -188,15 +183,6 @@ class LogChecker:
                     await each.write()
         except OSError as error:  # The next start then repeats a part of the round.
             _LOG.debug("cannot save the progress of the background check: %s", error)
-
-
-def _first_modified(log: PartitionLog, since_ms: int) -> Steps[int | None]:
-    """Return the base offset of the first segment whose file was modified after `since_ms`."""
-    for segment in list(log.segments.all):
-        if segment.created_ms > since_ms:  # For a loaded segment, this is its file's time.
-            return segment.base_offset
-        yield
-    return None
 
 
 def _key(partition: Partition) -> tuple[str, int]:

@@ -20,9 +20,9 @@ from typing import TYPE_CHECKING, Protocol
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.entropy import random_uuid
+from minikafka.server.log.damage.missing_start import find_removed_start
 from minikafka.server.log.directories.future_log import create_future_log, replace_damaged_log
 from minikafka.server.log.errors import is_shortage
-from minikafka.server.log.recovery.only_copy import find_removed_start
 from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.partition import NO_LEADER
 from minikafka.server.replication.repair.damaged_replica import (
@@ -66,7 +66,7 @@ def _lost_start_of_only_copy(partition: Partition) -> range:
     """Return the offsets to skip, because their files were deleted and no replica has them."""
     if partition.retired or len(partition.replicas) > 1:
         return range(0)
-    lost = find_removed_start(partition.log.segments, partition.log.log_start_offset)
+    lost = find_removed_start(partition.log)
     return lost if lost.stop <= partition.high_watermark else range(0)
 
 
@@ -257,7 +257,7 @@ class ReplicaRepairs:
                     extend_limit()
                 self._replace(partition, directory, future, clock.now_ms())
         except BaseException as error:
-            damaged.copied_bytes = future.segments.size_bytes
+            damaged.copied_bytes = future.size_bytes
             if _is_corrupt(error):
                 damaged.copy_failed(source, future.log_end_offset, loop_time_ms())
             future.close(clean=False)

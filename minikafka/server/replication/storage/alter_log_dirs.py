@@ -286,7 +286,7 @@ class ReplicaAlterLogDirsManager:
         """
         copied_bytes = 0
         while True:
-            await future.log.segments.purge(self._wall_clock.now_ms())
+            await future.log.purge(self._wall_clock.now_ms())
             await in_slices(load_next_batches(future.partition.log, future.log))
             if not (step_bytes := self._copy_step(future)):
                 break
@@ -297,8 +297,8 @@ class ReplicaAlterLogDirsManager:
             self._quota.record(step_bytes, now_ms)
             await asyncio.sleep(self._quota.throttle_time_ms(now_ms) / 1000)
             # A step also ends with its segment, which compaction may have made small.
-            active = future.partition.log.segments.active
-            if step_bytes < COPY_STEP_BYTES // 2 and future.log.log_end_offset > active.base_offset:
+            sealed_end = future.partition.log.sealed_end_offset
+            if step_bytes < COPY_STEP_BYTES // 2 and future.log.log_end_offset > sealed_end:
                 break
         return copied_bytes
 
@@ -307,7 +307,7 @@ class ReplicaAlterLogDirsManager:
         if future.job.is_outdated:
             future.job, future.first_dirty = LogJob(source), 0
             future.log.truncate_fully_and_start_at(source.log_start_offset)
-        step_bytes = min(COPY_STEP_BYTES, source.segments.size_bytes)
+        step_bytes = min(COPY_STEP_BYTES, source.size_bytes)
         future.directory.space_state.claim(step_bytes, Writer.BACKGROUND)
         return copy_next_batches(source, future.log, self._wall_clock.now_ms())
 

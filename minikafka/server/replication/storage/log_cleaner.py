@@ -38,7 +38,6 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError, DamagedSegmentError, LogChangedError
 from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.segments.indexing import load_indexes
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.cleaner_pace import CleanerPace
@@ -248,7 +247,7 @@ class LogCleaner:
         claim = partial(partition.space.claim, writer=_writer_of(partition))
         job = CompactionJob(log, partial(directory.holds, log), find_copy, claim)
         oversized = self._oversized.setdefault(log, OversizedBatches(log))
-        size_before = log.segments.size_bytes
+        size_before = log.size_bytes
         keys = OffsetMap(
             settings.log_cleaner_dedupe_buffer_size, settings.log_cleaner_io_buffer_load_factor
         )
@@ -268,7 +267,7 @@ class LogCleaner:
                 log.topic,
                 log.partition,
                 first_dirty,
-                log.segments.size_bytes,
+                log.size_bytes,
                 size_before,
             )
         await at_pace(keys.clear(), pace)
@@ -308,14 +307,14 @@ def _writer_of(partition: Partition) -> Writer:
 
 def _may_roll_early(directory: LogDirectory, log: PartitionLog) -> bool:
     is_urgent = log.topic in INTERNAL_TOPICS or directory.space_state.level >= SpaceLevel.LOW
-    return is_urgent and log.segments.active.size >= EARLY_ROLL_BYTES
+    return is_urgent and log.unsealed_bytes >= EARLY_ROLL_BYTES
 
 
 def _load_for_check(directory: LogDirectory, log: PartitionLog) -> Steps[None]:
     """Load what is needed to check whether a log is due for compaction, and to roll it."""
     yield from load_timestamps(log, directory.checkpoints.first_dirty(log))
     if _may_roll_early(directory, log):
-        yield from load_indexes(log.segments.active)
+        yield from log.prepare_roll()
 
 
 def _require_open(directory: LogDirectory, log: PartitionLog) -> None:

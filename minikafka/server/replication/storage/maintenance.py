@@ -20,7 +20,6 @@ from minikafka.server.disk_reserve import SpaceLevel
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.segments.retention import load_ages
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.replication.replica_manager import ReplicaManager
@@ -155,10 +154,8 @@ class Maintenance:
         log, wall_ms = partition.log, self._wall_clock.now_ms()
         # The log may be closed meanwhile. If it is corrupt, `apply_retention` reports that.
         with suppress(KafkaError):
-            yield from log.reader.consistently(
-                lambda: load_ages(log.segments, log.log_start_offset, wall_ms)
-            )
-        start_offset = partition.log.segments.base_offsets[0]
+            yield from log.prepare_retention(wall_ms)
+        start_offset = partition.log.first_stored_offset
         deleted: Counter[str] = Counter()
         try:
             while not partition.retired:
@@ -181,7 +178,7 @@ class Maintenance:
                     "%s: deleted offsets %d to %d (%s) because %s",
                     partition.name,
                     start_offset,
-                    partition.log.segments.base_offsets[0] - 1,
+                    partition.log.first_stored_offset - 1,
                     counted(deleted.total(), "segment"),
                     "; ".join(deleted),
                 )

@@ -9,6 +9,7 @@ from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
+from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.integrity import WRONG_CRC
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.segments.indexing import find_offset
@@ -16,6 +17,40 @@ from minikafka.server.log.segments.log_segments import LogSegments, check_end
 from minikafka.server.log.segments.segment import Segment
 
 _UNREADABLE = (errno.EIO, errno.ENOENT, errno.EBADMSG, getattr(errno, "EUCLEAN", errno.EIO))
+
+
+class SegmentCheck:
+    """The check of one segment, from `offset` on. The segment's offsets end at `end_offset`."""
+
+    def __init__(self, log: PartitionLog, offset: int) -> None:
+        self._log = log
+        self._offset = offset
+        self._version = log.segments.version
+        segment = self._segment = log.segments.from_offset(offset)[0]
+        self.end_offset = log.segments.end_offset(segment, log.log_end_offset)
+        # Only a check of all readable records can show that earlier damage is gone.
+        first_readable = max(segment.base_offset, log.log_start_offset)
+        self._may_clear = bool(segment.damage) and offset <= first_readable
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether segments were truncated, deleted or replaced since the check began."""
+        return self._log.segments.version != self._version
+
+    def blocks(self) -> AsyncGenerator[Block]:
+        """Verify the batches, and yield each intact block. See `check_segment`."""
+        return check_segment(self._log.segments, self._log.reader, self._offset)
+
+    def clear_damage(self) -> int | None:
+        """Forget the damage of a segment that has passed the check, for example after a restore.
+
+        Return the segment's base offset, or None if there was no damage to forget.
+        """
+        if not self._may_clear:
+            return None
+        self._segment.files.remove((DAMAGE_SUFFIX,))
+        self._segment.damage = ""
+        return self._segment.base_offset
 
 
 async def check_segment(
@@ -50,10 +85,13 @@ async def check_segment(
         await in_slices(reader.consistently(lambda: check_end(segments, segment)))
 
 
-def clear_damage(segment: Segment) -> None:
-    """Forget the damage of a segment that has passed a check, for example after a restore."""
-    segment.files.remove((DAMAGE_SUFFIX,))
-    segment.damage = ""
+def first_modified(log: PartitionLog, since_ms: int) -> Steps[int | None]:
+    """Return the base offset of the first segment whose file was modified after `since_ms`."""
+    for segment in list(log.segments.all):
+        if segment.created_ms > since_ms:  # For a loaded segment, this is its file's time.
+            return segment.base_offset
+        yield
+    return None
 
 
 def _locate(segments: LogSegments, offset: int) -> Steps[int]:

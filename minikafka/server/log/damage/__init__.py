@@ -1,0 +1,5 @@
+"""Searches a log for damage, and handles the damage that no other replica can replace.
+
+Appends, reads and recovery only mark a damaged segment, and never import this package. The normal
+remedy is a copy from another replica, which `replication.repair` makes (ADR 79).
+"""
