@@ -82,7 +82,7 @@ def open_golden(data: Path, name: str, *, clean: bool = True) -> PartitionLog:
         clean=clean and topic != METADATA_TOPIC,
         producer_expiration_ms=86_400_000,
         log_start_offset=starts.get((topic, int(partition)), 0),
-        was_compacted=topic == "g-compact",
+        gaps_allowed=topic == "g-compact",
     )
 
 

@@ -22,7 +22,7 @@ from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.reading.integrity import BatchVerifier
+from minikafka.server.log.reading.batch_verifier import BatchVerifier
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.segment import Segment

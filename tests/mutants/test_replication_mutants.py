@@ -87,7 +87,7 @@ async def never_truncate(*_: Any) -> None:
 
 
 async def allow_gaps_without_checkpoint(context: Any, partition: Any) -> None:
-    partition.log.may_have_gaps = True
+    partition.log.gaps.are_allowed = True
 
 
 def skip_replica_check(self: FollowerFetches, *_: Any) -> None:

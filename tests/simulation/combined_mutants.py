@@ -19,7 +19,7 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.log_reader import LogReader
-from minikafka.server.log.recovery import log_loader, losses
+from minikafka.server.log.recovery import log_loader, loss_detection
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.log_segments import LogSegments
@@ -90,8 +90,8 @@ def move_without_gaps(patch: pytest.MonkeyPatch) -> None:
     """Remember only in memory that a moved log has been compacted and flushed."""
     replace = DirectoryCheckpoints.replace
 
-    def replace_others(self: Any, key: Any, offsets: Any, may_have_gaps: bool) -> None:
-        replace(self, key, offsets._replace(recovery_point=0, first_dirty=0), may_have_gaps=False)
+    def replace_others(self: Any, key: Any, offsets: Any, gaps_allowed: bool) -> None:
+        replace(self, key, offsets._replace(recovery_point=0, first_dirty=0), gaps_allowed=False)
 
     patch.setattr(DirectoryCheckpoints, "replace", replace_others)
     patch.setattr(DirectoryCheckpoints, "assume_gaps", lambda self, key: None)
@@ -101,8 +101,8 @@ def move_without_log_start(patch: pytest.MonkeyPatch) -> None:
     """Leave the start offset of a moved log to the next periodic checkpoint."""
     replace = DirectoryCheckpoints.replace
 
-    def replace_others(self: Any, key: Any, offsets: Any, may_have_gaps: bool) -> None:
-        replace(self, key, offsets._replace(log_start_offset=0), may_have_gaps=may_have_gaps)
+    def replace_others(self: Any, key: Any, offsets: Any, gaps_allowed: bool) -> None:
+        replace(self, key, offsets._replace(log_start_offset=0), gaps_allowed=gaps_allowed)
 
     patch.setattr(DirectoryCheckpoints, "replace", replace_others)
 
@@ -267,8 +267,8 @@ def rely_on_the_inventory(patch: pytest.MonkeyPatch) -> None:
     def listed_only(names: Any, expected: Any) -> Any:
         return original(names, expected._replace(start_offset=None))
 
-    original = losses._first_offset
-    patch.setattr(losses, "_first_offset", listed_only)
+    original = loss_detection._first_offset
+    patch.setattr(loss_detection, "_first_offset", listed_only)
 
 
 def keep_stale_segments(patch: pytest.MonkeyPatch) -> None:

@@ -28,8 +28,8 @@ from minikafka.records.batch import (
     walk,
 )
 from minikafka.records.errors import CorruptRecordError
-from minikafka.runtime.disk import Disk, FileRegion, Wait
-from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.runtime.disk import Disk, FileRegion
+from minikafka.runtime.slices import Steps, Wait, run_to_completion
 from minikafka.server.log.errors import (
     BatchAroundStartError,
     CorruptLogError,
@@ -49,12 +49,12 @@ from minikafka.server.log.reading.requests import NOTHING, BatchRange, LogRead, 
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
 from minikafka.server.log.recovery.log_loader import load, load_moved
-from minikafka.server.log.recovery.losses import Expectations
+from minikafka.server.log.recovery.loss_detection import Expectations
 from minikafka.server.log.recovery.only_copy import report_lost_start
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.gaps import end_of_batches
 from minikafka.server.log.segments.indexing import find_offset, load_indexes, write_indexes
-from minikafka.server.log.segments.log_segments import LogSegments, check_end
+from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.retention import deletable_counts, load_ages
 from minikafka.server.log.segments.segment import Segment
@@ -82,9 +82,8 @@ class PartitionLog:
     for the modules of this package.
 
     `on_flush_due`, if set, is called when the log should be flushed soon, because a segment was
-    sealed or a new log is getting its first batch. `may_have_gaps` is true if recovery will accept
-    missing offsets, regardless of the cleanup policy at that time. `lost_offsets` lists what the
-    log has lost while it was the only replica (see `only_copy`).
+    sealed or a new log is getting its first batch. `gaps` answers whether offsets may be missing.
+    `lost_offsets` lists what the log has lost while it was the only replica (see `only_copy`).
     """
 
     __slots__ = (
@@ -93,11 +92,11 @@ class PartitionLog:
         "_snapshots",
         "_unflushed",
         "directory",
+        "gaps",
         "leader_epochs",
         "log_end_offset",
         "log_start_offset",
         "lost_offsets",
-        "may_have_gaps",
         "on_flush_due",
         "partition",
         "producers",
@@ -127,7 +126,7 @@ class PartitionLog:
         self.producers = loaded.producers
         self.log_end_offset = self.recovery_point = loaded.log_end_offset
         self.log_start_offset = segments.base_offsets[0]
-        self.may_have_gaps = False
+        self.gaps = segments.gaps
         self.lost_offsets = loaded.lost_offsets
         self.on_flush_due: Callable[[PartitionLog], None] | None = None
         self._unflushed = UnflushedFiles(disk, directory, segments, self._snapshots)
@@ -160,7 +159,7 @@ class PartitionLog:
         producer_expiration_ms: int,
         recovery_point: int = 0,
         log_start_offset: int = 0,
-        was_compacted: bool = False,
+        gaps_allowed: bool = False,
         keep_below: int = 0,
         expected: Expectations | None = None,
         random: Random | None = None,
@@ -168,10 +167,9 @@ class PartitionLog:
         """Open the log in `directory_path`, or create an empty log there.
 
         `clean`, `recovery_point` and `log_start_offset` come from the log directory's clean
-        shutdown marker and checkpoints. If `was_compacted` is true, offsets may be missing
-        regardless of the current cleanup policy. Recovery refuses to truncate below the offset
-        `keep_below`. With `expected`, the log notices the records that it has lost, and keeps
-        their offsets. `random` is used for `segment.jitter.ms`.
+        shutdown marker and checkpoints. So does `gaps_allowed` (see `Gaps`). Recovery refuses to
+        truncate below the offset `keep_below`. With `expected`, the log notices the records that it
+        has lost, and keeps their offsets. `random` is used for `segment.jitter.ms`.
 
         Raises `CorruptLogError` or `OSError` if the log cannot be opened.
         """
@@ -184,7 +182,7 @@ class PartitionLog:
             settings=settings,
             producer_expiration_ms=producer_expiration_ms,
             wall_ms=wall_ms,
-            may_have_gaps=was_compacted or "compact" in settings.cleanup_policy,
+            gaps_allowed=gaps_allowed,
             keep_below=keep_below,
             expected=expected,
         )
@@ -200,7 +198,6 @@ class PartitionLog:
             wall_ms,
         )
         log = cls(disk, directory_path, topic, partition, segments, loaded)
-        log.may_have_gaps = was_compacted
         if not clean:
             log.recovery_point = min(recovery_point, log.log_end_offset)
         # After a crash, it is unknown whether the previous process flushed the directory entries.
@@ -298,21 +295,19 @@ class PartitionLog:
         self._batch_written(header, base_offset, batch)
         return base_offset
 
-    def append_replicated(
-        self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True
-    ) -> int:
+    def append_replicated(self, batches: Buffer, wall_ms: int, *, gaps_allowed: bool = True) -> int:
         """Append batches that were fetched from the leader, and return the new log end offset.
 
         A truncated batch at the end is ignored. All batches are checked before anything is written.
         Raises `CorruptRecordError` if a batch is corrupt or overlaps the log, `OffsetGapError` if
-        offsets are skipped and `may_have_gaps` is false, and `BatchAroundStartError` if the log is
+        offsets are skipped and `gaps_allowed` is false, and `BatchAroundStartError` if the log is
         empty and the batch starts before the log start offset. After an `OSError`, the log keeps
         only those of the batches that went into an earlier segment.
         """
         segments = self.segments
         if segments.pending.queue:
             segments.pending.finish()
-        found = self._require_consecutive(batches, may_have_gaps=may_have_gaps)
+        found = self._require_consecutive(batches, gaps_allowed=gaps_allowed)
         fitting: list[tuple[BatchHeader, memoryview]] = []
         fitting_bytes = 0
         for header, batch in found:
@@ -328,7 +323,7 @@ class PartitionLog:
         return self.log_end_offset
 
     def _require_consecutive(
-        self, batches: Buffer, *, may_have_gaps: bool
+        self, batches: Buffer, *, gaps_allowed: bool
     ) -> list[tuple[BatchHeader, memoryview]]:
         """Check the CRCs and offsets of record batches from the leader, and return a (header,
         bytes) pair for each batch.
@@ -354,7 +349,7 @@ class PartitionLog:
                     if self.log_start_offset == end_offset <= header.last_offset:
                         raise BatchAroundStartError(base_offset)
                     raise CorruptRecordError(reason)
-                if not may_have_gaps:
+                if not gaps_allowed:
                     raise OffsetGapError(reason)
             end_offset = header.next_offset
             found.append((with_max_timestamp(header), batch))
@@ -476,7 +471,7 @@ class PartitionLog:
         sealed = segments.active
         unflushed.add(*write_indexes(sealed))
         if base_offset > self.log_end_offset:
-            segments.gaps.add(self.log_end_offset)
+            self.gaps.add(self.log_end_offset)
         self.snapshotter.begin(base_offset)
         try:
             segments.add(base_offset)
@@ -620,10 +615,10 @@ class PartitionLog:
         segment = segments.at(offset)
         yield from load_indexes(segment)
         yield from segment.transaction_index.load()
-        _, _, base_offset, _ = yield from find_offset(segment, offset)
+        base_offset = (yield from find_offset(segment, offset)).base_offset
         for each in segments.from_offset(offset)[:-1]:
             with suppress(CorruptLogError):  # The segment is now marked as damaged.
-                yield from check_end(segments, each)
+                yield from segments.mark_if_end_is_lost(each)
             if each is not segment:
                 each.forget_indexes()  # Its file stays open, because compaction may be reading it.
         if not (yield from has_producer_batches(segments.all, offset)):
@@ -646,7 +641,7 @@ class PartitionLog:
             return LogOffsets.of_restarted_log(offset)
         segment, batch_start = self.segments.from_offset(offset)[0], offset
         if offset < self.log_end_offset:
-            _, _, batch_start, _ = run_to_completion(find_offset(segment, offset))
+            batch_start = run_to_completion(find_offset(segment, offset)).base_offset
         return LogOffsets(
             recovery_point=self._recovery_point_after_truncation(offset),
             log_start_offset=offset,
@@ -691,7 +686,7 @@ class PartitionLog:
             self._snapshots.cancel_above(end_offset)
             self.producers.replace_with(producers)
             pending.add(partial(self._snapshots.delete_above, end_offset))
-            if self.may_have_gaps and not segments.active.damage:
+            if self.gaps.are_allowed and not segments.active.damage:
                 pending.add(self._record_final_gap)
             # Until these paths are flushed, a power failure may restore the truncated data.
             self._unflushed.add(self.directory, segments.active.files.path(LOG_SUFFIX))
@@ -706,7 +701,7 @@ class PartitionLog:
         with suppress(CorruptLogError):  # The segment is now marked as damaged.
             end_offset = run_to_completion(end_of_batches(self.segments.active))
             if end_offset < self.log_end_offset:
-                self.segments.gaps.add(end_offset)
+                self.gaps.add(end_offset)
 
     def truncate_fully_and_start_at(
         self, offset: int, *, reset_recovery_point: bool = False
@@ -884,9 +879,8 @@ class PartitionLog:
             # The lower offset is safe too. An error here would fail the other partitions of a
             # fetch, so it is left to the reads of that batch.
             with suppress(CorruptLogError, OSError):
-                _, _, first, _ = run_to_completion(
-                    find_offset(self.segments.at(self.log_start_offset), self.log_start_offset)
-                )
+                segment = self.segments.at(self.log_start_offset)
+                first = run_to_completion(find_offset(segment, self.log_start_offset)).base_offset
         return min(first, high_watermark)
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:

@@ -114,7 +114,7 @@ def test_follower_that_is_elected_while_it_waits_for_the_disk_drops_the_fetched_
         await world.produce(1, b"uncommitted", acks=1)
         await world.until(lambda: follower.disk.operations > operations)
         world.change(leader=2)
-        await world.until(lambda: follower.partition().log.may_have_gaps)
+        await world.until(lambda: follower.partition().log.gaps.are_allowed)
         assert follower.values() == [b"committed"]
 
     run_scenario(scenario, 0)

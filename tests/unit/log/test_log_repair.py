@@ -137,7 +137,7 @@ def test_repair_loses_only_the_damaged_offsets(folder: Path, capfd: Capture, wha
         assert log.log_end_offset == 24
         log.close()
     follower = open_log(folder.parent / "follower")
-    assert follower.append_replicated(served, NOW_MS, may_have_gaps=False) == 24
+    assert follower.append_replicated(served, NOW_MS, gaps_allowed=False) == 24
     follower.close()
 
 

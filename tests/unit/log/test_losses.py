@@ -42,7 +42,7 @@ async def test_hole_that_a_power_failure_leaves_in_a_compacted_log_ends_the_log(
 
 @pytest.mark.parametrize("clean", [True, False])
 async def test_gaps_from_a_compacted_leader_and_from_a_truncation_are_not_damage(node, clean):
-    node.log.may_have_gaps = True
+    node.log.gaps.are_allowed = True
     node.replicate(0)
     node.log.roll(NOW_MS, 7)
     node.replicate(7, 20)
@@ -254,7 +254,7 @@ async def test_start_offset_stays_if_only_an_empty_active_segment_is_left():
 
 
 async def test_torn_write_after_a_truncation_inside_a_gap_is_not_damage(node):
-    node.log.may_have_gaps = True
+    node.log.gaps.are_allowed = True
     node.replicate(0, 7, 20)
     await node.directory.truncate_log("t", 0, 15)
     await node.checkpoint()
@@ -395,7 +395,7 @@ async def test_truncation_into_lost_records_does_not_turn_them_into_a_gap(node, 
     await node.stop(clean=True)
     node.rewrite(segment(0), lambda data: data[:SIZE])
     node.start()
-    node.log.may_have_gaps = True
+    node.log.gaps.are_allowed = True
     node.log.truncate_to(2)
     node.replicate(2)
     assert [node.can_read(offset) for offset in range(3)] == [True, False, True]

@@ -188,7 +188,7 @@ async def test_follower_copies_the_filled_end():
     node.start(is_only_copy=True)
     for each in node.log.segments.all:
         data = node.disk.read_bytes(segment(each.base_offset))
-        follower.log.append_replicated(data, NOW_MS, may_have_gaps=False)
+        follower.log.append_replicated(data, NOW_MS, gaps_allowed=False)
     assert (follower.log.log_end_offset, follower.records()) == (END + 1, COMMITTED[:6])
     assert_refused(follower.log)
 

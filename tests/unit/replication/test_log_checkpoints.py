@@ -149,7 +149,7 @@ async def test_recreated_topic_inherits_nothing(failure, is_down):
 
     async for node in after_each_failure(failure, change):
         assert node.saved() == NOTHING
-        assert (node.log.log_start_offset, node.log.may_have_gaps) == (0, False)
+        assert (node.log.log_start_offset, node.log.gaps.are_allowed) == (0, False)
 
 
 @FAILURES
@@ -160,7 +160,7 @@ async def test_records_after_a_truncation_are_not_flushed_committed_or_compacted
         node.grow()
 
     async for node in after_each_failure(failure, change):
-        assert node.log.may_have_gaps
+        assert node.log.gaps.are_allowed
         assert node.log.log_end_offset == 70 or max(node.saved()) <= 20
     # A power failure can also keep the deletion of the old segments, and lose the new one.
     flushed = 20 if method == "truncate_log" else 0
@@ -247,7 +247,7 @@ async def test_compaction_starts_over_if_a_digit_of_the_cleaner_offset_has_chang
     node.disk.replace(path, node.disk.read_bytes(path).replace(b"t 0 40", b"t 0 41"))
     node.crash()
     assert node.directory.checkpoints.first_dirty(node.log) == 0
-    assert node.log.may_have_gaps
+    assert node.log.gaps.are_allowed
 
 
 async def test_gaps_are_accepted_if_an_earlier_version_left_the_cleaner_offset_behind():

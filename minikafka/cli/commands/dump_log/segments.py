@@ -30,7 +30,7 @@ from minikafka.records.control import ControlType, decode_control_key, decode_en
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
 from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka.records.record import Record, decode_batch
-from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
+from minikafka.server.log.segments.scan_past_damage import Damage, WholeBatch, scan_for_damage
 from minikafka.server.raft_core.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.raft_core.snapshots import parse_snapshot_name
 

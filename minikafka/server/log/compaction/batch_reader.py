@@ -41,9 +41,9 @@ def complete_headers(
     for position, header in segment.headers():
         if header.base_offset < end_offset or (end_offset := header.next_offset) > next_offset:
             reason = f"the batch at offset {header.base_offset} is out of order"
-            raise segment.corrupt(NoBatchError(position, reason))
+            raise segment.mark_damaged(NoBatchError(position, reason))
         yield position, header
-    gaps.require_no_loss(segment, end_offset, next_offset)
+    gaps.mark_if_lost(segment, end_offset, next_offset)
 
 
 def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generator[int, None, bytes]:
@@ -58,7 +58,7 @@ def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generato
     yield len(batch)
     if compute_crc(batch) != header.crc:
         reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
-        raise segment.corrupt(NoBatchError(position, reason))
+        raise segment.mark_damaged(NoBatchError(position, reason))
     return batch
 
 

@@ -20,12 +20,14 @@ from struct import Struct
 from minikafka.records.boundaries import FIRST_OF_LENGTH
 from minikafka.records.varint import MalformedRecordError, read_varint
 from minikafka.runtime.slices import Steps
-from minikafka.server.log.compaction.packed_offsets import PACKED_ENTRY_BYTES, PackedOffsets
 
-ENTRY_BYTES = PACKED_ENTRY_BYTES
-"""The memory used by one key of a full map."""
-_SHARD_ENTRY_BYTES = 160 + PACKED_ENTRY_BYTES
-"""The memory used by a long key in a shard, with room for its packed copy."""
+ENTRY_BYTES = 24
+"""The memory used by one key of a full map, including its share of the bucket's overhead."""
+
+_KEYS_PER_BUCKET = 48
+_DIGEST = Struct("<I14s")  # The first part selects the bucket, and the second part is stored.
+_ENTRY = Struct("<14sq")
+
 
 NO_OFFSET = -1
 
@@ -37,6 +39,47 @@ _SHARDS = 256
 _MASK = _SHARDS - 1
 _ENTRIES_PER_STEP = 300
 _unpack_head = Struct("7B").unpack_from  # Every record has at least 7 bytes.
+
+
+class PackedOffsets:
+    """Maps about `capacity` keys to offsets, without a Python object for each key (ADR 65).
+
+    Each bucket is a byte string of (digest, offset) entries. As in Kafka, keys with the same digest
+    are taken to be equal. A digest is as unlikely to match across two entries as it is to collide.
+    """
+
+    def __init__(self, capacity: int) -> None:
+        self._buckets = [b""] * max(capacity // _KEYS_PER_BUCKET, 1000)
+        self.key_count = 0
+
+    def put(self, key: bytes, offset: int) -> None:
+        index, digest = self._locate(key)
+        bucket = self._buckets[index]
+        at = bucket.find(digest)
+        if at < 0:
+            self.key_count += 1
+        else:
+            bucket = bucket[:at] + bucket[at + _ENTRY.size :]
+        self._buckets[index] = bucket + _ENTRY.pack(digest, offset)
+
+    def get(self, key: bytes, default: int) -> int:
+        index, digest = self._locate(key)
+        bucket = self._buckets[index]
+        at = bucket.find(digest)
+        return default if at < 0 else int(_ENTRY.unpack_from(bucket, at)[1])
+
+    def values(self) -> Iterator[int]:
+        return (offset for bucket in self._buckets for _, offset in _ENTRY.iter_unpack(bucket))
+
+    def free(self) -> Steps[None]:
+        """Release the table's memory in steps. The table cannot be used afterwards."""
+        while self._buckets:
+            del self._buckets[-1000:]
+            yield
+
+    def _locate(self, key: bytes) -> tuple[int, bytes]:
+        number, digest = _DIGEST.unpack(blake2b(key, digest_size=_DIGEST.size).digest())
+        return number % len(self._buckets), digest
 
 
 class OffsetMap:

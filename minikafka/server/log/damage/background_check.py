@@ -10,10 +10,10 @@ from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.reading.integrity import WRONG_CRC
+from minikafka.server.log.reading.batch_verifier import WRONG_CRC
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.segments.indexing import find_offset
-from minikafka.server.log.segments.log_segments import LogSegments, check_end
+from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 
 _UNREADABLE = (errno.EIO, errno.ENOENT, errno.EBADMSG, getattr(errno, "EUCLEAN", errno.EIO))
@@ -74,7 +74,7 @@ async def check_segment(
             if segments.version != version:
                 return
             fault = error if isinstance(error, NoBatchError) else NoBatchError(position, str(error))
-            raise segment.corrupt(fault) from error
+            raise segment.mark_damaged(fault) from error
         if segments.version != version:
             return
         reader.verifier.require_order(segment, block, next_offset)
@@ -82,7 +82,7 @@ async def check_segment(
         yield block
     following = segments.after(segment) if segments.version == version else None
     if following is not None and position == segment.size and next_offset < following.base_offset:
-        await in_slices(reader.consistently(lambda: check_end(segments, segment)))
+        await in_slices(reader.consistently(lambda: segments.mark_if_end_is_lost(segment)))
 
 
 def first_modified(log: PartitionLog, since_ms: int) -> Steps[int | None]:
@@ -95,7 +95,7 @@ def first_modified(log: PartitionLog, since_ms: int) -> Steps[int | None]:
 
 
 def _locate(segments: LogSegments, offset: int) -> Steps[int]:
-    return (yield from find_offset(segments.from_offset(offset)[0], offset))[0]
+    return (yield from find_offset(segments.from_offset(offset)[0], offset)).position
 
 
 async def _read(segment: Segment, position: int, size: int) -> bytes:

@@ -26,18 +26,18 @@ from minikafka.server.log.formats.segment_files import (
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
-from minikafka.server.log.recovery.losses import (
+from minikafka.server.log.recovery.loss_detection import (
     Expectations,
     after_crash,
     missing_segments,
     with_known_damage,
 )
 from minikafka.server.log.recovery.stale_segments import find_replacements, set_aside
-from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
 from minikafka.server.log.segments.discovery import attach_segments, list_files, offsets_of
 from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps
 from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.rebuilding import DEFAULT_INDEX_INTERVAL_BYTES
+from minikafka.server.log.segments.scan_past_damage import Damage, WholeBatch, scan_for_damage
 from minikafka.server.log.segments.segment import Segment
 
 _COPY_BYTES = 1 << 20
@@ -84,7 +84,7 @@ class LogRepair:
         self._directory = directory
         self._log_end_offset = log_end_offset
         self._names = names = list_files(disk, directory)
-        self._gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
+        self._gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), are_recorded=True)
         finding = find_replacements(disk, directory, names, self._gaps, is_restored)
         self.replacements = run_to_completion(finding)
         # An interrupted compaction leaves a gap, which the next start fills with a `.swap` file.

@@ -196,7 +196,7 @@ class LogDirectory:
         if not self.was_clean:
             self._unrecovered = present - self.logs.keys()
         unopened = present - self.logs.keys()
-        self.checkpoints.unexamined = set(filterfalse(self.checkpoints.is_trusted, unopened))
+        self.checkpoints.gaps_unrecorded = set(filterfalse(self.checkpoints.is_trusted, unopened))
         return found
 
     # -- logs -------------------------------------------------------------------------------------
@@ -259,16 +259,16 @@ class LogDirectory:
             producer_expiration_ms=producer_expiration_ms,
             recovery_point=saved.recovery_point,
             log_start_offset=saved.log_start_offset,
-            was_compacted=key in self.checkpoints.with_gaps,
+            gaps_allowed=key in self.checkpoints.gaps_allowed,
             expected=self.checkpoints.expectations(key, is_only_copy=is_only_copy),
             random=random,
         )
         try:
-            if not log.segments.gaps.is_complete:
-                self.checkpoints.unexamined.add(key)
+            if not log.gaps.are_recorded:
+                self.checkpoints.gaps_unrecorded.add(key)
                 with tolerating_shortage():
-                    yield from log.segments.gaps.add_existing(log.segments.all)
-                    self.checkpoints.unexamined.discard(key)
+                    yield from log.gaps.add_existing(log.segments.all)
+                    self.checkpoints.gaps_unrecorded.discard(key)
             if log.log_end_offset:
                 log.segments.record_inventory()
             self.checkpoints.reconcile(log)
@@ -317,7 +317,7 @@ class LogDirectory:
             self.space_state.claim(0, Writer.ESSENTIAL)
         else:
             self.space_state.claim(_NEW_LOG_BYTES, Writer.REPLICA)
-        self.checkpoints.replace((topic, partition), LogOffsets(), may_have_gaps=False)
+        self.checkpoints.replace((topic, partition), LogOffsets(), gaps_allowed=False)
         is_name_taken = self.disk.exists(path)  # The file system may ignore case.
         try:
             create_partition_directory(self.disk, path, topic_id)
@@ -443,7 +443,7 @@ class LogDirectory:
         path = f"{self.path}/{renamed_directory_name(topic, partition, unique, suffix)}"
         self.disk.rename(self.log_path(topic, partition), path)
         self._unrecovered.discard((topic, partition))
-        self.checkpoints.unexamined.discard((topic, partition))
+        self.checkpoints.gaps_unrecorded.discard((topic, partition))
         return path
 
     async def purge(self, wall_ms: int) -> None:

@@ -32,7 +32,7 @@ from minikafka.server.log.formats.checkpoints import (
 )
 from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.recovery.losses import Expectations
+from minikafka.server.log.recovery.loss_detection import Expectations
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -41,8 +41,8 @@ class DirectoryCheckpoints:
     """The four offset checkpoint files of one log directory. `logs` holds its open logs.
 
     `has_lost_starts` is true if the start offsets were missing or damaged at startup.
-    `unexamined` holds the logs that may have unrecorded gaps. The methods that write a file raise
-    `OSError` if the disk fails.
+    `gaps_unrecorded` holds the logs for which `Gaps.are_recorded` is not true yet. The methods that
+    write a file raise `OSError` if the disk fails.
     """
 
     def __init__(self, disk: Disk, path: str, logs: Mapping[TopicPartition, PartitionLog]) -> None:
@@ -53,7 +53,7 @@ class DirectoryCheckpoints:
         self._cleaner = OffsetCheckpoint(disk, path, CLEANER_OFFSETS)
         # These are in the order of the fields of `LogOffsets`.
         self._files = (self.recovery_points, self._log_starts, self._high_watermarks, self._cleaner)
-        self.unexamined: set[TopicPartition] = set()
+        self.gaps_unrecorded: set[TopicPartition] = set()
         starts = self._log_starts
         self.has_lost_starts = starts.is_verified is False or (
             bool(self.recovery_points.is_verified) and not starts.is_verified
@@ -96,7 +96,7 @@ class DirectoryCheckpoints:
         return self._cleaner.offsets.get((log.topic, log.partition), 0)
 
     @property
-    def with_gaps(self) -> Collection[TopicPartition]:
+    def gaps_allowed(self) -> Collection[TopicPartition]:
         """The logs in which recovery must accept missing offsets, whatever their cleanup policy."""
         return self._cleaner.offsets.keys()
 
@@ -110,7 +110,7 @@ class DirectoryCheckpoints:
 
     # -- creating, opening, truncating and deleting logs ------------------------------------------
 
-    def replace(self, key: TopicPartition, offsets: LogOffsets, *, may_have_gaps: bool) -> None:
+    def replace(self, key: TopicPartition, offsets: LogOffsets, *, gaps_allowed: bool) -> None:
         """Store the offsets of a log that is about to be created in or moved to this directory.
 
         This blocks until they are durable. A new log with an unused name needs no write.
@@ -119,7 +119,7 @@ class DirectoryCheckpoints:
         for file, offset in zip(self._files, offsets, strict=True):
             # In the cleaner's file, even an offset of 0 differs from having no entry.
             is_cleaner = file is self._cleaner
-            if offset or (is_cleaner and may_have_gaps):
+            if offset or (is_cleaner and gaps_allowed):
                 file.offsets[key] = offset
             if file.exceeds(key, -1 if is_cleaner else 0):
                 file.write_now()
@@ -147,7 +147,7 @@ class DirectoryCheckpoints:
         if self._cleaner.exceeds(key, log.segments.active.base_offset):
             self._cleaner.lower(key, 0)
             self._cleaner.write_now()
-        log.may_have_gaps = key in self._cleaner.durable
+        log.gaps.are_allowed = key in self._cleaner.durable
 
     def assume_gaps(self, key: TopicPartition) -> None:
         """Accept gaps in a log that is about to be loaded or compacted. This writes no file."""
@@ -213,7 +213,7 @@ class DirectoryCheckpoints:
                 if "compact" in other.settings.cleanup_policy:
                     self.assume_gaps(key)
             await self.record_compaction(log, self.first_dirty(log))
-        log.may_have_gaps = True
+        log.gaps.are_allowed = True
 
     async def record_compaction(self, log: PartitionLog, first_dirty: int) -> None:
         """Record durably that `log` has been compacted up to `first_dirty`, if it is still open."""
@@ -236,13 +236,13 @@ class DirectoryCheckpoints:
 
     async def write_recovery_points(self) -> None:
         """Write the recovery point of each log to disk. Kafka does this every 60 seconds."""
-        if not self.recovery_points.has_checksum and not self.unexamined:
+        if not self.recovery_points.has_checksum and not self.gaps_unrecorded:
             await self.write_log_start_offsets()  # From now on, they must have a checksum too.
-        if not self._cleaner.has_checksum and not self.unexamined:
+        if not self._cleaner.has_checksum and not self.gaps_unrecorded:
             self._cleaner.has_checksum = True
             await self._cleaner.write()
         await self.write_cleaner_offsets()
-        self.recovery_points.has_checksum = not self.unexamined
+        self.recovery_points.has_checksum = not self.gaps_unrecorded
         self.recovery_points.offsets |= {key: log.recovery_point for key, log in self._logs.items()}
         await self.recovery_points.write()
 

@@ -111,12 +111,12 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
 
 
 def append_copied(future: PartitionLog, batches: Buffer, wall_ms: int) -> None:
-    """Append batches to a copy, and set its `may_have_gaps` if they skip offsets."""
+    """Append batches to a copy, and allow gaps in it if they skip offsets."""
     while True:
         try:
-            future.append_replicated(batches, wall_ms, may_have_gaps=future.may_have_gaps)
+            future.append_replicated(batches, wall_ms, gaps_allowed=future.gaps.are_allowed)
         except OffsetGapError:
-            future.may_have_gaps = True
+            future.gaps.are_allowed = True
         except BatchAroundStartError as found:
             future.truncate_fully_and_start_at(found.base_offset)
         else:
@@ -163,8 +163,8 @@ def replace_log(
     offsets = LogOffsets(
         future.log_end_offset, future.log_start_offset, high_watermark, first_dirty
     )
-    has_gaps = source.may_have_gaps or future.may_have_gaps
-    directory.checkpoints.replace((topic, partition), offsets, may_have_gaps=has_gaps)
+    has_gaps = source.gaps.are_allowed or future.gaps.are_allowed
+    directory.checkpoints.replace((topic, partition), offsets, gaps_allowed=has_gaps)
     path = directory.log_path(topic, partition)
     disk.rename(future.directory, path)
     try:
@@ -203,8 +203,8 @@ def replace_damaged_log(
     # A crash can leave either log, so these offsets must be right for both.
     flushed_end = min(damaged.recovery_point, future.log_end_offset)
     offsets = LogOffsets(flushed_end, future.log_start_offset, high_watermark)
-    has_gaps = damaged.may_have_gaps or future.may_have_gaps
-    directory.checkpoints.replace(key, offsets, may_have_gaps=has_gaps)
+    has_gaps = damaged.gaps.are_allowed or future.gaps.are_allowed
+    directory.checkpoints.replace(key, offsets, gaps_allowed=has_gaps)
     for segment in damaged.segments.all:
         segment.close()
     aside = future.directory.removesuffix(FUTURE_SUFFIX)
@@ -243,5 +243,5 @@ def _reopen(
     """Open a closed copy under the final name that it has just received."""
     path = directory.log_path(future.topic, future.partition)
     log = future.reopen_at(path, producers, replaced.settings, wall_ms)
-    log.may_have_gaps = replaced.may_have_gaps or future.may_have_gaps
+    log.gaps.are_allowed = replaced.gaps.are_allowed or future.gaps.are_allowed
     return log

@@ -3,6 +3,7 @@
 import zlib
 from collections.abc import Iterator
 from struct import Struct
+from typing import NamedTuple
 
 from minikafka.records.batch import (
     HEADER_BYTES,
@@ -42,13 +43,25 @@ class NoBatchError(Exception):
         self.reason = reason
 
 
+class BatchLocation(NamedTuple):
+    """Where a search for an offset has ended in a segment file.
+
+    `position` and `size` are in bytes. If the search found no batch, `size` is 0, `position` is
+    where it stopped, and both offsets are the one that it looked for.
+    """
+
+    position: int
+    size: int
+    base_offset: int
+    last_offset: int
+
+
 def find_batch(
     file: DataFile, offset: int, position: int, end: int, expected_last_offset: int, stop: int
-) -> tuple[int, int, int, int]:
+) -> BatchLocation:
     """Scan forward from `position` to the first batch whose last offset is at least `offset`.
 
-    Return the batch's (position, size in bytes, base offset, last offset), or (position reached, 0,
-    offset, offset) if no such batch begins before `stop`. `end` is the size of the segment.
+    The batch must begin before the position `stop`. `end` is the size of the segment.
     `expected_last_offset` is the last offset that the index records for the batch at `position`, or
     -1. Raises `NoBatchError` if the data is not a valid batch or does not match the index.
     """
@@ -80,17 +93,16 @@ def find_batch(
                 position, f"the batch length {length} extends past the end of the file"
             )
         if last_offset >= offset:
-            return position, size, base_offset, last_offset
+            return BatchLocation(position, size, base_offset, last_offset)
         position += size
         at += size
-    return position, 0, offset, offset
+    return BatchLocation(position, 0, offset, offset)
 
 
 def batch_holding(
     file: DataFile, offset: int, position: int, last_offset: int
-) -> tuple[int, int, int, int] | None:
-    """Return (position, size in bytes, base offset, last offset) for the record batch at `position`
-    in a segment file.
+) -> BatchLocation | None:
+    """Return the location of the batch at `position` in a segment file, if it holds `offset`.
 
     `last_offset` is the batch's last offset according to the offset index. Return None if the batch
     starts after `offset`, does not end at `last_offset`, or has an invalid header.
@@ -103,7 +115,7 @@ def batch_holding(
         return None
     if magic != MAGIC or length < _MINIMUM_LENGTH:
         return None
-    return position, length + LOG_OVERHEAD_BYTES, base_offset, last_offset
+    return BatchLocation(position, length + LOG_OVERHEAD_BYTES, base_offset, last_offset)
 
 
 def begins_with_batch(data: bytes, base_offset: int, size: int) -> bool:

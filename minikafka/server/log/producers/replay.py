@@ -15,9 +15,9 @@ from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.producers.entry import CachedBatch, ProducerState
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.segments.damage_scan import Pause, WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.indexing import find_offset, load_offset_index
 from minikafka.server.log.segments.log_segments import index_of_segment
+from minikafka.server.log.segments.scan_past_damage import Pause, WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.segment import Segment
 
 _LOG = logging.getLogger("minikafka.log")
@@ -128,7 +128,7 @@ def has_producer_batches(segments: Sequence[Segment], offset: int) -> Steps[bool
 def _position_of(segment: Segment, offset: int) -> Steps[int]:
     if offset <= segment.base_offset:
         return 0
-    return (yield from find_offset(segment, offset))[0]
+    return (yield from find_offset(segment, offset)).position
 
 
 def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> list[CachedBatch]:

@@ -21,7 +21,7 @@ from minikafka.server.log.formats.segment_files import TRANSACTION_INDEX_SUFFIX
 from minikafka.server.log.formats.transaction_index import AbortedEntries, AbortedTransaction, Trust
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.reading.integrity import BatchVerifier
+from minikafka.server.log.reading.batch_verifier import BatchVerifier
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.rebuilding import join_rebuild
@@ -95,7 +95,7 @@ class TransactionIndexRebuilder(NamedTuple):
                         fault = f"lacks {entry}"
                 position, offset = block.end, block.headers[-1][1].next_offset
             if following := self.segments.after(segment):
-                self.segments.gaps.require_no_loss(segment, offset, following.base_offset)
+                self.segments.gaps.mark_if_lost(segment, offset, following.base_offset)
         except CorruptLogError as error:
             damage = error
             yield from self._keep_later_entries(segment, offset, derived)
@@ -146,7 +146,7 @@ class TransactionIndexRebuilder(NamedTuple):
         for earlier in self.segments.from_offset(start):
             if earlier is segment:
                 break
-            position = (yield from find_offset(earlier, start))[0]
+            position = (yield from find_offset(earlier, start)).position
             earlier.forget_indexes()
             while position < earlier.size:
                 block = yield from self._read_block(earlier, position)

@@ -16,6 +16,7 @@ from minikafka.records.batch import HEADER_BYTES
 from minikafka.runtime.jobs import restarting
 from minikafka.runtime.slices import ResultT, Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.formats.batches import BatchLocation
 from minikafka.server.log.formats.transaction_index import AbortedTransaction
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.log_state import LogState
@@ -26,7 +27,7 @@ from minikafka.server.log.reading.aborted_transactions import (
     TransactionIndexRebuilder,
     find_aborted,
 )
-from minikafka.server.log.reading.integrity import BatchVerifier, verify_if_read_again
+from minikafka.server.log.reading.batch_verifier import BatchVerifier, verify_if_read_again
 from minikafka.server.log.reading.lookups import RecordPosition, first_at_or_after, latest
 from minikafka.server.log.reading.requests import BatchRange, NoBatches, ReadOutcome, ReadRequest
 from minikafka.server.log.segments.indexing import find_offset, indexed_position, load_offset_index
@@ -135,40 +136,40 @@ class LogReader:
             return offset, NoBatches.AT_END
         if not request.admits(1):
             return offset, NoBatches.TOO_LARGE
-        segment, position, first_size, first_offset = yield from self._first_batch(offset)
-        if first_size == HEADER_BYTES and request.skips_empty:
+        segment, first = yield from self._first_batch(offset)
+        if first.size == HEADER_BYTES and request.skips_empty:
             offset = yield from self._skip_empty_batches(offset, max_offset)
-            segment, position, first_size, first_offset = yield from self._first_batch(offset)
-        end = segment.size
+            segment, first = yield from self._first_batch(offset)
+        position, end = first.position, segment.size
         if max_offset < log.log_end_offset:
             end = yield from segments.bytes_below(segment, max_offset)
-        if end <= position or first_offset >= max_offset:
+        if end <= position or first.base_offset >= max_offset:
             # A corrupt offset must not look like the end of the readable data.
-            yield from self.verifier.check_headers(segment, position, position + first_size)
+            yield from self.verifier.check_headers(segment, position, position + first.size)
             return offset, NoBatches.AT_END
-        if not request.admits(first_size):
+        if not request.admits(first.size):
             return offset, NoBatches.TOO_LARGE
         readable = range(position, end)
-        size = yield from _size_of_read(request, segment, readable, first_size, first_offset)
+        size = yield from _size_of_read(request, segment, readable, first.size, first.base_offset)
         reaches_end = position + size == end and (segment is segments.active or end < segment.size)
-        return offset, BatchRange(segment, position, size, first_size, reaches_end)
+        return offset, BatchRange(segment, position, size, first.size, reaches_end)
 
-    def _first_batch(self, offset: int) -> Steps[tuple[Segment, int, int, int]]:
-        """Return the (segment, position, size, base offset) of the first batch that ends at or
-        after `offset`. The size is 0 if there is no such batch.
-        """
+    def _first_batch(self, offset: int) -> Steps[tuple[Segment, BatchLocation]]:
+        """Locate the first batch that ends at or after `offset`, in whichever segment has it."""
         segment = self._segments.at(offset)
         while True:
-            position, size, base_offset, _ = yield from find_offset(segment, offset)
-            if segment.verified.preexisting_bytes and (not size or base_offset > offset):
+            batch = yield from find_offset(segment, offset)
+            if segment.verified.preexisting_bytes and (
+                not batch.size or batch.base_offset > offset
+            ):
                 # Either compaction has removed the offset, or a batch since the previous index
                 # entry has a corrupt base offset.
                 start = yield from indexed_position(segment, offset)
-                yield from self.verifier.check_headers(segment, start, position)
-            following = None if size else self._segments.after(segment)
+                yield from self.verifier.check_headers(segment, start, batch.position)
+            following = None if batch.size else self._segments.after(segment)
             if following is None:
-                return segment, position, size, base_offset
-            yield from self._segments.gaps.check_end(segment, following.base_offset)
+                return segment, batch
+            yield from self._segments.gaps.mark_if_end_is_lost(segment, following.base_offset)
             segment = following
             self._segments.keep_indexes(segment)
 
@@ -181,16 +182,16 @@ class LogReader:
         """
         last_offset = offset
         while offset < max_offset:
-            segment, position, size, base_offset = yield from self._first_batch(offset)
-            if not size or base_offset >= max_offset:
+            segment, batch = yield from self._first_batch(offset)
+            if not batch.size or batch.base_offset >= max_offset:
                 break
-            if size > HEADER_BYTES:
+            if batch.size > HEADER_BYTES:
                 return offset
-            block = yield from segment.read_block(position)
+            block = yield from segment.read_block(batch.position)
             readable = (header for _, header in block.headers if header.base_offset < max_offset)
             empty = list(takewhile(lambda header: header.size_bytes == HEADER_BYTES, readable))
             size = yield from self.verifier.intact_size(
-                segment, position, len(empty) * HEADER_BYTES
+                segment, batch.position, len(empty) * HEADER_BYTES
             )
             last_offset = max(offset, empty[size // HEADER_BYTES - 1].last_offset)
             offset = last_offset + 1
@@ -217,7 +218,7 @@ class LogReader:
         at = bisect_left(index.positions, end)
         if at < len(index) and (offset := segment.base_offset + index.offsets[at]) < bound:
             with suppress(CorruptLogError):  # The damage fails only the reads that reach it.
-                if (yield from find_offset(segment, offset))[0] >= end:
+                if (yield from find_offset(segment, offset)).position >= end:
                     return offset
         return bound
 

@@ -66,7 +66,7 @@ def first_at_or_after(
             if found is not None:
                 if at and start_offset < found.offset == segment.base_offset:
                     # The right record may be among the lost ones before this segment.
-                    yield from segments.gaps.check_end(segments.all[at - 1], found.offset)
+                    yield from segments.gaps.mark_if_end_is_lost(segments.all[at - 1], found.offset)
                     segments.all[at - 1].forget_indexes()
                 return found
     return None
@@ -128,7 +128,7 @@ def _search_batch(
     batch = segment.open_file().pread(header.size_bytes, position)
     if not has_valid_crc(batch):
         reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
-        raise segment.corrupt(NoBatchError(position, reason))
+        raise segment.mark_damaged(NoBatchError(position, reason))
     epoch = header.partition_leader_epoch
     try:
         for record in _stamps(batch, header, max_record_bytes):

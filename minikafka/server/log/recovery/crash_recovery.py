@@ -7,7 +7,8 @@ data was flushed, and is verified on first use.
 From there on, recovery checks each batch's CRC, and rebuilds the indexes, the producer state and
 the leader epochs. It truncates the log at the first torn or corrupt batch and deletes all later
 segments. The removed data is saved next to the log (see `cut_files`). Damage below the recovery
-point is not a torn write, so recovery leaves it in place and continues after it (see `losses`).
+point is not a torn write, so recovery leaves it in place and continues after it (see
+`loss_detection`).
 """
 
 import logging
@@ -104,9 +105,9 @@ def _start_in(
 
 def _is_cut_off(segment: Segment, end: int, loaded: LoadedLog, options: LoadOptions) -> bool:
     """Return whether a power failure has left a hole between the offset `end` and `segment`."""
-    if loaded.gaps.is_complete:
+    if loaded.gaps.are_recorded:
         return loaded.gaps.is_loss(end, segment.base_offset)
-    return segment.base_offset != end and not options.may_have_gaps
+    return segment.base_offset != end and not loaded.gaps.are_expected(options.settings)
 
 
 def _reset(segment: Segment) -> None:

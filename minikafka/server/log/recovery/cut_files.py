@@ -16,9 +16,9 @@ from typing import Final, NamedTuple
 
 from minikafka.runtime.disk import DataFile, Disk
 from minikafka.runtime.slices import Steps
-from minikafka.server.log.segments.damage_scan import WholeBatch, scan_for_damage
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.scan_past_damage import WholeBatch, scan_for_damage
 
 CUT_SUFFIX: Final = ".cut"
 _CUTS_KEPT: Final = 5
@@ -134,7 +134,7 @@ class CutFiles:
         paths = []
         for segment in segments.from_offset(offset):
             first = max(offset, segment.base_offset)
-            start = (yield from find_offset(segment, first))[0]
+            start = (yield from find_offset(segment, first)).position
             if start < segment.size:
                 claim_space(segment.size - start)
                 file = segment.open_file()

@@ -7,7 +7,7 @@ from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.recovery.losses import Expectations
+from minikafka.server.log.recovery.loss_detection import Expectations
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.inventory import Inventory
 from minikafka.server.log.segments.segment import Segment
@@ -15,10 +15,7 @@ from minikafka.server.settings.topic import TopicSettings
 
 
 class LoadOptions(NamedTuple):
-    """What is known about a log before it is loaded. See `PartitionLog.open_in_steps`.
-
-    `may_have_gaps` is true for compacted logs, in which offsets may be missing.
-    """
+    """What is known about a log before it is loaded. See `PartitionLog.open_in_steps`."""
 
     clean: bool
     recovery_point: int
@@ -26,7 +23,7 @@ class LoadOptions(NamedTuple):
     settings: TopicSettings
     producer_expiration_ms: int
     wall_ms: int
-    may_have_gaps: bool
+    gaps_allowed: bool
     keep_below: int
     expected: Expectations | None
 

@@ -10,7 +10,8 @@
 3. After a crash, `crash_recovery` derives both from the batches instead. It skips the flushed ones
    with `resumption`, and saves a damaged tail with `cut_files` before it truncates that tail.
 4. If flushed records are damaged or missing, nothing is truncated. The segment is marked as damaged
-   instead (see `losses`). A partition's only replica skips a lost start or end (see `only_copy`).
+   instead (see `loss_detection`). A partition's only replica skips a lost start or end (see
+   `only_copy`).
 5. `leader_epoch_recovery` checks the leader epoch checkpoint against the remaining batches.
 
 minikafka is stricter than Kafka in two cases where Kafka silently loses data. An invalid log tail
@@ -40,7 +41,7 @@ from minikafka.server.log.recovery.leader_epoch_recovery import (
     verified_leader_epochs,
 )
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
-from minikafka.server.log.recovery.losses import (
+from minikafka.server.log.recovery.loss_detection import (
     after_crash,
     has_batch_before,
     restore_missing_segments,
@@ -57,7 +58,7 @@ from minikafka.server.log.segments.discovery import (
     remove_leftovers,
     remove_orphans,
 )
-from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps, report_loss
+from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps, mark_offsets_lost
 from minikafka.server.log.segments.indexing import load_indexes, load_offset_index
 from minikafka.server.log.segments.inventory import Inventory, find_listed, has_inventory
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
@@ -98,9 +99,10 @@ def _settle_files(
     yield from remove_leftovers(disk, directory, names)
     listed = find_listed(names)
     are_listed = listed is not None and listed.segment_count >= len(offsets_of(names, LOG_SUFFIX))
-    if options.may_have_gaps and (expected is None or not are_listed):
+    if expected is None or not are_listed:
         gaps = _gaps(disk, directory, names, options)
-        yield from set_aside_stale_segments(disk, directory, names, gaps, options.wall_ms)
+        if gaps.are_expected(options.settings):
+            yield from set_aside_stale_segments(disk, directory, names, gaps, options.wall_ms)
     if expected is not None:
         expected = with_known_damage(names, expected._replace(records_gaps=records_gaps))
         if expected.is_only_copy:
@@ -115,7 +117,13 @@ def _settle_files(
 
 def _gaps(disk: Disk, directory: str, names: dict[str, FileStatus], options: LoadOptions) -> Gaps:
     starts = offsets_of(names, GAP_SUFFIX)
-    return Gaps(disk, directory, starts, is_complete=options.expected is not None)
+    return Gaps(
+        disk,
+        directory,
+        starts,
+        are_allowed=options.gaps_allowed,
+        are_recorded=options.expected is not None,
+    )
 
 
 def _load_files(
@@ -183,7 +191,7 @@ def load_moved(
     snapshots = ProducerSnapshots(disk, directory, offsets_of(names, SNAPSHOT_SUFFIX))
     segments = attach_segments(disk, directory, names)
     run_to_completion(read_checksums(segments, names))
-    gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
+    gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), are_recorded=True)
     inventory = Inventory(disk, directory, find_listed(names))
     return LoadedLog(segments, gaps, inventory, epochs, producers, snapshots, end_offset)
 
@@ -197,7 +205,7 @@ def _mark_damaged_segments(
     for segment, following in pairwise(loaded.segments):
         if following.base_offset > log_start_offset and (may_lack_segments or not segment.size):
             with suppress(CorruptLogError):
-                yield from loaded.gaps.check_end(segment, following.base_offset)
+                yield from loaded.gaps.mark_if_end_is_lost(segment, following.base_offset)
             segment.forget_indexes()
     read_known_damage(loaded.segments, names)
 
@@ -231,37 +239,40 @@ def _find_end(loaded: LoadedLog, options: LoadOptions) -> Steps[LoadOptions]:
     active, expected, flushed_end = loaded.segments[-1], options.expected, options.flushed_end
     may_end_early = expected is not None and expected.may_end_early
     recovering = options._replace(clean=False, recovery_point=active.base_offset)
+    expects_gaps = loaded.gaps.are_expected(options.settings)
     try:
-        with active.unreported():  # Recovery may remove the damage.
-            end = loaded.log_end_offset = yield from _end_offset(active, options.may_have_gaps)
+        with active.without_marking():  # Recovery may remove the damage.
+            end = loaded.log_end_offset = yield from _end_offset(active, expects_gaps)
     except CorruptLogError as fault:
-        with active.unreported():
+        with active.without_marking():
             is_complete = yield from has_batch_before(active, flushed_end)
         if expected is None or is_complete or may_end_early:
             _LOG.error("%s: the log is damaged despite a clean shutdown; recovering it", fault)
             return recovering
-        active.corrupt(NoBatchError(fault.offset, fault.reason))
+        active.mark_damaged(NoBatchError(fault.offset, fault.reason))
     else:
         if loaded.gaps.is_loss(end, flushed_end):
             if may_end_early:
                 return recovering
-            report_loss(active, end, flushed_end)
+            mark_offsets_lost(active, end, flushed_end)
         elif end <= flushed_end:
             return options
         elif loaded.snapshots.offsets[-1:] == [flushed_end] and not (
             yield from has_batch_before(active, flushed_end)
         ):
-            active.corrupt(NoBatchError(active.size, f"the log should end at offset {flushed_end}"))
+            active.mark_damaged(
+                NoBatchError(active.size, f"the log should end at offset {flushed_end}")
+            )
         else:
             # Files have been put here since the shutdown: another broker's log, or an older backup
             # with its recovery point, which leaves a hole before the newer segments.
-            loaded.gaps.is_complete = expected is not None and expected.records_gaps
+            loaded.gaps.are_recorded = expected is not None and expected.records_gaps
             return options
     loaded.continue_at(flushed_end, options.wall_ms)
     return options
 
 
-def _end_offset(segment: Segment, may_have_gaps: bool) -> Steps[int]:
+def _end_offset(segment: Segment, expects_gaps: bool) -> Steps[int]:
     """Return the segment's end offset, using the last index entry and the headers after it.
 
     If the last index entry does not point at a batch, rebuild the segment's indexes first. Raises
@@ -273,20 +284,20 @@ def _end_offset(segment: Segment, may_have_gaps: bool) -> Steps[int]:
     relative, position = (yield from load_offset_index(segment)).lookup(MAX_RELATIVE_OFFSET)
     expected = segment.base_offset + relative if relative >= 0 else -1
     try:
-        return (yield from _end_offset_from(segment, position, expected, may_have_gaps))
+        return (yield from _end_offset_from(segment, position, expected, expects_gaps))
     except NoBatchError as fault:
         if relative < 0 or fault.position > position:
-            raise segment.corrupt(fault) from fault
+            raise segment.mark_damaged(fault) from fault
         yield from rebuild_indexes(segment, str(fault))
     try:
         position = (yield from load_offset_index(segment)).lookup(MAX_RELATIVE_OFFSET)[1]
-        return (yield from _end_offset_from(segment, position, -1, may_have_gaps))
+        return (yield from _end_offset_from(segment, position, -1, expects_gaps))
     except NoBatchError as fault:
-        raise segment.corrupt(fault) from fault
+        raise segment.mark_damaged(fault) from fault
 
 
 def _end_offset_from(
-    segment: Segment, position: int, expected_last_offset: int, may_have_gaps: bool
+    segment: Segment, position: int, expected_last_offset: int, expects_gaps: bool
 ) -> Steps[int]:
     """Return the segment's end offset by reading the headers from `position` on.
 
@@ -302,7 +313,7 @@ def _end_offset_from(
         if not count % _HEADERS_PER_STEP:  # An index that has lost its end leaves much to read.
             yield
         is_gap = header.base_offset > end_offset and (at > position or not position)
-        if header.base_offset < end_offset or (is_gap and not may_have_gaps):
+        if header.base_offset < end_offset or (is_gap and not expects_gaps):
             raise NoBatchError(at, f"offset {header.base_offset} follows offset {end_offset - 1}")
         end_offset = header.next_offset
         if at == position and 0 <= expected_last_offset != end_offset - 1:

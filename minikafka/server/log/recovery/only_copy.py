@@ -25,7 +25,7 @@ from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.log.producers.snapshots import decode_snapshot
 from minikafka.server.log.producers.state import BROKEN_SEQUENCE
 from minikafka.server.log.recovery.loaded_log import LoadedLog
-from minikafka.server.log.recovery.losses import Expectations, missing_segments
+from minikafka.server.log.recovery.loss_detection import Expectations, missing_segments
 from minikafka.server.log.segments.discovery import offsets_of, refresh_files, remove_file
 from minikafka.server.log.segments.gaps import GAP_SUFFIX
 from minikafka.server.log.segments.inventory import Inventory, find_listed

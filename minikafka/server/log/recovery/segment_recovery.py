@@ -12,10 +12,10 @@ from minikafka.server.log.formats.transaction_index import AbortedEntries, Trust
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.producers.snapshots import is_resumable
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
-from minikafka.server.log.recovery.losses import is_cut_short, next_intact_batch
+from minikafka.server.log.recovery.loss_detection import is_cut_short, next_intact_batch
 from minikafka.server.log.recovery.resumption import restore_indexes, restore_transaction_index
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
-from minikafka.server.log.segments.gaps import report_loss
+from minikafka.server.log.segments.gaps import mark_offsets_lost
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
 
@@ -42,7 +42,7 @@ class SegmentRecovery:
         # This is the newest leader epoch in the checkpoint, or -1 if there is none.
         self._known_epoch = loaded.leader_epochs.latest
         self._index_interval_bytes = options.settings.index_interval_bytes
-        self._may_have_gaps = options.may_have_gaps
+        self._expects_gaps = loaded.gaps.are_expected(options.settings)
         self._expected, self._flushed_end = options.expected, options.flushed_end
         # If flushed batches turn out to be damaged, only these still describe them.
         self._flushed_epochs = loaded.leader_epochs.entries()
@@ -92,58 +92,16 @@ class SegmentRecovery:
         the next segment, if there is one, and `following` is that segment's first batch.
         """
         limit = _LAST_OFFSET_LIMIT if next_base is None else next_base
-        end, fault = yield from self._run_to_fault(segment, end, limit, following)
-        while (yield from self._is_damage(segment, end, is_last=next_base is None)):
-            lost_end = self._flushed_end if next_base is None else next_base
-            if fault is None:
-                report_loss(segment, end, lost_end)
-            else:
-                segment.corrupt(NoBatchError(segment.size, fault))
-            if not segment.size:  # The first batch would have allocated these.
-                segment.indexes.offsets, segment.indexes.times = OffsetIndex(), TimeIndex()
-            found = yield from next_intact_batch(segment, range(end, limit))
-            if found is None:
-                segment.size = segment.verified.preexisting_bytes = segment.open_file().size
-                self.has_lost_tail = next_base is None
-                end, fault = self._skip(end, lost_end), None
-            else:
-                segment.size, end = found.position, self._skip(end, found.header.base_offset)
-                end, fault = yield from self._run_to_fault(segment, end, limit, following)
-        if segment.damage and segment.base_offset < self._flushed_end:
-            yield from self._keep_flushed_aborts(segment)
-        return end, fault
+        end, fault = yield from self._accept_until_fault(segment, end, limit, following)
+        return (yield from self._mark_and_skip_damage(segment, end, fault, next_base, following))
 
-    def _is_damage(self, segment: Segment, end: int, *, is_last: bool) -> Steps[bool]:
-        """Return whether the segment must be marked because its valid batches stop at `end`."""
-        if self._expected is None or not self._loaded.gaps.is_loss(end, self._flushed_end):
-            return False
-        if is_last and self._expected.may_end_early and not segment.damage:
-            return not (yield from is_cut_short(segment, range(end, self._flushed_end)))
-        return True
-
-    def _skip(self, start: int, end: int) -> int:
-        """Pass over the lost offsets [start, end), and return `end`.
-
-        Their leader epochs are kept, or followers would take the same records for a divergence.
-        """
-        epochs = self._loaded.leader_epochs
-        for epoch, start_offset in self._flushed_epochs:
-            if epoch > epochs.latest and start_offset < end:
-                epochs.assign(epoch, max(start, start_offset))
-        return end
-
-    def _keep_flushed_aborts(self, segment: Segment) -> Steps[None]:
-        """Restore the flushed part of a transaction index, because markers may be unreadable."""
-        entries, index = self._flushed_aborts, segment.transaction_index
-        entries.truncate(self._flushed_end)
-        for entry in (yield from index.load()).from_offset(self._flushed_end):
-            entries.append(entry)
-        index.replace(entries, Trust.SALVAGED)
-        index.write_missing()
-
-    def _run_to_fault(
+    def _accept_until_fault(
         self, segment: Segment, end_offset: int, next_base: int, following: BatchHeader | None
     ) -> Steps[tuple[int, str | None]]:
+        """Accept batches until one is torn, corrupt or out of order, or until the file ends.
+
+        Return the offset after the last accepted batch, and what is wrong with the next one.
+        """
         step_position = segment.size
         segment.verified.preexisting_bytes = segment.size  # Recovery verifies the rest.
         self._end_offset = end_offset
@@ -184,6 +142,67 @@ class SegmentRecovery:
             self._accept(segment, *previous)
         return self._end_offset, fault
 
+    def _mark_and_skip_damage(
+        self,
+        segment: Segment,
+        end: int,
+        fault: str | None,
+        next_base: int | None,
+        following: BatchHeader | None,
+    ) -> Steps[tuple[int, str | None]]:
+        """Continue `run` if the intact batches stop before the offset that was flushed.
+
+        A crash cannot tear flushed data, so the segment is marked as damaged instead of truncated.
+        """
+        limit = _LAST_OFFSET_LIMIT if next_base is None else next_base
+        while (yield from self._is_damage(segment, end, is_last=next_base is None)):
+            lost_end = self._flushed_end if next_base is None else next_base
+            if fault is None:
+                mark_offsets_lost(segment, end, lost_end)
+            else:
+                segment.mark_damaged(NoBatchError(segment.size, fault))
+            if not segment.size:  # The first batch would have allocated these.
+                segment.indexes.offsets, segment.indexes.times = OffsetIndex(), TimeIndex()
+            found = yield from next_intact_batch(segment, range(end, limit))
+            if found is None:
+                segment.size = segment.verified.preexisting_bytes = segment.open_file().size
+                self.has_lost_tail = next_base is None
+                end, fault = self._skip(end, lost_end), None
+            else:
+                segment.size, end = found.position, self._skip(end, found.header.base_offset)
+                end, fault = yield from self._accept_until_fault(segment, end, limit, following)
+        if segment.damage and segment.base_offset < self._flushed_end:
+            yield from self._keep_flushed_aborts(segment)
+        return end, fault
+
+    def _is_damage(self, segment: Segment, end: int, *, is_last: bool) -> Steps[bool]:
+        """Return whether the segment must be marked because its valid batches stop at `end`."""
+        if self._expected is None or not self._loaded.gaps.is_loss(end, self._flushed_end):
+            return False
+        if is_last and self._expected.may_end_early and not segment.damage:
+            return not (yield from is_cut_short(segment, range(end, self._flushed_end)))
+        return True
+
+    def _skip(self, start: int, end: int) -> int:
+        """Pass over the lost offsets [start, end), and return `end`.
+
+        Their leader epochs are kept, or followers would take the same records for a divergence.
+        """
+        epochs = self._loaded.leader_epochs
+        for epoch, start_offset in self._flushed_epochs:
+            if epoch > epochs.latest and start_offset < end:
+                epochs.assign(epoch, max(start, start_offset))
+        return end
+
+    def _keep_flushed_aborts(self, segment: Segment) -> Steps[None]:
+        """Restore the flushed part of a transaction index, because markers may be unreadable."""
+        entries, index = self._flushed_aborts, segment.transaction_index
+        entries.truncate(self._flushed_end)
+        for entry in (yield from index.load()).from_offset(self._flushed_end):
+            entries.append(entry)
+        index.replace(entries, Trust.SALVAGED)
+        index.write_missing()
+
     def _warn_of_unconfirmed_epoch(self, segment: Segment, last: BatchHeader) -> None:
         """Log a warning if the last batch starts a new leader epoch that is not in the epoch
         checkpoint.
@@ -222,7 +241,7 @@ class SegmentRecovery:
         last_offset = offset + header.last_offset_delta
         if (
             offset < expected
-            or (offset > expected and not self._may_have_gaps)
+            or (offset > expected and not self._expects_gaps)
             or last_offset - segment.base_offset > MAX_RELATIVE_OFFSET
             or last_offset >= next_base
         ):

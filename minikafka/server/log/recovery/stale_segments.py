@@ -20,10 +20,10 @@ from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.indexes import OffsetIndex
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, KINDS, LOG_SUFFIX
 from minikafka.server.log.recovery.cut_files import CutFiles
-from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.discovery import attach_segments, refresh_files
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.inventory import has_unlisted_segments
+from minikafka.server.log.segments.scan_past_damage import Damage, WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
 

@@ -20,40 +20,55 @@ from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.segments.indexing import find_offset, indexed_position
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
+from minikafka.server.settings.topic import TopicSettings
 
 GAP_SUFFIX = ".gap"
 
 
 class Gaps:
-    """The legitimate gaps after the segments of one log.
+    """Answers whether offsets may be missing from one log.
 
-    `is_complete` is false if a broker that does not record gaps may have written the log. Every gap
-    then counts as legitimate.
+    `are_allowed` is true if the log has been compacted, or copied from a compacted log. Batches may
+    then skip offsets, whatever the cleanup policy becomes. `DirectoryCheckpoints` stores this fact.
+
+    `are_recorded` is true if each legitimate gap after a segment has its file. It is false if
+    another broker may have written the log, and every such gap then counts as legitimate.
     """
 
-    __slots__ = ("_directory", "_disk", "_starts", "is_complete")
+    __slots__ = ("_directory", "_disk", "_starts", "are_allowed", "are_recorded")
 
     def __init__(
-        self, disk: Disk, directory: str, starts: Iterable[int] = (), *, is_complete: bool = False
+        self,
+        disk: Disk,
+        directory: str,
+        starts: Iterable[int] = (),
+        *,
+        are_allowed: bool = False,
+        are_recorded: bool = False,
     ) -> None:
         self._disk = disk
         self._directory = directory
         self._starts = tuple(starts)
-        self.is_complete = is_complete
+        self.are_allowed = are_allowed
+        self.are_recorded = are_recorded
+
+    def are_expected(self, settings: TopicSettings) -> bool:
+        """Return whether compaction can explain the offsets that batches skip."""
+        return self.are_allowed or "compact" in settings.cleanup_policy
 
     def is_loss(self, end_offset: int, next_offset: int) -> bool:
         """Return whether records are lost if no batch lies in [end_offset, next_offset)."""
-        return end_offset < next_offset and self.is_complete and end_offset not in self._starts
+        return end_offset < next_offset and self.are_recorded and end_offset not in self._starts
 
-    def require_no_loss(self, segment: Segment, end_offset: int, next_offset: int) -> None:
-        """Raise `CorruptLogError` if the batches of `segment` must not end at `end_offset`."""
+    def mark_if_lost(self, segment: Segment, end_offset: int, next_offset: int) -> None:
+        """Mark `segment` and raise `CorruptLogError` if it must not end at `end_offset`."""
         if self.is_loss(end_offset, next_offset):
-            raise report_loss(segment, end_offset, next_offset)
+            raise mark_offsets_lost(segment, end_offset, next_offset)
 
-    def check_end(self, segment: Segment, next_offset: int) -> Steps[None]:
-        """Find the end of a sealed segment, and then call `require_no_loss`."""
-        if self.is_complete:
-            self.require_no_loss(segment, (yield from end_of_batches(segment)), next_offset)
+    def mark_if_end_is_lost(self, segment: Segment, next_offset: int) -> Steps[None]:
+        """Find the end of a sealed segment, and then call `mark_if_lost`."""
+        if self.are_recorded:
+            self.mark_if_lost(segment, (yield from end_of_batches(segment)), next_offset)
 
     def add(self, start_offset: int) -> None:
         """Record a legitimate gap. The record is durable once the log's directory is flushed."""
@@ -73,13 +88,13 @@ class Gaps:
             yield
         if len(self._starts) > known_count:
             self._disk.fsync_dir_now(self._directory)
-        self.is_complete = True
+        self.are_recorded = True
 
 
-def report_loss(segment: Segment, end_offset: int, next_offset: int) -> CorruptLogError:
+def mark_offsets_lost(segment: Segment, end_offset: int, next_offset: int) -> CorruptLogError:
     """Mark a segment as damaged because it lacks the offsets [end_offset, next_offset)."""
     reason = f"offsets {end_offset} to {next_offset - 1} are missing"
-    return segment.corrupt(NoBatchError(segment.size, reason))
+    return segment.mark_damaged(NoBatchError(segment.size, reason))
 
 
 def end_of_batches(segment: Segment) -> Steps[int]:

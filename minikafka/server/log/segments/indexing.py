@@ -11,7 +11,12 @@ from contextlib import suppress
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.formats.batches import NoBatchError, batch_holding, find_batch
+from minikafka.server.log.formats.batches import (
+    BatchLocation,
+    NoBatchError,
+    batch_holding,
+    find_batch,
+)
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
@@ -116,11 +121,11 @@ def write_indexes(segment: Segment, *, trim: bool = True) -> list[str]:
     return written
 
 
-def find_offset(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int]]:
+def find_offset(segment: Segment, offset: int) -> Steps[BatchLocation]:
     """Locate the first batch whose last offset is at least `offset`.
 
-    Return the batch's (position, size, base offset, last offset), or (segment size, 0, offset,
-    offset) if there is no such batch. Raises `CorruptLogError` if the `.log` file is corrupt.
+    Without such a batch, the result has the size 0 and lies at the end of the segment. Raises
+    `CorruptLogError` if the `.log` file is corrupt.
     """
     try:
         return (yield from _search(segment, offset))
@@ -130,10 +135,10 @@ def find_offset(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int
     try:
         return (yield from _search(segment, offset))
     except NoBatchError as fault:
-        raise segment.corrupt(fault) from fault
+        raise segment.mark_damaged(fault) from fault
 
 
-def _search(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int]]:
+def _search(segment: Segment, offset: int) -> Steps[BatchLocation]:
     """Locate a batch with the current offset index. Raises `NoBatchError` at a mismatch."""
     index, base_offset = (yield from load_offset_index(segment)), segment.base_offset
     likely = index.batch_reaching(offset - base_offset)
@@ -148,9 +153,9 @@ def _search(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int]]:
         yield from segment.warm(position, _SEARCH_READ_BYTES)
         stop = min(position + _SEARCH_STEP_BYTES, segment.size)
         found = find_batch(segment.open_file(), offset, position, segment.size, expected, stop)
-        if found[1] or found[0] >= segment.size:
+        if found.size or found.position >= segment.size:
             return found
-        position, expected, step_count = found[0], -1, step_count + 1
+        position, expected, step_count = found.position, -1, step_count + 1
         if step_count > 2:  # Only an unusually sparse index leaves this much to search.
             yield
 
@@ -167,9 +172,11 @@ def time_entry(
     timestamp, relative = select((yield from load_time_index(segment)))
     if (timestamp, relative) != (NO_TIMESTAMP, 0):
         offset = segment.base_offset + relative
-        position, size, base_offset, _ = yield from find_offset(segment, offset)
-        is_present = size and base_offset <= offset
-        if not is_present or (yield from segment.header_at(position)).max_timestamp != timestamp:
+        batch = yield from find_offset(segment, offset)
+        header = None
+        if batch.size and batch.base_offset <= offset:
+            header = yield from segment.header_at(batch.position)
+        if header is None or header.max_timestamp != timestamp:
             reason = f"no batch has timestamp {timestamp} at offset {offset}"
             yield from rebuild_indexes(segment, reason)
             timestamp, relative = select((yield from load_time_index(segment)))

@@ -140,6 +140,11 @@ class LogSegments:
             if segment.damage:
                 on_damage(segment)
 
+    def mark_if_end_is_lost(self, segment: Segment) -> Steps[None]:
+        """Mark a segment as damaged and raise `CorruptLogError` if records are lost after it."""
+        if segment in self.all and (following := self.after(segment)):
+            yield from self.gaps.mark_if_end_is_lost(segment, following.base_offset)
+
     # -- finding ----------------------------------------------------------------------------------
 
     @property
@@ -198,11 +203,11 @@ class LogSegments:
         following = self.after(segment)
         if following is not None and following.base_offset <= offset:
             return segment.size
-        position, found_size, _, _ = yield from find_offset(segment, offset)
-        if found_size:
+        batch = yield from find_offset(segment, offset)
+        if batch.size:
             # Many consumers read up to the same high watermark, so cache its position.
-            self._known_position = (offset, segment, position)
-        return position
+            self._known_position = (offset, segment, batch.position)
+        return batch.position
 
     # -- rolling ----------------------------------------------------------------------------------
 
@@ -280,8 +285,8 @@ class LogSegments:
         kept, dropped = self.all[:count], self.all[count:]
         last = kept[-1]
         run_to_completion(load_indexes(last))
-        position, size, base_offset, _ = run_to_completion(find_offset(last, offset))
-        last.truncate(offset, position, largest_below(last, offset, position))
+        batch = run_to_completion(find_offset(last, offset))
+        last.truncate(offset, batch.position, largest_below(last, offset, batch.position))
         self.truncation_count += 1
         # Delete the last segment first, so that a crash cannot leave a gap.
         self.pending.add(self.record_inventory)
@@ -289,7 +294,7 @@ class LogSegments:
         self.pending.add(last.transaction_index.truncate_file)
         self.pending.add(last.truncate_file)
         self._use(kept)
-        return min(offset, base_offset) if size else offset
+        return min(offset, batch.base_offset) if batch.size else offset
 
     def reset_to(self, base_offset: int, remove_derived_files: Callable[[], None]) -> None:
         """Delete all segments and create an empty segment at `base_offset`.
@@ -408,9 +413,3 @@ def _remove_suffix(segment: Segment) -> None:
 def index_of_segment(segments: Sequence[Segment], offset: int) -> int:
     """Return the index of the segment that contains `offset`, or 0 if it precedes all segments."""
     return max(0, bisect_right(segments, offset, key=lambda segment: segment.base_offset) - 1)
-
-
-def check_end(segments: LogSegments, segment: Segment) -> Steps[None]:
-    """Raise `CorruptLogError` if records are lost between a segment and the next one."""
-    if segment in segments.all and (following := segments.after(segment)):
-        yield from segments.gaps.check_end(segment, following.base_offset)

@@ -13,7 +13,7 @@ from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.segments.indexing import load_timestamps
-from minikafka.server.log.segments.log_segments import LogSegments, check_end
+from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.topic import TopicSettings
 
@@ -118,7 +118,7 @@ def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Ste
             # The index may have been wrong because the segment has lost its newest records.
             if segment.indexes.is_rebuilt:
                 with suppress(CorruptLogError):  # The segment is now marked as damaged.
-                    yield from check_end(segments, segment)
+                    yield from segments.mark_if_end_is_lost(segment)
             if wall_ms - segment.indexes.largest.timestamp <= settings.retention_ms:
                 return
 

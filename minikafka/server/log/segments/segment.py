@@ -178,7 +178,7 @@ class Segment:
 
     def _require_file(self, position: int) -> None:
         if self.is_missing():
-            raise self.corrupt(NoBatchError(position, "the file is missing"))
+            raise self.mark_damaged(NoBatchError(position, "the file is missing"))
 
     def read_block(self, position: int, stop: int = -1) -> Steps[Block]:
         """Read the batch at `position` and some of the next that begin before the position `stop`.
@@ -191,7 +191,7 @@ class Segment:
         try:
             return decode_block(self.open_file().pread(size, position), position, stop, self.size)
         except NoBatchError as fault:
-            raise self.corrupt(fault) from fault
+            raise self.mark_damaged(fault) from fault
 
     def header_at(self, position: int) -> Steps[BatchHeader]:
         """Read the header of one batch. Raises `CorruptLogError` if it is invalid."""
@@ -205,15 +205,17 @@ class Segment:
         try:
             yield from walk_headers(self.open_file(), position, self.size if end < 0 else end)
         except NoBatchError as fault:
-            raise self.corrupt(fault) from fault
+            raise self.mark_damaged(fault) from fault
         except FileNotFoundError:
             self._require_file(position)
             raise
 
-    def corrupt(self, fault: NoBatchError) -> CorruptLogError:
-        """Return a `CorruptLogError` that reports invalid or missing data in this segment.
+    def mark_damaged(self, fault: NoBatchError) -> CorruptLogError:
+        """Mark the segment as damaged, and return an error for the caller to raise.
 
-        The first such error is also logged, and marks the segment as damaged.
+        The first mark is logged, and calls `on_damage`, which records it on disk and starts the
+        replica's repair. Every function that reads batches can end here, so a `CorruptLogError`
+        from a segment means that the damage has already been reported.
         """
         path = self.files.path(LOG_SUFFIX)
         if not self.damage:
@@ -225,7 +227,7 @@ class Segment:
         return DamagedSegmentError(path, fault.position, fault.reason)
 
     @contextmanager
-    def unreported(self) -> Iterator[None]:
+    def without_marking(self) -> Iterator[None]:
         """Let a `with` block look at a segment that is not in use yet, without marking it."""
         known, self.damage = self.damage, "unreported"
         try:

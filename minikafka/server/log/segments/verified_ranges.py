@@ -1,4 +1,4 @@
-"""Remembers which parts of a segment have passed the checks in `reading.integrity`."""
+"""Remembers which parts of a segment have passed the checks in `reading.batch_verifier`."""
 
 from bisect import bisect_left, bisect_right
 

@@ -323,7 +323,7 @@ class ReplicaFetcher:
             _claim_space(fetch_state.partition, batches)
             log, wall_ms = fetch_state.partition.log, self._context.wall_clock.now_ms()
             try:
-                log.append_replicated(batches, wall_ms, may_have_gaps=log.may_have_gaps)
+                log.append_replicated(batches, wall_ms, gaps_allowed=log.gaps.are_allowed)
             except OffsetGapError:
                 await allow_gaps(self._context, fetch_state.partition)
             except BatchAroundStartError as found:

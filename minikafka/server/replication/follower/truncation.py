@@ -85,7 +85,7 @@ async def _save_committed(
         if isinstance(error, OSError) and not is_shortage(error):
             raise
         outcome = f"they could not all be saved: {error}"
-    if log.may_have_gaps or "compact" in log.settings.cleanup_policy:
+    if log.gaps.are_expected(log.settings):
         outcome += "; nothing is lost if the leader has removed them by compaction"
     logger.error(
         "%s: leader %d lacks the committed records at offsets %d to %d, so this replica removes "

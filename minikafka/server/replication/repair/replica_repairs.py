@@ -289,8 +289,7 @@ class ReplicaRepairs:
         # The leader may have lost records in an unclean election. If it is Kafka, it also serves a
         # log with a missing segment as if that had been compacted.
         may_lack_records = future.log_end_offset < partition.high_watermark or (
-            future.may_have_gaps
-            and not (old.may_have_gaps or "compact" in old.settings.cleanup_policy)
+            future.gaps.are_allowed and not old.gaps.are_expected(old.settings)
         )
         high_watermark = min(partition.high_watermark, future.log_end_offset)
         log = replace_damaged_log(

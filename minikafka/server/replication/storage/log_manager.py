@@ -84,7 +84,7 @@ class LogManager:
         The metadata may change between the steps, so call `finish_loading` afterwards. Raises
         `LogDirectoryError`, `CorruptLogError`, or `OSError` if a directory cannot be scanned.
         """
-        compacted = {key for d in self.online_directories for key in d.checkpoints.with_gaps}
+        compacted = {key for d in self.online_directories for key in d.checkpoints.gaps_allowed}
         strays = self._scan(image)
         settings = {topic: configs.of(topic) for topic, _ in self._directories}
         for key, directory in self._directories.items():

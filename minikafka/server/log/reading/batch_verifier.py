@@ -96,7 +96,7 @@ class BatchVerifier:
                 )
             else:
                 continue
-            raise segment.corrupt(NoBatchError(at, reason))
+            raise segment.mark_damaged(NoBatchError(at, reason))
 
 
 def _check_crcs(segment: Segment, block: Block, required: int) -> Steps[int]:
@@ -108,7 +108,7 @@ def _check_crcs(segment: Segment, block: Block, required: int) -> Steps[int]:
         block = block._replace(data=segment.open_file().pread(size, block.start))
     end = next((at for at, _, batch in block.batches() if not has_valid_crc(batch)), block.end)
     if end == required:
-        raise segment.corrupt(NoBatchError(end, WRONG_CRC))
+        raise segment.mark_damaged(NoBatchError(end, WRONG_CRC))
     for at, header in block.headers:
         if not header.record_count:
             note_if_empty_marker(segment, at, header)
@@ -128,5 +128,5 @@ def verify_if_read_again(segment: Segment, position: int, size: int) -> Steps[No
     if is_repeated and position != segment.verified.last_rechecked:
         yield from segment.warm(position, size)
         if not has_valid_crc(segment.open_file().pread(size, position)):
-            raise segment.corrupt(NoBatchError(position, WRONG_CRC))
+            raise segment.mark_damaged(NoBatchError(position, WRONG_CRC))
         segment.verified.last_rechecked = position

@@ -15,10 +15,10 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
-from minikafka.server.log.segments.damage_scan import WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.discovery import offsets_of
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.inventory import find_listed, has_inventory
+from minikafka.server.log.segments.scan_past_damage import WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.segment import Segment
 
 
@@ -107,10 +107,10 @@ def has_batch_before(segment: Segment, offset: int) -> Steps[bool]:
     if offset <= segment.base_offset:
         return True
     try:
-        _, size, _, last_offset = yield from find_offset(segment, offset - 1)
+        batch = yield from find_offset(segment, offset - 1)
     except CorruptLogError:
         return False
-    return bool(size) and last_offset == offset - 1
+    return bool(batch.size) and batch.last_offset == offset - 1
 
 
 def is_cut_short(segment: Segment, offsets: range) -> Steps[bool]:
