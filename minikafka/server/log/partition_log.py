@@ -206,12 +206,14 @@ class PartitionLog:
             log.truncate_fully_and_start_at(log_start_offset)
         log.log_start_offset = max(log_start_offset, log.log_start_offset)
         log.leader_epochs.truncate_from_start(log.log_start_offset)
+        log._check_invariants()
         return log
 
     def reopen_at(
         self, path: str, producers: ProducerStates, settings: TopicSettings, wall_ms: int
     ) -> "PartitionLog":
         """Return an open log for this cleanly closed one, whose directory was renamed to `path`."""
+        assert self._unflushed.is_closed, "two open logs must not share their files"
         loaded = load_moved(self._disk, path, self.leader_epochs, producers, self.log_end_offset)
         segments = LogSegments(
             self._disk,
@@ -227,7 +229,20 @@ class PartitionLog:
         log.log_start_offset = self.log_start_offset
         # Closing may have left out the snapshot.
         log.snapshotter.batch_count = self.snapshotter.batch_count
+        log._check_invariants()
         return log
+
+    def _check_invariants(self) -> None:
+        """Assert that the offsets agree with the segments and the leader epochs.
+
+        This runs after opening, rolling, truncating and deleting, but not for each batch.
+        """
+        start, end = self.log_start_offset, self.log_end_offset
+        assert self.first_stored_offset <= start, "the log must not start before its first segment"
+        assert start <= end, "the log must not start after its end"
+        assert self.sealed_end_offset <= end, "the log must not end before its active segment"
+        assert self.recovery_point <= end, "the recovery point must not exceed the log end"
+        assert self.leader_epochs.latest_start <= end, "no epoch may start beyond the log end"
 
     @property
     def settings(self) -> TopicSettings:
@@ -481,6 +496,7 @@ class PartitionLog:
         # A follower may have skipped offsets that the leader has compacted away. The log must not
         # end before its active segment, even if the batch that caused the roll is refused.
         self.log_end_offset = base_offset
+        self._check_invariants()
         sealed.forget_indexes()
         unflushed.add(segments.active.files.path(LOG_SUFFIX))
         self._request_flush()
@@ -558,6 +574,7 @@ class PartitionLog:
         pending = self.segments.pending
         pending.finish()
         yield pending
+        self._check_invariants()
         with tolerating_shortage():
             pending.finish()
             # This needs space, but it can wait for the next batch, because recovery ignores the
@@ -681,7 +698,7 @@ class PartitionLog:
         with self._change() as pending:
             end_offset = self.log_end_offset = segments.truncate(offset)
             self.log_start_offset = min(self.log_start_offset, end_offset)
-            self.recovery_point = min(self.recovery_point, recovery_point)
+            self.recovery_point = min(self.recovery_point, recovery_point, end_offset)
             self.leader_epochs.truncate_from_end(end_offset)
             self._snapshots.cancel_above(end_offset)
             self.producers.replace_with(producers)

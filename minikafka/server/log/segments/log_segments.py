@@ -118,6 +118,7 @@ class LogSegments:
         """
         self.all = segments
         self.base_offsets = [segment.base_offset for segment in segments]
+        assert self.base_offsets == sorted(self.base_offsets), "segments must be in offset order"
         self.active = segments[-1]
         for segment in segments:
             segment.on_damage = self._on_damage
@@ -265,6 +266,7 @@ class LogSegments:
 
     def add(self, base_offset: int) -> None:
         """Create a new active segment at `base_offset`."""
+        assert not self.pending.queue, "an unfinished deletion could remove the new file"
         segment = Segment(self._disk, self._directory, base_offset, 0, self.wall_ms)
         self._inventory.record(self.base_offsets[0], len(self.all) + 1)
         self._create_file(segment)
@@ -282,6 +284,7 @@ class LogSegments:
         offset is that batch's base offset.
         """
         count = bisect_right(self.base_offsets, offset)
+        assert count, "a truncation must keep the first segment"
         kept, dropped = self.all[:count], self.all[count:]
         last = kept[-1]
         run_to_completion(load_indexes(last))
@@ -312,6 +315,7 @@ class LogSegments:
 
     def delete_oldest(self, count: int) -> None:
         """Delete the `count` oldest segments, which must not include the active segment."""
+        assert count < len(self.all), "the active segment is never deleted"
         dropped, kept = self.all[:count], self.all[count:]
         self.pending.add(self.record_inventory)
         self._delete(dropped)

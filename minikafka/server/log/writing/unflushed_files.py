@@ -87,6 +87,7 @@ class UnflushedFiles:
         Return whether the log is now durable up to the end offset that it had at the call. That is
         unknown if the log was truncated in the meantime.
         """
+        assert self.lock.locked(), "flushes of one log must not overlap"
         self.require_no_failure()
         segments = self._segments
         segments.pending.finish()
