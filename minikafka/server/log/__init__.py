@@ -13,18 +13,28 @@
                         leader-epoch-checkpoint          the start offset of each leader epoch
                         partition.metadata               the topic id
 
-Start at `partition_log`. Each group below imports only later groups, and the members of a group do
-not import each other. import-linter enforces this order.
+Start at `PartitionLog` in `partition_log`. The broker uses a log through its methods, and only they
+change the log's offsets.
+
+- `append` writes a batch to the last segment, and then updates that segment's indexes, the log end
+  offset and the producer state. It first calls `roll` if the batch would make the segment too large
+  or too old, or if the index is full.
+- `read` finds a batch through the sparse offset index, and returns a byte range of the file.
+- `open` after a crash checks the batches that may not have been flushed, and truncates the log at
+  the first one that is torn (`recovery.crash_recovery`).
+
+Each group below imports only later groups, and the members of a group do not import each other.
+import-linter enforces this order.
 
     directories/    a log directory with its lock and checkpoints, and copies that replace a log
     compaction/     removes superseded records
-    repair          replaces the corrupt or missing data of an offline log
+    damage/         the background check, and the repair of an offline log
 
     jobs            says what happens when compaction, retention, truncation and a move meet
 
     partition_log   the log of one partition, which keeps the following parts consistent
 
-    writing/        appends, flushes and takes snapshots
+    writing/        flushes files and takes snapshots
     reading/        finds and verifies batches, timestamps and aborted transactions
     recovery/       opens a log, truncates a torn tail, and notices lost records
 
@@ -34,12 +44,15 @@ not import each other. import-linter enforces this order.
 
     formats/        the names and the encodings of the files
     leader_epochs   the start offset of each leader epoch
-    log_state       the offsets that a log shares with its parts
+    log_state       a log's offsets, as its parts and its directory see them
 
     errors          the exceptions, and which disk errors are only shortages
 
 Writes go to the page cache at once, reads pause for cold data, and fsync runs in a thread. A
 disk failure raises `OSError`, and the caller then takes the directory offline, unless it is only a
-lack of space or file descriptors (see `pending_operations`). Corrupt or missing records raise
-`CorruptLogError` and mark their segment as damaged. The broker then replaces the log (ADR 79).
+lack of space or file descriptors (see `pending_operations`).
+
+Damage to flushed data is a separate subject, which a first reading can skip (ADR 79). Opening a log
+notices it in `recovery.loss_detection`, and reads do so in `reading.batch_verifier` and
+`segments.gaps`. They all call `Segment.mark_damaged`, and the broker then replaces the log.
 """

@@ -396,6 +396,7 @@ class PartitionLog:
                 segments.recent_positions.clear()  # Only the general read handles empty batches.
 
     def _batch_written(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
+        """Update the indexes, the log end offset and the producer state after a batch's write."""
         segments = self.segments
         segment, recent = segments.active, segments.recent_positions
         if len(recent) >= _RECENT_BATCHES:
