@@ -23,11 +23,12 @@ from minikafka.runtime.slices import Steps
 
 ENTRY_BYTES = 24
 """The memory used by one key of a full map, including its share of the bucket's overhead."""
+_SHARD_ENTRY_BYTES = 160 + ENTRY_BYTES
+"""The memory used by a long key in a shard, with room for its packed copy."""
 
 _KEYS_PER_BUCKET = 48
 _DIGEST = Struct("<I14s")  # The first part selects the bucket, and the second part is stored.
 _ENTRY = Struct("<14sq")
-
 
 NO_OFFSET = -1
 
