@@ -37,7 +37,7 @@ async def every_crash(
                         moment=moment,
                         every_append=every_append,
                     )
-            except (Broken, KafkaError, OSError) as broken:
+            except (AssertionError, KafkaError, OSError) as broken:
                 raise Broken(f"{broken} ({case})") from broken
             if held is None:
                 return cases, checks
