@@ -101,6 +101,20 @@ def test_a_log_is_read_from_the_bytes_on_the_disk() -> None:
     assert list(reader.below(4)) == [other]
 
 
+@pytest.mark.parametrize("is_destroyed", [False, True])
+def test_a_destroyed_batch_is_not_read_once_a_later_segment_has_its_offsets(is_destroyed) -> None:
+    disk = SimDisk(0)
+    mount = disk.mount()
+    mount.mkdir("/log")
+    flushed, unflushed, other = batch(0, b"a"), batch(1, b"b"), batch(1, b"c", epoch=1)
+    mount.open(path := "/log/00000000000000000000.log").append([flushed.data, unflushed.data])
+    mount.open("/log/00000000000000000001.log").append([other.data])
+    disk.flip(path, 30)
+    if is_destroyed:
+        disk.flip(path, len(flushed.data) + 30)
+    assert list(LogReader(disk, "/log").below(2)) == [flushed, other if is_destroyed else unflushed]
+
+
 def test_only_batches_at_risk_may_be_overwritten() -> None:
     log = CommittedLog()
     for offset in range(3):

@@ -59,12 +59,25 @@ class LogReader:
             position = self._position if node is self._file else 0
             for batch in _batches(node, position):
                 position += len(batch.data)
+                if node.originals and self._is_given_up(base, node, position, batch):
+                    continue
                 if batch.header.next_offset > limit:
                     return None
                 if batch.header.next_offset > self.next_offset:
                     self._base, self._file, self._position = base, node, position
                     return batch
         return None
+
+    def _is_given_up(self, base: int, node: FileNode, end_position: int, batch: Batch) -> bool:
+        """Return whether a fault has destroyed a batch, and a later segment has taken its offsets.
+
+        Recovery does this with an unflushed batch that follows damage to flushed ones.
+        """
+        is_intact = node.data.endswith(batch.data, 0, end_position)
+        return not is_intact and any(
+            base < later < batch.header.next_offset
+            for later, _ in segments(self._disk, self.directory)
+        )
 
     def _segments(self) -> Iterator[tuple[int, FileNode]]:
         """Yield (base offset, file) for the log segments in which to search for the next unread
