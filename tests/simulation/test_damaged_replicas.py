@@ -6,10 +6,12 @@ import itertools
 import pytest
 from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
+from minikafka.records.varint import varint
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.replication.repair.damaged_replica import RepairState
+from minikafka.sim.combined.file_actions import write_files
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
-from minikafka_client import Admin, Consumer, CorruptData, ResourceType, TopicPartition
+from minikafka_client import Admin, Consumer, CorruptData, Producer, ResourceType, TopicPartition
 
 EARLY_CHECK = {"log.initial.task.delay.ms": "6000"}
 """The only round of the background check begins soon after a scenario has damaged its files."""
@@ -109,6 +111,32 @@ def test_repair_makes_the_leader_notice_damage_in_data_that_it_wrote_itself(capl
 
     run(scenario, NO_CHECK, {"internal.segment.bytes": "1000000"})
     assert "storage repair" not in caplog.text
+
+
+def test_deleted_key_is_compacted_away_again_after_older_segments_are_restored():
+    async def scenario(world, _, follower, __):
+        node = world.nodes[follower]
+        stored_value = varint(len(VALUES[0])) + VALUES[0]
+
+        def has_deleted_value():
+            return stored_value in node.disk.mount().read_bytes(world.segment(follower, 0))
+
+        active = world.segment(follower, -1).removesuffix("log")
+        backup = node.copy_files("/data/t-0")
+        async with Producer(world.cluster.bootstrap) as producer:
+            await producer.send("t", None, key=VALUES[0][:2])
+        await world.write(VALUES[30:])
+        await world.until(lambda: not has_deleted_value())
+        await asyncio.sleep(3)
+        await world.stop(follower)
+        write_files(node, {path: backup[path] for path in backup if not path.startswith(active)})
+        assert has_deleted_value()
+        await world.start(follower)
+        await world.until(lambda: not has_deleted_value())
+        assert not world.replicas(follower).repairs.repaired_count
+
+    configs = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01"}
+    run(scenario, NO_CHECK | {"log.cleaner.backoff.ms": "500"}, configs)
 
 
 def remove_files(world, node_id, path):

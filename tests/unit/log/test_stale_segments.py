@@ -158,3 +158,24 @@ async def test_older_backup_over_newer_files_leaves_a_hole_that_is_not_skipped()
         node.disk.replace(path, data)
     node.start()
     assert [node.can_read(offset) for offset in range(5)] == [True, True, False, False, True]
+
+
+RESTORES = {
+    "nothing": lambda node: None,
+    "an older inventory": lambda node: node.disk.open("/d/t-0/.segments-0-3").close(),
+    "a shorter log": lambda node: node.rewrite(segment(12), lambda data: data[:SIZE]),
+}
+
+
+@pytest.mark.parametrize("is_only_copy", [False, True])
+@pytest.mark.parametrize("restored", RESTORES)
+async def test_compaction_starts_over_if_the_segments_may_be_older(restored, is_only_copy):
+    node = await four_segments()
+    node.start()
+    await node.directory.checkpoints.record_compaction(node.log, 8)
+    await node.stop(clean=True)
+    RESTORES[restored](node)
+    for _ in range(2):  # The first start removes the evidence.
+        node.start(is_only_copy=is_only_copy)
+        assert node.directory.checkpoints.first_dirty(node.log) == (restored == "nothing") * 8
+        await node.stop(clean=False)

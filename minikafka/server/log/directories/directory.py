@@ -45,10 +45,12 @@ from minikafka.server.log.formats.checkpoints import (
     decode_clean_shutdown,
     encode_clean_shutdown,
 )
-from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX
+from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
+from minikafka.server.log.segments.discovery import offsets_of
+from minikafka.server.log.segments.inventory import has_unlisted_segments
 from minikafka.server.log.segments.log_segments import grace_period
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.topic import TopicSettings
@@ -248,6 +250,8 @@ class LogDirectory:
             epochs = read_leader_epochs(self.disk, self.log_path(topic, partition))
             for _, start_offset in epochs.entries()[:1] if epochs else ():
                 saved = saved._replace(log_start_offset=min(start_offset, saved.recovery_point))
+        if saved.first_dirty and _has_regained_segments(self.disk, self.log_path(topic, partition)):
+            self.checkpoints.restart_compaction(key)  # Loading corrects the inventory.
         log = yield from PartitionLog.open_in_steps(
             self.disk,
             self.log_path(topic, partition),
@@ -507,3 +511,9 @@ class LogDirectory:
                 await self.disk.replace_atomically(marker, encode_clean_shutdown(broker_epoch))
         finally:
             self._lock.release()
+
+
+def _has_regained_segments(disk: Disk, path: str) -> bool:
+    """Return whether a log has more segments than it lists, as after a backup was copied in."""
+    names = disk.listdir(path) if disk.exists(path) else []
+    return has_unlisted_segments(names, len(offsets_of(names, LOG_SUFFIX)))

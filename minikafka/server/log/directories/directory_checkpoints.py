@@ -131,6 +131,7 @@ class DirectoryCheckpoints:
         compacted.
         """
         key = log.topic, log.partition
+        flushed_end = self.offsets_of(key).recovery_point
         if (committed := self.high_watermarks.get(key, 0)) > log.log_end_offset:
             _LOG.warning(
                 "%s: the log ends at offset %d, but records up to offset %d were committed",
@@ -147,7 +148,19 @@ class DirectoryCheckpoints:
         if self._cleaner.exceeds(key, log.segments.active.base_offset):
             self._cleaner.lower(key, 0)
             self._cleaner.write_now()
+        if _may_have_lost_end(log, flushed_end):
+            self.restart_compaction(key)
         log.gaps.are_allowed = key in self._cleaner.durable
+
+    def restart_compaction(self, key: TopicPartition) -> None:
+        """Count a whole log as dirty, because its segments may be older than these files.
+
+        Compaction would otherwise skip records, so deleted keys could outlive their tombstones.
+        """
+        if self._cleaner.exceeds(key, 0):
+            self._cleaner.lower(key, 0)
+            with tolerating_shortage():  # The log must open, and a later write catches up.
+                self._cleaner.write_now()
 
     def assume_gaps(self, key: TopicPartition) -> None:
         """Accept gaps in a log that is about to be loaded or compacted. This writes no file."""
@@ -279,3 +292,9 @@ class DirectoryCheckpoints:
         """Write the given and the noted high watermarks. Kafka does this every 5 seconds."""
         self.note_high_watermarks(offsets)
         await self._high_watermarks.write()
+
+
+def _may_have_lost_end(log: PartitionLog, flushed_end: int) -> bool:
+    """Return whether loading may have added a segment because the files ended too early."""
+    is_marked = any(segment.damage for segment in log.segments.all[-2:])
+    return is_marked or any(lost.stop >= flushed_end for lost in log.lost_offsets)
