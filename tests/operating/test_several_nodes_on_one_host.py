@@ -57,7 +57,7 @@ def under_load(bootstrap):
     def write():
         with connect(Producer, bootstrap) as producer:
             for number in count():
-                producer.send("load", b"%d" % number, partition=number % 18).result()
+                producer.send("load", b"%d" % number, partition=number % 18)
                 written.append(number)
                 if is_done.wait(0.1):
                     return
