@@ -21,6 +21,8 @@ from minikafka_client import TopicPartition
 
 _CANDIDATES: Final = 6
 """How many of a broker's replicas are compared before one of them is moved."""
+_LONG_QUEUE: Final = 500
+"""From this many replicas on, their random order varies the followers, so two candidates do."""
 
 
 class PartitionPlacement(NamedTuple):
@@ -291,7 +293,8 @@ class _Layout:
         if skipped is None:
             return None
         held.rotate(-skipped)
-        chosen = min(filter(can_move, islice(held, _CANDIDATES)), key=cost)
+        candidates = islice(held, _CANDIDATES if len(held) < _LONG_QUEUE else 2)
+        chosen = min(filter(can_move, candidates), key=cost)
         held.remove(chosen)
         if held and needs_copy(held[0]):
             held.rotate(-1)  # Otherwise the poor candidates would collect at the front.
