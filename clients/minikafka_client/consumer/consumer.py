@@ -75,7 +75,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             each partition's first offset not to read, and other partitions are not read. A
             `datetime` ends each partition before its first record from that time on. The read waits
             for paused partitions, and for an offset or a time that lies in the future. A group
-            member ends when it has read its own partitions and no rebalance is under way.
+            member ends when it has read its own partitions and all others have settled owners.
         on_out_of_range: What to do if the log does not contain the position. `"earliest"` and
             `"latest"` jump to that end of the log, and `"error"` raises OffsetOutOfRange. Defaults
             to the value of `start`, or to `"error"` if that is `"none"`.
