@@ -2,7 +2,13 @@
 
 import pytest
 
-from minikafka.records.batch import HEADER_BYTES, encode_batch, read_header
+from minikafka.records.batch import (
+    ATTRIBUTES_AT,
+    CONTROL_BIT,
+    HEADER_BYTES,
+    encode_batch,
+    read_header,
+)
 from minikafka.records.builder import build_batch
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.runtime.disk import FileRegion
@@ -17,7 +23,10 @@ ABORTED_PRODUCER = 7
 
 
 class MemoryFile(bytes):
+    read_count = 0
+
     def pread(self, size, position):
+        self.read_count += 1
         return self[position : position + size]
 
 
@@ -92,3 +101,23 @@ def test_record_limit_skips_a_whole_gap_at_once_and_no_record():
 )
 def test_gaps_of_a_batch_that_is_not_decoded_are_left_to_the_client(batch):
     assert acquire(SharePartition(2_500, 2_500), batch) == [(2_500, 2_999, 1)]
+
+
+@pytest.mark.parametrize(
+    ("position", "value"),
+    [(ATTRIBUTES_AT + 1, CONTROL_BIT), (HEADER_BYTES - 1, 0)],
+    ids=["control bit", "record count"],
+)
+def test_records_behind_a_damaged_header_are_not_archived(position, value):
+    batch = bytearray(records(0, 2))
+    batch[position] = value
+    assert acquire(SharePartition(0, 0), batch) == [(0, 1, 1)]
+
+
+def test_batch_with_many_released_ranges_is_read_once():
+    released = [(offset, offset, 2 * (offset % 2), 1) for offset in range(40)]
+    file = MemoryFile(compacted(0, 40, 50))
+    batches = LogBatches(FileRegion(file, 0, len(file), 0), ())
+    demand, file.read_count = AcquireRequest("m", 20, 20, is_record_limit=True), 0
+    acquired = SharePartition(0, 0, released).acquire(demand, batches, CONFIG, 0)
+    assert (len(acquired), file.read_count) == (20, 1)

@@ -46,6 +46,7 @@ class LogBatches:
         "_headers",
         "_last_offsets",
         "_positions",
+        "_record_offsets",
         "_region",
         "first_offset",
     )
@@ -63,6 +64,8 @@ class LogBatches:
         self._last_offsets: list[int] = []
         self._positions = [0]
         """The start position of each batch, followed by the end position of the last batch."""
+        self._record_offsets: dict[int, list[int] | None] = {}
+        """The offsets in each decoded batch, because one batch can span many available ranges."""
         if not self._read_header():
             raise KafkaError(ErrorCode.CORRUPT_MESSAGE)
         self.first_offset = self._headers[0].base_offset
@@ -103,17 +106,8 @@ class LogBatches:
         """
         offset, last_offsets = first_offset, self._last_offsets
         for index in range(bisect_left(last_offsets, offset), len(last_offsets)):
-            header = self._headers[index]
-            if header.record_count and not header.is_control and not self._is_aborted(header):
-                offset = max(offset, header.base_offset)
-                overlap = min(last_offset, header.last_offset) - offset + 1
-                removed = header.last_offset - header.base_offset + 1 - header.record_count
-                if 0 < overlap <= removed:
-                    offset = self._next_in_batch(index, offset)
-                if offset <= header.last_offset:
-                    break
-            offset = header.last_offset + 1
-            if offset > last_offset:
+            offset = self._next_in_batch(index, offset, last_offset)
+            if offset <= last_offsets[index] or offset > last_offset:
                 break
         return offset
 
@@ -130,24 +124,46 @@ class LogBatches:
         ends = self._aborted.get(header.producer_id, ())
         return header.is_transactional and bisect_right(ends, header.base_offset) % 2 == 1
 
-    def _next_in_batch(self, index: int, offset: int) -> int:
-        """Return the offset of a batch's first record from `offset` on, or the end of the batch.
+    def _next_in_batch(self, index: int, offset: int, last_offset: int) -> int:
+        """Return the lowest offset from `offset` on at which a batch may hold a deliverable record,
+        or else the offset after the batch.
 
-        Return `offset` itself if the batch is too large or cannot be decoded. The client then
-        reports the gap or the damage.
+        If the batch is too large or is damaged, the client reports the gap or the damage.
         """
+        header = self._headers[index]
+        if self._is_aborted(header):
+            return header.next_offset
+        if header.is_control or not header.record_count:
+            # Damage can hide records this way, and reads do not verify newly written batches.
+            return offset if self._read_intact(index) is None else header.next_offset
+        offset = max(offset, header.base_offset)
+        overlap = min(last_offset, header.last_offset) - offset + 1
+        removed = header.next_offset - header.base_offset - header.record_count
+        if not 0 < overlap <= removed:
+            return offset
+        if index not in self._record_offsets:
+            self._record_offsets[index] = self._decode_offsets(index)
+        if (offsets := self._record_offsets[index]) is None:
+            return offset
+        at = bisect_left(offsets, offset)
+        return offsets[at] if at < len(offsets) else header.next_offset
+
+    def _decode_offsets(self, index: int) -> list[int] | None:
+        """Return the offsets of a batch's records, or None if it is too large or is damaged."""
+        if (batch := self._read_intact(index)) is None:
+            return None
+        try:
+            return sorted(each.offset for each in decode_batch(batch, _DECODING_LIMITS))
+        except (CorruptRecordError, MissingExtraError):
+            return None
+
+    def _read_intact(self, index: int) -> bytes | None:
+        """Return a batch if it is small enough to decode and has a valid CRC."""
         header, limits = self._headers[index], _DECODING_LIMITS
         if header.size_bytes > limits.bytes or header.record_count > limits.records:
-            return offset
+            return None
         batch = self._region.read(self._positions[index], header.size_bytes)
-        if not has_valid_crc(batch):
-            return offset
-        try:
-            records = decode_batch(batch, limits)
-        except (CorruptRecordError, MissingExtraError):
-            return offset
-        following = (each.offset for each in records if each.offset >= offset)
-        return next(following, header.last_offset + 1)
+        return batch if len(batch) == header.size_bytes and has_valid_crc(batch) else None
 
     def _between(self, first_offset: int, last_offset: int) -> list[BatchHeader]:
         begin = bisect_left(self._last_offsets, first_offset)
