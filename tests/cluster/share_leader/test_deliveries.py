@@ -10,7 +10,7 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import read_share_group_state as read
 from minikafka.protocol.messages.share_fetch import ForgottenTopic
-from minikafka_client import NewTopic, Producer
+from minikafka_client import LATEST, NewTopic, Producer
 
 RECORD_LIMIT = {"share_acquire_mode": 1}
 
@@ -98,10 +98,13 @@ async def test_read_committed_group_gets_no_aborted_records(queue, world):
             await producer.begin_transaction()
             await producer.send_many(world.name, [b"a", b"b"], partition=0)
             await end()
-    worker, offsets = await queue.worker(), []
-    while 5 not in offsets:
-        offsets += [n for first, last, _ in await worker.take() for n in range(first, last + 1)]
-    assert offsets == [2, 3, 4, 5]  # Offsets 2 and 5 are transaction markers.
+    # The commit returns before its marker is written, and a marker that came alone is archived.
+    await eventually(
+        lambda: world.admin.list_offsets({world.first: LATEST}),
+        lambda found: found[world.first].offset == 6,
+    )
+    worker = await queue.worker()
+    assert await worker.take() == [(2, 5, 1)]  # Offsets 2 and 5 are transaction markers.
     assert await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])) == ErrorCode.NONE
     assert await queue.finished() == 6
 
