@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
+from itertools import pairwise
 from random import Random
 from typing import Any
 
@@ -272,14 +273,6 @@ class PartitionLog:
     def unsealed_bytes(self) -> int:
         """The size of the active segment."""
         return self.segments.active.size
-
-    @property
-    def damage(self) -> str:
-        """The path and the fault of the first damaged segment that is not deleted, or ""."""
-        for segment in self.segments.from_offset(self.log_start_offset):
-            if segment.damage:
-                return f"{segment.files.path(LOG_SUFFIX)}: {segment.damage}"
-        return ""
 
     # -- appending --------------------------------------------------------------------------------
 
@@ -598,12 +591,6 @@ class PartitionLog:
             with self._change():
                 self._start_at(offset)
 
-    def skip_lost_start(self, lost: range) -> None:
-        """Report that the partition's only replica has lost its oldest offsets, and skip them."""
-        self.advance_log_start(lost.stop)
-        self.lost_offsets = [*self.lost_offsets, lost]
-        report_lost_start(self._disk, self.directory, lost)
-
     def _start_at(self, offset: int) -> None:
         if offset > self.log_start_offset:
             self.log_start_offset = offset
@@ -912,3 +899,35 @@ class PartitionLog:
         -1).
         """
         return self.leader_epochs.end_offset(epoch, self.log_end_offset)
+
+    # -- damage -----------------------------------------------------------------------------------
+
+    @property
+    def damage(self) -> str:
+        """The path and the fault of the first damaged segment that is not deleted, or ""."""
+        for segment in self.segments.from_offset(self.log_start_offset):
+            if segment.damage:
+                return f"{segment.files.path(LOG_SUFFIX)}: {segment.damage}"
+        return ""
+
+    def offset_after_missing_start(self) -> int | None:
+        """Return the offset that follows the oldest segments, if they are empty and damaged."""
+        first, *later = self.segments.from_offset(self.log_start_offset)
+        if first.size or not first.damage or not later:
+            return None
+        return next((each for each in later if each.size), later[-1]).base_offset
+
+    def find_removed_start(self) -> range:
+        """Return the log's first offsets, as far as the files of their sealed segments are gone."""
+        start, lost = self.log_start_offset, range(0)
+        for segment, following in pairwise(self.segments.from_offset(start)):
+            if not segment.is_missing():
+                break
+            lost = range(start, following.base_offset)
+        return lost
+
+    def skip_lost_start(self, lost: range) -> None:
+        """Report that the partition's only replica has lost its oldest offsets, and skip them."""
+        self.advance_log_start(lost.stop)
+        self.lost_offsets = [*self.lost_offsets, lost]
+        report_lost_start(self._disk, self.directory, lost)

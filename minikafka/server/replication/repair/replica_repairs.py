@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING, Protocol
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.entropy import random_uuid
-from minikafka.server.log.damage.missing_start import find_removed_start
 from minikafka.server.log.directories.future_log import create_future_log, replace_damaged_log
 from minikafka.server.log.errors import is_shortage
 from minikafka.server.replication.loop_time import loop_time_ms
@@ -66,7 +65,7 @@ def _lost_start_of_only_copy(partition: Partition) -> range:
     """Return the offsets to skip, because their files were deleted and no replica has them."""
     if partition.retired or len(partition.replicas) > 1:
         return range(0)
-    lost = find_removed_start(partition.log)
+    lost = partition.log.find_removed_start()
     return lost if lost.stop <= partition.high_watermark else range(0)
 
 
