@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 from simulation.mutant import Mutant, Plant
+from simulation.quorum_scripts import depend_on_a_truncated_log, simulate
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.slices import run_to_completion
@@ -27,6 +28,7 @@ from minikafka.server.coordinators.runtime.coordinator_context import Coordinato
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
 from minikafka.server.raft_core.follower import Follower as RaftFollower
 from minikafka.server.raft_core.leader import Leader as RaftLeader
 from minikafka.server.raft_core.leader_state import LeaderState, majority_offset
@@ -34,12 +36,14 @@ from minikafka.server.raft_core.states import ProspectiveState, UnattachedState
 from minikafka.server.raft_core.vote_handler import VoteHandler
 from minikafka.server.raft_core.voters import VoterSet
 from minikafka.server.raft_runtime.log import RaftLog
+from minikafka.server.raft_runtime.replay import MetadataReplay
 from minikafka.server.replication import reading
 from minikafka.server.replication.follower import fetcher, truncation
 from minikafka.server.replication.leader import isr, isr_manager
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.client_history import GROUPS
 from minikafka.sim.cluster.metadata_changes import LEAVES_THE_ELR
+from minikafka.sim.cluster.metadata_checker import DURABLE, STANDBY_IS_COMMITTED, VOTES_ON_DISK
 from minikafka.sim.cluster.parameters import FAULTS
 from minikafka.sim.cluster.scenario import run_cluster
 
@@ -83,6 +87,37 @@ def acknowledge_metadata_before_the_fsync(patch: pytest.MonkeyPatch) -> None:
         return self.log.log_end_offset
 
     patch.setattr(RaftLog, "flush", flush)
+
+
+def vote_before_the_fsync(patch: pytest.MonkeyPatch) -> None:
+    """Make a voter leave its epoch and its vote in the page cache."""
+
+    def write(self: RaftLog, state: ElectionState, version: int, voters: VoterSet) -> None:
+        self.disk.replace(f"{self.directory}/{FILE_NAME}", state.encode(version, voters))
+
+    patch.setattr(RaftLog, "write_election_state", write)
+
+
+def trust_flushes_across_a_truncation(patch: pytest.MonkeyPatch) -> None:
+    """Make a log keep trusting the flushes that began before it was truncated."""
+    truncate_to = PartitionLog.truncate_to
+
+    def truncate(self: PartitionLog, *args: Any, **named: Any) -> None:
+        truncations, recovery_point = self.segments.truncation_count, self.recovery_point
+        truncate_to(self, *args, **named)
+        self.segments.truncation_count, self.recovery_point = truncations, recovery_point
+
+    patch.setattr(PartitionLog, "truncate_to", truncate)
+
+
+def keep_truncated_batches_pending(patch: pytest.MonkeyPatch) -> None:
+    """Make a node keep truncated metadata batches in the queue of those that it will apply."""
+    patch.setattr(MetadataReplay, "truncate", lambda self, end_offset: None)
+
+
+def keep_uncommitted_decisions(patch: pytest.MonkeyPatch) -> None:
+    """Make a deposed controller keep the state that it has not committed."""
+    patch.setattr(MetadataReplay, "deposed", lambda self: setattr(self, "_is_leading", False))
 
 
 def never_truncate_metadata(patch: pytest.MonkeyPatch) -> None:
@@ -307,7 +342,24 @@ MUTANTS: dict[str, Mutant] = {
     "vote twice": mutant(vote_twice),
     "vote for anybody": mutant(vote_for_anybody),
     "half is a majority": mutant(half_is_a_majority),
-    "metadata acknowledged before the fsync": mutant(acknowledge_metadata_before_the_fsync),
+    "metadata acknowledged before the fsync": mutant(
+        acknowledge_metadata_before_the_fsync, DURABLE
+    ),
+    "vote sent before the fsync": mutant(vote_before_the_fsync, VOTES_ON_DISK),
+    "flush trusted across a truncation": Mutant(
+        trust_flushes_across_a_truncation,
+        partial(simulate, depend_on_a_truncated_log),
+        (DURABLE, "flush metadata quorum failed: AssertionError"),
+    ),
+    "truncated metadata stays pending": mutant(
+        keep_truncated_batches_pending,
+        "end offsets must not decrease",
+        faults=("isolate",),
+        light=True,
+    ),
+    "deposed controller keeps its decisions": mutant(
+        keep_uncommitted_decisions, STANDBY_IS_COMMITTED, faults=("isolate",), light=True
+    ),
     "metadata log never truncated": mutant(
         never_truncate_metadata, faults=("isolate",), light=True
     ),

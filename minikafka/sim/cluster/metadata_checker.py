@@ -1,7 +1,8 @@
 """Checks the safety of the metadata log.
 
-Each epoch has one leader. Committed records are the same on all nodes, never change, and are
-durable on a majority of the voters.
+Each epoch has one leader, whose votes are on disk. Committed records are the same on all nodes,
+never change, and are durable on a majority of the voters. A standby controller has only committed
+state.
 
 When a node advances its high watermark, the checker reads the newly committed records from that
 node's disk and compares them with those of the first node that committed them. The checker also
@@ -10,7 +11,8 @@ replays the records into a metadata image that the other checkers use.
 
 import sys
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -23,13 +25,17 @@ from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.loader import MetadataLoader
 from minikafka.server.raft_core.control_records import decode_control_record, voter_set_of
+from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
 from minikafka.server.raft_core.snapshots import parse_snapshot_name
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import Batch, LogReader, holds
-from minikafka.sim.inode import DirectoryNode
+from minikafka.sim.inode import DirectoryNode, FileNode
 from minikafka.sim.node import LOG_DIR, BrokerNode
 
 DIRECTORY: Final = f"{LOG_DIR}/__cluster_metadata-0"
+VOTES_ON_DISK: Final = "the votes for a quorum leader are on disk"
+STANDBY_IS_COMMITTED: Final = "a standby controller has only committed state"
+DURABLE: Final = "committed metadata is durable"
 
 OnReplayed = Callable[[MetadataImage, MetadataDelta], None]
 
@@ -84,6 +90,30 @@ class MetadataChecker:
         self._findings.require(
             log_end_offset >= end, "the quorum leader has all committed records", message
         )
+
+    def activated(self, node_id: int, epoch: int, voters: Collection[int]) -> None:
+        """Require that no power loss could let a majority vote again in a new leader's epoch."""
+        safe = [voter for voter in voters if self._durable_epoch(voter) >= epoch]
+        message = f"node {node_id} leads epoch {epoch}, which is durable only on nodes {safe}"
+        self._findings.require(2 * len(safe) > len(voters), VOTES_ON_DISK, message)
+
+    def applied(self, node_id: int, image: MetadataImage) -> None:
+        """Require that a node that has applied all committed records has the committed configs."""
+        if image.offset == self.image.offset and image.configs != self.image.configs:
+            message = (
+                f"node {node_id} has the configs {image.configs} at offset {image.offset}, but the "
+                f"log has {self.image.configs}"
+            )
+            self._findings.violate("committed metadata never diverges", message)
+
+    def stands_by(self, node_id: int, own: MetadataImage, committed: MetadataImage) -> None:
+        """Require that a standby controller's `own` image equals its node's `committed` image."""
+        if (own.offset, own.configs) != (committed.offset, committed.configs):
+            message = (
+                f"controller {node_id} has the configs {own.configs} at offset {own.offset}, but "
+                f"its node has committed {committed.configs} at offset {committed.offset}"
+            )
+            self._findings.violate(STANDBY_IS_COMMITTED, message)
 
     def leader_committed(self, epoch: int, end_offset: int) -> None:
         """Require that the last batch that a leader commits belongs to the leader's epoch.
@@ -158,7 +188,7 @@ class MetadataChecker:
                 f"node {node_id} committed offset {known.next_offset - 1}, but the record is "
                 f"durable only on nodes {safe}"
             )
-            self._findings.violate("committed metadata is durable", message)
+            self._findings.violate(DURABLE, message)
 
     def _voter_sets(self, node_id: int) -> Iterator[list[int]]:
         """Yield the committed voters, and those of any later change in a node's log.
@@ -172,6 +202,16 @@ class MetadataChecker:
             for message in _control_messages(batch):
                 if isinstance(message, VotersRecord):
                     yield list(voter_set_of(message).ids)
+
+    def _durable_epoch(self, voter: int) -> int:
+        """Return the lowest epoch that a voter could have after a power loss."""
+        directory = self._nodes[voter].disk.names.surely(DIRECTORY)
+        # A rename that is not durable yet can only replace this file with one of a later state.
+        file = directory.durable.get(FILE_NAME) if isinstance(directory, DirectoryNode) else None
+        if isinstance(file, FileNode):
+            with suppress(ValueError):
+                return ElectionState.decode(file.surely()).epoch
+        return 0
 
     def _is_durable_on(self, voter: int, batch: Batch) -> bool:
         disk = self._nodes[voter].disk

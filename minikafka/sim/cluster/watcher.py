@@ -54,6 +54,8 @@ class _ProcessState:
         self.committed = -1
         self.leads = False
         self.epoch = -1
+        self.is_active = False
+        self.image_offsets = (-1, -1)
         self.partitions: dict[TopicIdPartition, _ReplicaState] = {}
         self.partition_states: list[tuple[Any, ...]] = []
 
@@ -93,6 +95,7 @@ class Watcher:
         quorum = quorum_of(broker)
         if quorum is not None:
             self._inspect_quorum(node_id, observed, quorum)
+            self._inspect_images(node_id, observed, quorum)
             self._partitions.applied_metadata[node_id] = quorum.image
         partitions = partitions_of(broker)
         states = list(map(_partition_state, partitions))
@@ -135,6 +138,23 @@ class Watcher:
                 )
                 self._findings.violate("committed metadata never diverges", message)
         observed.metadata_end = end
+
+    def _inspect_images(self, node_id: int, observed: _ProcessState, quorum: RaftManager) -> None:
+        # The controller changes its role only after the node has stored the election's result. If
+        # that write fails, the Raft state machine has another role until the node stops.
+        is_active, controller, image = quorum._replay._is_leading, quorum._controller, quorum.image
+        own = image if controller is None else controller.image
+        offsets = (image.offset, own.offset)
+        if offsets == observed.image_offsets and is_active == observed.is_active:
+            return
+        has_applied = image.offset != observed.image_offsets[0]
+        if has_applied:
+            self._metadata.applied(node_id, image)
+        if is_active and not observed.is_active:
+            self._metadata.activated(node_id, observed.epoch, quorum.node.voters.ids)
+        if not is_active or (has_applied and not observed.leads):
+            self._metadata.stands_by(node_id, own, image)
+        observed.image_offsets, observed.is_active = offsets, is_active
 
     def _inspect_replica(
         self, node_id: int, observed: _ProcessState, partition: Partition, now: _ReplicaState

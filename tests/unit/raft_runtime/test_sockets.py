@@ -10,7 +10,7 @@ from uuid import UUID
 
 import pytest
 from harness.broker import free_port
-from harness.simulated_quorum import CLUSTER_ID, QuorumProcess, node_settings, values
+from harness.quorum_process import CLUSTER_ID, QuorumProcess, node_settings, values
 from harness.waiting import eventually
 
 from minikafka.channel.channel import Channel
