@@ -114,7 +114,7 @@ class PlanRun:
             finished, self._throttled = {move.topic_partition for move in earlier}, moves
             if finished:
                 survey = self._survey.for_optional_data()
-                await remove_throttles(survey, finished, earlier, keep_rates=True)
+                await remove_throttles(survey, finished, [*earlier, *moves], keep_rates=True)
         return moves
 
     async def _still_valid(self, planned: list[Move]) -> list[Move]:

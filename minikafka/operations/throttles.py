@@ -134,6 +134,10 @@ async def remove_throttles(
             pairs |= set() if _ALL in pairs else lists[key]
     moving = await running_moves(survey)
     busy = {topic_partition.topic for topic_partition in moving}
+    if topic_partitions is not None:
+        # A wildcard also stands for the entries of throttled partitions that are not selected.
+        unselected = {move.topic_partition for move in throttled}.difference(topic_partitions)
+        busy |= {topic_partition.topic for topic_partition in unselected}
     expired = {(topic, key) for topic, key in marked if topic not in busy}
 
     def stays(topic: str, key: str, pair: str) -> bool:
@@ -175,13 +179,18 @@ async def remove_throttles(
 
 
 async def throttled_on(survey: Survey, broker_ids: Collection[int]) -> set[TopicPartition]:
-    """Return the partitions that list a throttled replica on one of the given brokers."""
+    """Return the partitions that list a throttled replica on one of the given brokers.
+
+    A temporary wildcard hides the brokers, so all listed partitions of its topic count.
+    """
     wanted = set(map(str, broker_ids))
+    marked = {topic for topic, _ in await _read_markers(survey)}
     return {
         topic_partition
         for topic, lists in (await _read_all(survey, None)).items()
         for pair in lists[_LEADERS] | lists[_FOLLOWERS]
-        if pair.partition(":")[2] in wanted and (topic_partition := _partition_of(topic, pair))
+        if topic in marked or pair.partition(":")[2] in wanted
+        if (topic_partition := _partition_of(topic, pair))
     }
 
 

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from collections import Counter
+from itertools import count
 
 import pytest
 from simulation.sdk_world import simulated
@@ -94,11 +95,11 @@ async def cordon(world, broker_id):
     await configure(world, ResourceType.BROKER, broker_id, {"cordoned.log.dirs": "*"})
 
 
-async def create_filled(world, count=6):
+async def create_filled(world, partitions=6):
     """Create partitions on broker 1 that take many seconds to move with a low throttle."""
-    await world.create(*[[1]] * count)
+    await world.create(*[[1]] * partitions)
     async with Producer(world.bootstrap) as producer:
-        for partition in range(count):
+        for partition in range(partitions):
             for _ in range(3):
                 await producer.send("t", bytes(600_000), partition=partition)
 
@@ -251,6 +252,77 @@ async def test_interrupted_run_is_repeated(world, capsys, line, is_late):
     assert (bool(moving(world)), throttle_configs(world)["t", LEADERS]) == (not is_late, "0:1,1:1")
     assert await run(world, line + "1G") == []
     assert (replicas(world), throttle_configs(world)) == ([[2]] * 6, {})
+
+
+class KilledError(Exception):
+    """Ends a command without any cleanup, as SIGKILL would."""
+
+
+async def is_killed(world, line, writes):
+    """Run a command, and kill it if it tries to change the cluster more than `writes` times."""
+    numbers = count()
+
+    def limited(method):
+        async def call(*args, **options):
+            if next(numbers) >= writes:
+                raise KilledError
+            await method(*args, **options)
+
+        return call
+
+    with pytest.MonkeyPatch.context() as patch:
+        for name in "alter_configs", "alter_partition_reassignments":
+            patch.setattr(Admin, name, limited(getattr(Admin, name)))
+        try:
+            await run(world, line)
+        except KilledError:
+            await until(lambda: not moving(world))
+            await asyncio.sleep(0.2)
+            return True
+    return False
+
+
+@pytest.mark.parametrize(
+    ("line", "end", "limit", "others"),
+    [
+        ("partitions reassign t --brokers {1} --execute", None, 6, []),
+        ("cluster retire {0} --brokers {1}", None, 8, [3]),
+        ("cluster retire {0} --brokers {1}", "partitions cancel t", 8, []),
+    ],
+    ids=["two wildcards", "one wildcard", "lists, cancelled"],
+)
+@on_three_brokers
+async def test_killed_run_leaves_no_throttle(world, monkeypatch, line, end, limit, others):
+    monkeypatch.setattr(throttles, "MAX_LIST_BYTES", limit)
+    await world.create(*[[1, *others]] * 2)
+    for writes in count():
+        source, target = (2, 1) if writes % 2 else (1, 2)
+        command = line.format(source, target)
+        if not await is_killed(world, f"{command} --throttle 1G", writes):
+            break
+        assert await run(world, end or command) == []
+        assert throttle_configs(world) == {}, f"killed after {writes} writes"
+        if end:
+            await run(world, command)
+        assert [sorted(each) for each in replicas(world)] == [[target, *others]] * 2
+
+
+@on_three_brokers
+async def test_new_round_keeps_its_throttle_if_a_broker_reports_old_configs(world, monkeypatch):
+    describe, previous = Admin.describe_configs, {}
+
+    async def one_answer_behind(admin, *resource, **options):
+        fresh = await describe(admin, *resource, **options)
+        answer, previous[resource] = previous.get(resource, fresh), fresh
+        return answer
+
+    task = await start_slowly(world, MOVE + "500K")
+    monkeypatch.setattr(Admin, "describe_configs", one_answer_behind)
+    await until(lambda: replicas(world)[2] != [1], 60)
+    await asyncio.sleep(0.3)
+    assert throttle_configs(world).get(("t", LEADERS)) == "2:1,3:1"
+    task.cancel()
+    await asyncio.wait([task])
 
 
 @on_three_brokers
