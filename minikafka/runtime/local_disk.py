@@ -41,7 +41,7 @@ from minikafka.runtime.tasks import yield_to_loop
 from minikafka.runtime.write_errors import confirm_all_writes
 
 _SYNC_ALL_FROM = 64
-"""When at least this many files are flushed, one sync(2) call runs first to speed up the fsyncs."""
+"""When at least this many files are flushed, their whole file system is flushed at once."""
 _SYNCS_AT_ONCE = 8
 """The number of fsync calls that run in parallel when many files are flushed.
 
@@ -376,8 +376,10 @@ def _sync_paths(calls: DiskCalls, paths: tuple[str, ...], locks: Sequence[LocalL
     if len(paths) < _SYNC_ALL_FROM:
         flush((*paths, *directories))
         return
-    calls.run("flush", paths[0], start_syncing_everything)
-    if calls.run("flush", paths[0], _confirm_writes, directories, locks):
+    # syncfs(2) comes first, because sync(2) would discard the error of a failed journal commit.
+    is_confirmed = calls.run("flush", paths[0], _confirm_writes, directories, locks)
+    calls.run("flush", paths[0], start_syncing_everything)  # A file may link to another disk.
+    if is_confirmed:
         return
     from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
 

@@ -1,7 +1,7 @@
 """Asks Linux whether any write to a whole file system has failed.
 
-After sync(2), an fsync of each file serves only to report errors, and costs seconds for thousands
-of partitions. One call of syncfs(2) reports every error since its descriptor was opened.
+An fsync of each file costs seconds for thousands of partitions. One call of syncfs(2) flushes them
+all, and reports every error since its descriptor was opened.
 """
 
 import os
@@ -28,9 +28,13 @@ def confirm_all_writes(fd: int) -> bool:
         import ctypes  # Importing ctypes late saves 2.5 ms at startup.
 
         is_reliable = version >= _FIRST_RELIABLE_LINUX and _type_of(fd) in _RELIABLE_FILE_SYSTEMS
-        return is_reliable and ctypes.CDLL(None).syncfs(fd) == 0
+        if not is_reliable or ctypes.CDLL(None).syncfs(fd) != 0:
+            return False
+        # Before Linux 6.13, syncfs succeeds on an ext4 that has been shut down, but fsync fails.
+        os.fsync(fd)
     except (ImportError, AttributeError, OSError):
         return False
+    return True
 
 
 def _type_of(fd: int) -> bytes | None:

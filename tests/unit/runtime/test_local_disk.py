@@ -4,6 +4,7 @@ import asyncio
 import errno
 import os
 import resource
+import sys
 import threading
 from pathlib import Path
 
@@ -248,6 +249,14 @@ async def test_many_files_are_flushed_singly_unless_a_lock_confirms_their_writes
             await disk.sync_paths(paths)
     lock.release()
     await assert_flushed_singly(paths)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has syncfs")
+def test_writes_are_not_confirmed_if_only_fsync_fails(tmp_path: Path) -> None:
+    # A named pipe passes syncfs and fails fsync, like a file on an old ext4 that was shut down.
+    os.mkfifo(tmp_path / "pipe")
+    with (tmp_path / "pipe").open("r+b", buffering=0) as pipe:
+        assert not confirm_all_writes(pipe.fileno())
 
 
 def test_empty_data_creates_or_replaces_a_file(disk: LocalDisk, tmp_path: Path) -> None:
