@@ -160,7 +160,7 @@ network-outages: $(VENV)/.test  ## inject 100 network outages and kills on real 
 	PYTHONPATH=tests $(BIN)/python -m long_runs.network_outages --failover --faults 6 --seed 0
 	PYTHONPATH=tests $(BIN)/python -m long_runs.network_outages --failover --faults 6 --seed 0 --software kafka
 
-exactly-once: foreign  ## run transactional services, a queue and a sink while nodes are killed; 13 minutes
+exactly-once: foreign  ## run transactional services, a queue and a sink while nodes are killed; over ten minutes
 	$(LONG_PYTEST) -s -m kills tests/interop $(PYTEST_ARGS)
 
 console: browser foreign  ## run all scenes, test the console on Apache Kafka and on a huge cluster, take screenshots
