@@ -1,12 +1,17 @@
-"""Runs every example in the SDK's manual that reads records on three brokers, one of them slow.
+"""Runs every example in the manual that reads records on three brokers, one of them slow.
 
 A single broker returns all partitions in one response, which hides a read that ends too early.
-Here each topic has one partition on each broker.
+Here most topics have one partition on each broker.
+
+Two examples cannot use this cluster, because they start three brokers of their own: the nodes that
+Getting started runs by hand (`test_shipped_configs.py`), and the simulation in
+docs/testing/services.md (`simulation/services/test_fixture.py`).
 """
 
 import ast
 import asyncio
 import json
+import re
 import sqlite3
 import subprocess
 import sys
@@ -16,10 +21,13 @@ from pathlib import Path
 
 import pytest
 from harness.broker import PROJECT
+from harness.commands import Commands
 from harness.documents import examples, load_examples
 from harness.waiting import eventually, wait_until
+from testing import projects
 
-from minikafka.testing import Cluster
+from minikafka.testing import Cluster, connect
+from minikafka_client import Admin, NewTopic
 from minikafka_client.blocking import Producer
 
 pytestmark = pytest.mark.own_broker
@@ -27,6 +35,13 @@ posix_only = pytest.mark.skipif(sys.platform == "win32", reason="needs signals")
 
 NUMBERS = [b"%d" % number for number in range(30)]
 READERS = {"Consumer", "ShareConsumer", "Service", "ShareService", "run"}
+SLOW_BROKER = """
+import pytest
+
+@pytest.fixture(autouse=True)
+def slow_broker(kafka):
+    kafka.faults.slow(3, latency="100ms", peers="clients", direction="out")
+"""
 
 
 @pytest.fixture(scope="module")
@@ -83,6 +98,35 @@ def test_every_example_that_reads_is_tested_here():
         and not (f"client/{page.name}" in tests and f"{function.name}(" in tests)
     ]
     assert untested == []
+
+
+def test_program_of_the_readme(kafka, capsys):
+    program = examples("../README.md").replace("127.0.0.1:9092", kafka.bootstrap)
+    replicas = {0: sorted(kafka.addresses, reverse=True)}  # The slow broker leads.
+    with connect(Admin, kafka.bootstrap) as admin:
+        admin.create_topic(NewTopic("orders", assignments=replicas))
+    exec(program, {})
+    assert printed(capsys) == ["b'table-7' b'two coffees'"]
+
+
+def test_consume_command_of_getting_started(kafka):
+    page = (PROJECT / "docs/getting-started/README.md").read_text("utf-8")
+    (words,) = re.findall(r"^\$ minikafka (consume .*)", page, re.MULTILINE)
+    write(kafka, "orders", NUMBERS)
+    output = Commands(kafka.bootstrap).run(*words.split()).out
+    assert sorted(output.encode().split(), key=int) == NUMBERS
+
+
+@pytest.mark.slow
+def test_examples_of_the_test_kit(tmp_path):
+    project = projects.Project(tmp_path)
+    project.write("conftest.py", SLOW_BROKER)
+    reads = re.compile(r"Consumer|kafka_consumer|ShareService|\.subscriber")
+    files = [name for name, source in projects.examples().items() if reads.search(source)]
+    assert files
+    cluster = ("--minikafka-brokers=3", "--minikafka-config=num.partitions=3")
+    asynchronous = ("-p", "pytest_asyncio.plugin", "--asyncio-mode=auto")
+    project.run(*project.pytest(*cluster, *asynchronous, *files))
 
 
 async def test_reading_to_the_end_and_a_group_that_has_caught_up(kafka, capsys):
@@ -211,6 +255,7 @@ def test_the_sink_resumes_where_its_database_ends(kafka, tmp_path):
         assert stored() == NUMBERS
 
 
+@pytest.mark.skipif(sys.implementation.name == "pypy", reason="pandas has no wheels for PyPy")
 def test_a_time_range_becomes_a_table(kafka):
     page = load_examples("client/recipes.md", "Reading a time range into pandas")
     now_s = int(datetime.now(UTC).timestamp())
