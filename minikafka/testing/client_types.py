@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import AsyncIterator, Callable, Generator
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator
 from concurrent.futures import Future
 from contextlib import ExitStack, closing
 from functools import partial, wraps
@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 from minikafka.testing.awaitable import in_thread, running_library
 from minikafka.testing.client_drivers import KitDriver, KitOutbox, KitThread
-from minikafka.testing.read_timeouts import read_in_time
-from minikafka.testing.timing import Duration
+from minikafka.testing.errors import WaitTimeout
+from minikafka.testing.timing import Duration, timeout_s
 from minikafka_client import Admin, Consumer, Producer, ShareConsumer, blocking
 from minikafka_client.blocking.client import BlockingClient
 from minikafka_client.serialization.records import K, V
@@ -99,7 +99,7 @@ class KitClient:
 
     async def _finish(self, call: Any, reader: KitClient | None) -> Any:
         if reader is not None:
-            call = read_in_time(reader._target, reader.read_timeout, call)
+            call = _read_in_time(reader._target, reader.read_timeout, call)
         return self._wrap(await call)
 
     def _wrap(self, value: Any, reader: KitClient | None = None) -> Any:
@@ -215,3 +215,50 @@ def create_client(create: Callable[[], Any], until: ExitStack) -> Any:
 def _counterpart(thread: KitThread, target: Any) -> KitClient:
     driver = (KitOutbox if isinstance(target, Producer) else KitDriver)(thread, target)
     return next(ours for kind, ours in _TYPES if isinstance(target, kind))(driver, target)
+
+
+async def _read_in_time(consumer: Any, limit: Duration | None, read: Awaitable[Any]) -> Any:
+    """Await a read from an asyncio consumer, or raise WaitTimeout after `limit`."""
+    limit_s = timeout_s(limit)
+    try:
+        async with asyncio.timeout(limit_s) as deadline:
+            return await read
+    except TimeoutError:
+        if not deadline.expired():
+            raise
+    raise WaitTimeout(
+        f"timed out after {limit_s:g} s: {_describe_idle_consumer(consumer)} "
+        "(to wait longer, set the consumer's `read_timeout` or --minikafka-timeout)"
+    )
+
+
+def _describe_idle_consumer(consumer: Any) -> str:
+    """Describe the state of a consumer that received no record, for the message of WaitTimeout."""
+    settings = consumer._settings
+    if hasattr(consumer, "release"):
+        return _describe_idle_share_consumer(consumer)
+    sought = [*settings.topics, *([settings.pattern.pattern] if settings.pattern else [])]
+    states = [
+        f"{topic_partition.topic}-{topic_partition.partition} "
+        + {None: "was not fetched", 0: "has no new records"}.get(lag, f"has lag {lag} (paused?)")
+        for topic_partition in sorted(consumer.assignment)
+        for lag in [consumer.lag(topic_partition)]
+    ]
+    return (
+        f"{consumer._config.client_id} received no record"
+        + (f" from {', '.join(sought)}" if sought else "")
+        + (f" in the group {settings.group_id}" if settings.group_id else "")
+        + f"; {', '.join(states) or 'it has no assigned partitions'}"
+    )
+
+
+def _describe_idle_share_consumer(consumer: Any) -> str:
+    settings = consumer._settings
+    assigned = ", ".join(f"{topic}-{index}" for topic, index in consumer.assignment)
+    reads = f"it is assigned {assigned}" if assigned else "it has no assigned partitions"
+    if held := consumer.metrics().get("records-held"):
+        reads += f", and has not acknowledged {held:g} records"
+    return (
+        f"{consumer._config.client_id} received no record from {', '.join(settings.topics)} in the "
+        f"share group {settings.group}; {consumer.problem or reads}"
+    )

@@ -9,6 +9,7 @@ from __future__ import annotations
 import operator
 import re
 from collections.abc import Callable, Mapping
+from datetime import datetime
 from decimal import Decimal
 from typing import Any, Final
 
@@ -22,7 +23,6 @@ from minikafka.console.reading.fields import (
     read_path,
     unquote,
 )
-from minikafka.console.reading.instants import TIME, USUAL_SECONDS, epoch_seconds, instant
 from minikafka.console.reading.search import TextSearch
 from minikafka.records.json_text import unescaped
 
@@ -36,13 +36,23 @@ _CONSTANTS: Final = {None: "null", True: "true", False: "false"}
 _OPERATOR: Final = re.compile(
     r"\s*+(==|!=|<=|>=|[=<>]|(?:contains|exists|missing)\b)\s*+", re.IGNORECASE
 )
+_TIME: Final = re.compile(
+    r"(?:(?P<day>\d{4}-\d\d-\d\d)|(?=\d\d:))"
+    r"(?:[Tt ]?(?P<clock>\d\d(?::\d\d){0,2})(?:[.,](?P<fraction>\d{1,18}))?"
+    r"(?: ?(?P<offset>[-+]\d\d(?::?\d\d)?))?(?:[Zz]| ?UTC| ?GMT)?(?:\[[\w/+-]+\])?)?"
+)
+"""A date, a time of day or both, as ISO 8601, SQL databases and Java print them."""
 _OPERAND: Final = re.compile(
-    rf"""({QUOTED})|{TIME.pattern}(?![^\s&|()])|[^\s"'=<>&|()][^\s&|()]*+"""
+    rf"""({QUOTED})|{_TIME.pattern}(?![^\s&|()])|[^\s"'=<>&|()][^\s&|()]*+"""
 )
 _CONNECTIVE: Final = re.compile(r"\s*+(?:(and\b|&&)|or\b|\|\|)\s*+", re.IGNORECASE)
 _NUMBER: Final = re.compile(r"-?(?:0|[1-9][0-9]*+)(?:\.[0-9]++)?(?:[eE][-+]?[0-9]{1,9})?")
 _AFTER_DAY: Final = re.compile(r"(?<=-\d\d-\d\d)[T ](?=\d)")
 _CONDITIONS_MAX: Final = 20
+_USUAL_SECONDS: Final = (10**9, 4 * 10**9)
+"""The years 2001 to 2096. Outside them, the unit that `_epoch_seconds` infers is doubtful."""
+_SECONDS_MAX: Final = 10**11
+"""This is in the year 5138 as a number of seconds, and in 1973 as a number of milliseconds."""
 
 
 class Condition:
@@ -70,7 +80,7 @@ class Condition:
         self._clue = operand.replace(".", "") if self._number is None else digits.strip("0")
         self.has_doubtful_unit = False
         self._has_day = operand[2:3] != ":"
-        self._instant = instant(operand, has_day=self._has_day)
+        self._instant = _instant(operand, has_day=self._has_day)
         if self._instant is not None:
             self._number, self._clue = self._instant, ""
 
@@ -102,10 +112,10 @@ class Condition:
         if self._instant is None:
             return number
         if number is not None and self._has_day:
-            seconds, (first, last) = epoch_seconds(number), USUAL_SECONDS
+            seconds, (first, last) = _epoch_seconds(number), _USUAL_SECONDS
             self.has_doubtful_unit |= seconds != 0 and not first <= seconds <= last
             return seconds
-        return instant(value, has_day=self._has_day)
+        return _instant(value, has_day=self._has_day)
 
     def _equals(self, value: Any) -> bool:
         if isinstance(value, str):
@@ -189,3 +199,27 @@ def _may_hide(document: str, text: str) -> bool:
 
 def _number(text: str) -> Decimal | None:
     return Decimal(text) if _NUMBER.fullmatch(text) else None
+
+
+def _instant(text: str, *, has_day: bool) -> Decimal | None:
+    """Return the seconds since 1970 of a date or a timestamp, or without `has_day` the seconds
+    since midnight of a time of day. Return None for other text. The default time zone is UTC.
+    """
+    if not (found := _TIME.fullmatch(text)) or bool(found["day"]) != has_day:
+        return None
+    day, clock = found["day"] or "1970-01-01", found["clock"] or "00"
+    try:
+        at = datetime.fromisoformat(f"{day}T{clock}{found['offset'] or 'Z'}")
+    except ValueError:
+        return None
+    return int(at.timestamp()) + Decimal(f"0.{found['fraction'] or 0}")
+
+
+def _epoch_seconds(number: Decimal) -> Decimal:
+    """Convert a count of seconds, milliseconds, microseconds or nanoseconds since 1970 to seconds.
+    The unit is inferred from the size of the number.
+    """
+    for unit in (1, 10**3, 10**6, 10**9):
+        if number.copy_abs() < _SECONDS_MAX * unit:
+            return number / unit
+    return number

@@ -5,17 +5,27 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection
 from contextlib import suppress
+from random import Random
 from typing import Any, Final
 
-from minikafka.runtime.entropy import random_source
+from minikafka.protocol.apis import valid_versions
+from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.watchdog import ThreadWatchdog
 from minikafka.server.coordinators.runtime.coordinator_runtime import partition_for
 from minikafka.server.dispatch.dispatcher import BrokerDispatcher, Interceptor
+from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.metadata.features import BOOTSTRAP_LEVELS, SUPPORTED
 from minikafka.server.node.broker import Broker
 from minikafka.server.node.server import StartError
+from minikafka.server.raft_runtime.storage import FirstMetadata, format_directory
+from minikafka.server.settings.broker import BrokerSettings, unknown_keys
+from minikafka.server.settings.declare import SettingError
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import NodeSpec
+from minikafka.testing.ipc.topic_fields import api_title
 from minikafka.testing.node.broker_log import BrokerLog
 from minikafka.testing.node.clock import MovableClock
 from minikafka.testing.node.coordinators import ConnectionTracker, Groups, Transactions
@@ -26,7 +36,6 @@ from minikafka.testing.node.logs import Logs
 from minikafka.testing.node.metadata import Metadata
 from minikafka.testing.node.network import Network
 from minikafka.testing.node.positions import Positions
-from minikafka.testing.node.preparation import check_spec, format_node
 from minikafka.testing.node.queues import Queues
 from minikafka.testing.node.request_faults import RequestFaults
 from minikafka.testing.node.security import ClientListeners, SecurityMetadata
@@ -98,12 +107,12 @@ class Agent:
 
     async def _start(self) -> None:
         spec, random = self._spec, random_source()
-        settings = check_spec(spec)
+        settings = _check_spec(spec)
         self._log.configure(settings)
         self._clock.spares_backdated = "log.retention.check.interval.ms" not in spec.config
         # Disk faults never apply to the metadata log.
         metadata_disk = FaultyDisk(spec.node_id, fsync=spec.fsync)
-        format_node(spec, settings, metadata_disk, random, self._clock.wall.now_ms())
+        _format_node(spec, settings, metadata_disk, random, self._clock.wall.now_ms())
         # Unless the test asks for more, an injected disk latency must only delay requests.
         detects_stalls = settings.minikafka_disk_stall_timeout_ms is not None
         self._broker = Broker(
@@ -254,3 +263,47 @@ class Agent:
             self._queues.shift_locks(by_ms - locks_by_ms)
             await self._clock.step(offset_ms)
             await self._transactions.markers_written()
+
+
+def _check_spec(spec: NodeSpec) -> BrokerSettings:
+    """Validate the node's settings, feature levels and API versions, and return the parsed
+    settings.
+
+    Raises ValueError for an invalid value. An unknown key raises too, although a normal broker only
+    warns about it.
+    """
+    for key, meant in unknown_keys(spec.config):
+        hint = f"; did you mean {meant}?" if meant else ""
+        raise ValueError(f"there is no broker setting {key}{hint}")
+    known = dict(BOOTSTRAP_LEVELS)
+    for name, level in spec.features.items():
+        if name not in known:
+            raise ValueError(f"there is no feature {name}; the features are {', '.join(known)}")
+        _require_between(name, level, *SUPPORTED[name])
+    for api, version in spec.api_versions.items():
+        if version is not None:
+            _require_between(f"the version of {api_title(api)}", version, *valid_versions(api))
+    try:
+        return BrokerSettings.parse(spec.config)
+    except SettingError as error:
+        raise ValueError(str(error)) from error
+
+
+def _require_between(what: str, value: int, lowest: int, highest: int) -> None:
+    if value not in range(lowest, highest + 1):
+        raise ValueError(f"{what} must be from {lowest} to {highest}, not {value!r}")
+
+
+def _format_node(
+    spec: NodeSpec, settings: BrokerSettings, disk: Disk, random: Random, wall_ms: int
+) -> None:
+    """Format the node's unformatted directories with the feature levels that the
+    test has chosen.
+    """
+    levels = {**dict(BOOTSTRAP_LEVELS), **spec.features}
+    records = [FeatureLevelRecord(name=name, feature_level=n) for name, n in levels.items() if n]
+    first = FirstMetadata(records, None, wall_ms)
+    for path, metadata in ((spec.config["metadata.log.dir"], first), (settings.log_dirs[0], None)):
+        if not disk.exists(f"{path}/{META_PROPERTIES}"):
+            meta = MetaProperties(spec.node_id, spec.cluster_id, random_uuid(random))
+            format_directory(disk, path, meta, metadata)

@@ -5,13 +5,16 @@ from __future__ import annotations
 import socket
 import sys
 from argparse import Namespace
-from contextlib import ExitStack
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final
+from typing import Any, Final, NoReturn
 
 from minikafka.cli.commands.console.starting import running_console
 from minikafka.cli.commands.registry.arguments import DEFAULT_PORT as REGISTRY_PORT
+from minikafka.cli.commands.registry.starting import listen, serve_registry, url_of
 from minikafka.cli.commands.up.directory import (
     HOST,
     METRICS_PORT,
@@ -22,7 +25,6 @@ from minikafka.cli.commands.up.directory import (
 )
 from minikafka.cli.commands.up.supervisor import Supervisor
 from minikafka.cli.commands.up.with_faults import run_with_faults, security_of
-from minikafka.cli.commands.up.with_registry import planned_registry
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.parent import Parent, follow_stdin, is_pipe, parent_to_follow
@@ -82,7 +84,7 @@ def run(options: Namespace) -> int:
         registry_url = None
         if options.registry:
             registry_url, registry = cleanup.enter_context(
-                planned_registry(HOST, options.registry_port, bootstrap)
+                _planned_registry(HOST, options.registry_port, bootstrap)
             )
         if options.console:
             url = cleanup.enter_context(
@@ -220,3 +222,18 @@ def _overrides(options: Namespace) -> dict[str, str]:
             raise UsageError(f"--override expects KEY=VALUE, not {word}")
         settings[key.strip()] = value.strip()
     return settings
+
+
+@contextmanager
+def _planned_registry(
+    host: str, port: int, bootstrap: str
+) -> Iterator[tuple[str, Callable[[], Coroutine[Any, Any, NoReturn]]]]:
+    """Open the schema registry's port and print its URL. Yield the URL and a coroutine function
+    that runs the registry.
+
+    Clients can already connect, but they get no response until the caller runs that function.
+    Raises ToolError if the port cannot be opened.
+    """
+    with listen(host, port) as listener:
+        print(f"minikafka: the schema registry is at {url_of(listener)}", flush=True)
+        yield url_of(listener), partial(serve_registry, listener, bootstrap=bootstrap, client={})
