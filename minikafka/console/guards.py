@@ -13,7 +13,7 @@ from typing import Final
 from urllib.parse import unquote_to_bytes
 
 from minikafka.console.arguments import RequestError
-from minikafka.runtime.web_origins import is_from_other_site, names_loopback
+from minikafka.runtime.http.origins import is_from_other_site, names_loopback
 
 TOKEN_HEADER: Final = "X-Console-Token"
 """The HTTP header that carries the console's access token. A cookie would be unsafe, because

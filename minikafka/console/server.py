@@ -28,8 +28,8 @@ from minikafka.operations.errors import ProtectedTopicError
 from minikafka.operations.topic_changes import PROTECTED_TOPICS
 from minikafka.protocol.hosts import is_loopback
 from minikafka.runtime.entropy import new_nonce
+from minikafka.runtime.http.web_server import WebServer
 from minikafka.runtime.ports import listening_socket
-from minikafka.runtime.web_server import WebServer
 from minikafka.testing.cluster import Cluster
 from minikafka_client import Admin, ClientError
 

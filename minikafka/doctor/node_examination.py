@@ -40,7 +40,7 @@ from minikafka.doctor.observing.probes import (
 from minikafka.doctor.observing.stalls import observe_stalls
 from minikafka.doctor.trial_start import try_start
 from minikafka.runtime.clock import WallClock
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
 from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.node.configuration_files import read_properties

@@ -16,7 +16,7 @@ from minikafka.doctor.observations import Host
 from minikafka.protocol.errors import ProtocolError
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.directories.partition_directories import scan_partitions
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, encode_partition_metadata

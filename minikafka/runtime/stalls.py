@@ -9,7 +9,7 @@ from collections.abc import Collection, Sequence
 from copy import copy
 from typing import Final, NamedTuple
 
-from minikafka.runtime.disk_calls import DiskCall
+from minikafka.runtime.disk.calls import DiskCall
 
 SLOW_S: Final = 1.0
 """The duration from which a disk call counts as slow, and the event loop as blocked."""

@@ -1,7 +1,7 @@
 """A thread that samples what a node's event loop and disk threads are waiting for (ADR 67).
 
 The thread must keep running when a disk hangs, so it never touches a disk and never logs. Each disk
-publishes its calls (see `disk_calls`). The loop's stack shows only whether the loop is idle, and
+publishes its calls (see `disk.calls`). The loop's stack shows only whether the loop is idle, and
 which code to name in a warning. On PyPy, the thread does not read that stack (ADR 80).
 """
 
@@ -19,9 +19,9 @@ from types import FrameType
 from typing import Final, Protocol
 
 from minikafka.runtime.clock import real_time_s
-from minikafka.runtime.disk_calls import DiskCall
-from minikafka.runtime.disk_progress import DiskProgress
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.calls import DiskCall
+from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.disk.progress import DiskProgress
 from minikafka.runtime.pypy import IS_PYPY
 from minikafka.runtime.stalls import SAMPLE_INTERVAL_S, Sample
 

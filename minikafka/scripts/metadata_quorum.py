@@ -18,7 +18,7 @@ from minikafka.operations.errors import OperationError
 from minikafka.operations.voters import plan_voter_removal, remove_voter
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.runtime.clock import WallClock
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.scripts.admin import Listeners, ScriptAdmin, connected_admin
 from minikafka.scripts.connecting import file_properties
 from minikafka.scripts.java import exception_text

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from minikafka.runtime.disk_calls import DiskCall
+from minikafka.runtime.disk.calls import DiskCall
 
 
 class Stall(NamedTuple):

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.held_files import HeldFiles
+from minikafka.runtime.disk.held_files import HeldFiles
 from minikafka.runtime.slices import Wait
 from minikafka.sim.device import SimDevice
 from minikafka.sim.disk_thread import DiskThread

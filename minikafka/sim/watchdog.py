@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from minikafka.runtime.disk_calls import DiskCall
+from minikafka.runtime.disk.calls import DiskCall
 from minikafka.runtime.stalls import SAMPLE_INTERVAL_S, Sample
 from minikafka.runtime.watchdog import Observer
 from minikafka.sim.disk_stalls import DiskStalls

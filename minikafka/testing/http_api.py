@@ -18,7 +18,7 @@ from socketserver import ThreadingTCPServer
 from typing import Any, Final, TypeVar
 
 from minikafka.properties import format_properties
-from minikafka.runtime.connection_table import (
+from minikafka.runtime.http.connection_table import (
     IDLE_TIMEOUT_S,
     ConnectionTable,
     default_connections_max,

@@ -7,7 +7,7 @@ import sys
 import pytest
 from harness.broker import RunningBroker
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.system import posix
 
 # Apache Kafka locks as `lockf` does, and earlier releases use `flock`.

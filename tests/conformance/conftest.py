@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from unit.network.regions import DATA
 
-from minikafka.runtime.local_disk import LocalDisk, LocalFile
+from minikafka.runtime.disk.local_disk import LocalDisk, LocalFile
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import pytest
 
 from minikafka.runtime.disk import Disk
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.sim.disk import SimDisk
 
 

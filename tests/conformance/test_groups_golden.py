@@ -8,7 +8,7 @@ from conformance.recordings import golden_logs
 
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader

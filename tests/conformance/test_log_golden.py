@@ -13,7 +13,7 @@ from conformance.recordings import golden_logs
 from unit.log.making import largest_timestamp
 
 from minikafka.records.batch import has_valid_crc, read_header
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.partition_directories import METADATA_TOPIC
 from minikafka.server.log.formats.checkpoints import (

@@ -20,7 +20,7 @@ from unit.network.rig import (
     serving,
 )
 
-from minikafka.runtime.local_disk import LocalDisk, LocalFile
+from minikafka.runtime.disk.local_disk import LocalDisk, LocalFile
 from minikafka.server.network.exchange import Exchange
 
 MIB = 1 << 20

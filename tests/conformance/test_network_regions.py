@@ -23,7 +23,7 @@ from unit.network.rig import (
 )
 
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.local_disk import LocalDisk, LocalFile
+from minikafka.runtime.disk.local_disk import LocalDisk, LocalFile
 from minikafka.server.network import response_sender
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.network.region_sender import Part

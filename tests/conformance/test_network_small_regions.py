@@ -10,7 +10,7 @@ from harness.waiting import eventually
 from unit.network.regions import DATA, MIB, answering, every_way
 from unit.network.rig import OTHER, client, descriptors, framed, run, turns
 
-from minikafka.runtime.local_disk import LocalDisk, LocalFile
+from minikafka.runtime.disk.local_disk import LocalDisk, LocalFile
 from minikafka.server.network.region_sender import Part
 
 SMALL = 49_767  # three batches of 16 KiB

@@ -10,7 +10,7 @@ from unit.log.making import NOW_MS, append, open_log
 
 from harness.broker import RunningBroker
 from harness.members import Library, member_class
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.partition_log import PartitionLog
 
 TOPIC = "compacted"

@@ -18,14 +18,14 @@ from minikafka.protocol.messages.create_topics import (
     CreateTopicsRequest,
 )
 from minikafka.runtime.clock import AgeClock, WallClock
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.entropy import random_uuid
-from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
 from minikafka.server.controller_core.controller import ClusterController
 from minikafka.server.controller_runtime.quorum_controller import QuorumController
 from minikafka.server.metadata.features import METADATA_VERSION, SUPPORTED
+from minikafka.server.node.formatting.directories import prepare_storage
 from minikafka.server.raft_runtime.manager import RaftManager
-from minikafka.server.raft_runtime.storage import prepare_storage
 from minikafka.server.security.node import NodeSecurity
 from minikafka.server.settings.broker import BrokerSettings
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from minikafka.runtime.local_disk import LocalDisk, LocalLock
+from minikafka.runtime.disk.local_disk import LocalDisk, LocalLock
 
 
 def open_descriptors() -> dict[int, os.stat_result]:

@@ -16,8 +16,8 @@ from minikafka.server.controller_runtime.quorum_controller import QuorumControll
 from minikafka.server.dispatch.dispatcher import Dispatcher
 from minikafka.server.metadata.image import CLIENT_METRICS_RESOURCE, MetadataImage
 from minikafka.server.network.listeners import Listeners
+from minikafka.server.node.formatting.directories import prepare_storage
 from minikafka.server.raft_runtime.manager import RaftManager
-from minikafka.server.raft_runtime.storage import prepare_storage
 from minikafka.server.security.node import NodeSecurity
 from minikafka.server.settings.broker import BrokerSettings
 

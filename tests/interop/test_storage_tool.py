@@ -13,7 +13,7 @@ from minikafka.cli.main import main
 from minikafka.protocol.records.metadata.user_scram_credential_record import (
     UserScramCredentialRecord,
 )
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.metadata.features import SUPPORTED
 from minikafka.server.raft_runtime.storage import read_bootstrap
 

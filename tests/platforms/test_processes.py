@@ -16,7 +16,7 @@ from harness.registry_requests import HttpRegistry, record
 from harness.waiting import TIMEOUT_S, wait_until
 from platforms.programs import Start, line_of, press, run
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.system import raise_descriptor_limit
 
 API_VERSIONS = struct.pack(">ihhih", 10, 18, 0, 7, -1)

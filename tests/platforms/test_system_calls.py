@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 from harness.ipv6 import needs_ipv6
 
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.event_loop import run_in_new_loop
-from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.memory_files import as_path, secret_as_path
 from minikafka.runtime.pipes import PipeWatch
 from minikafka.runtime.ports import is_port_taken, listening_socket

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.share_acknowledge import AcknowledgementBatch
+from minikafka.server.broker_services.share.acknowledgements import AcknowledgeType
+from minikafka.server.broker_services.share.in_flight import FINISHED, RecordState
+from minikafka.server.broker_services.share.share_partition import AcquireRequest, SharePartition
 from minikafka.server.coordinators.share.state import StateBatch, combine
-from minikafka.server.replication.share.acknowledgements import AcknowledgeType
-from minikafka.server.replication.share.in_flight import FINISHED, RecordState
-from minikafka.server.replication.share.share_partition import AcquireRequest, SharePartition
 from minikafka.server.settings.group_configs import DeliveryConfig
 
 SIZE, LOCK_MS, WINDOW = 120, 100, 25

@@ -13,14 +13,14 @@ from minikafka.server.broker_services.share.dead_letters import writer
 from minikafka.server.broker_services.share.dead_letters.originals import Originals
 from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
 from minikafka.server.broker_services.share.led_partition import LedSharePartition
+from minikafka.server.broker_services.share.log_batches import LogBatches
+from minikafka.server.broker_services.share.share_partition import SharePartition
 from minikafka.server.coordinators.group.assignors import sticky
 from minikafka.server.coordinators.group.share import partition_states
 from minikafka.server.coordinators.group.streams import heartbeat
 from minikafka.server.coordinators.group.streams.group import StreamsGroup
 from minikafka.server.coordinators.share import records
 from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
-from minikafka.server.replication.share.log_batches import LogBatches
-from minikafka.server.replication.share.share_partition import SharePartition
 from minikafka.sim.cluster.cluster import AVAILABLE
 from minikafka.sim.queues import scenario
 from minikafka.sim.queues.dead_letter_checker import NONE_LOST, TRUTHFUL

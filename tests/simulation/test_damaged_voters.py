@@ -7,12 +7,9 @@ from simulation.stopped_cluster import until
 
 from minikafka.server.controller_core.activation import bootstrap_feature_records
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.node.formatting.directories import FirstMetadata, format_directory
 from minikafka.server.raft_core.voters import Voter, VoterSet
-from minikafka.server.raft_runtime.storage import (
-    DYNAMIC_KRAFT_VERSION,
-    FirstMetadata,
-    format_directory,
-)
+from minikafka.server.raft_runtime.storage import DYNAMIC_KRAFT_VERSION
 from minikafka.sim import file_damage
 from minikafka.sim.cluster.metadata_checker import DIRECTORY
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT, TOPOLOGIES, make_nodes

@@ -21,9 +21,9 @@ from minikafka.protocol.records.metadata.feature_level_record import FeatureLeve
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.metadata.features import BOOTSTRAP_LEVELS, METADATA_VERSION, SUPPORTED
 from minikafka.server.metadata.image import BROKER_RESOURCE
+from minikafka.server.node.formatting.directories import FirstMetadata, format_directory
 from minikafka.server.node.formatting.initial_features import initial_levels
 from minikafka.server.node.formatting.releases import release_name
-from minikafka.server.raft_runtime.storage import FirstMetadata, format_directory
 from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT, TOPOLOGIES, make_nodes
 from minikafka.sim.loop import simulation

@@ -21,7 +21,7 @@ from minikafka.protocol.messages.create_topics import (
 )
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka.server.api.connection import api_versions
-from minikafka.server.raft_runtime.cluster_id import derived_cluster_id, find_cluster_id
+from minikafka.server.node.formatting.cluster_id import derived_cluster_id, find_cluster_id
 from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.sim.node import BrokerNode

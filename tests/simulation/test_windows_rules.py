@@ -7,7 +7,7 @@ import asyncio
 
 import pytest
 
-from minikafka.runtime.held_files import HeldFiles
+from minikafka.runtime.disk.held_files import HeldFiles
 from minikafka.sim.combined.windows import BRANCHES, NO_REFUSAL
 from minikafka.sim.combined.workload import run_files
 from minikafka.sim.disk import SimDisk

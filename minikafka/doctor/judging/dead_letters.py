@@ -17,8 +17,8 @@ from minikafka.doctor.judging.broker_permissions import (
 )
 from minikafka.doctor.judging.wording import command, named, set_config, some
 from minikafka.protocol.topic_names import illegal_name_reason
+from minikafka.server.broker_services.share.dead_letters.records import max_bytes_without_copy
 from minikafka.server.metadata.features import SHARE_VERSION
-from minikafka.server.replication.share.dead_letters import max_bytes_without_copy
 
 if TYPE_CHECKING:
     from minikafka_client import Acl, FeatureLevels

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.observations import Address, Stalls
 from minikafka.doctor.observing.host import find_process
-from minikafka.runtime.http import HttpRequest, send
+from minikafka.runtime.http.client import HttpRequest, send
 
 if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings

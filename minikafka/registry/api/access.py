@@ -13,7 +13,7 @@ from typing import Final
 
 from minikafka.protocol.hosts import is_loopback
 from minikafka.registry.core.errors import Code, RegistryError
-from minikafka.runtime.web_origins import is_from_other_site, names_loopback
+from minikafka.runtime.http.origins import is_from_other_site, names_loopback
 
 _PRIVATE_HOST: Final = re.compile(r"([\w-]+|[\w.-]+\.internal|0\.0\.0\.0)(:\d+)?", re.IGNORECASE)
 """The names under which containers reach a registry on loopback. No public website can have one,

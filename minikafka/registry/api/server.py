@@ -28,8 +28,8 @@ from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.formats.schema import shortened
 from minikafka.registry.store.store import Store
 from minikafka.registry.store.topic import StoreOptions
+from minikafka.runtime.http.web_server import WebServer
 from minikafka.runtime.tasks import Scope
-from minikafka.runtime.web_server import WebServer
 
 _LOG: Final = logging.getLogger("minikafka.registry")
 _MEDIA_TYPES: Final = (

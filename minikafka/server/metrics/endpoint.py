@@ -12,7 +12,7 @@ import logging
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
-from minikafka.runtime.http_server import HttpServer, Response, text_response
+from minikafka.runtime.http.server import HttpServer, Response, text_response
 from minikafka.server.metrics.exposition import CONTENT_TYPE, Exposition
 from minikafka.server.metrics.scrape import Scraper
 from minikafka.server.metrics.series.process import write_process
@@ -23,7 +23,7 @@ from minikafka.server.network.listeners import ListenError
 if TYPE_CHECKING:
     from minikafka.runtime.clock import WallClock
     from minikafka.runtime.disk import Disk
-    from minikafka.runtime.http_server import Send
+    from minikafka.runtime.http.server import Send
     from minikafka.server.metrics.status import NodeStatus
     from minikafka.server.settings.broker import BrokerSettings
 

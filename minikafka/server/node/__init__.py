@@ -3,5 +3,5 @@
 `broker` defines the startup and shutdown order, and `server` implements the broker role.
 `lifecycle` handles registration and heartbeats, and `log_directories` manages the logs. `main` and
 `command` implement `minikafka-broker`. `configuration` loads the settings, and `dynamic_config`
-applies changes at run time. `formatting` implements the options of `kafka-storage format`.
+applies changes at run time. `formatting` validates and formats the node's directories.
 """

@@ -41,20 +41,18 @@ from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metrics.status import NodeStatus, Phase
 from minikafka.server.network.listeners import Address, ListenError, Listeners
 from minikafka.server.node.dynamic_config import DynamicBrokerConfig, stored_settings
-from minikafka.server.node.log_directories import LogDirectories
-from minikafka.server.node.server import DRAIN_TIMEOUT_S, BrokerServer, StartError, unless_failed
-from minikafka.server.node.stall_guard import StallGuard
-from minikafka.server.raft_runtime.cluster_id import find_cluster_id, require_supported_cluster
-from minikafka.server.raft_runtime.driver import QUORUM_TASK
-from minikafka.server.raft_runtime.manager import RaftManager
-from minikafka.server.raft_runtime.storage import (
-    Storage,
-    StorageError,
-    is_sole_voter,
+from minikafka.server.node.formatting.cluster_id import find_cluster_id, require_supported_cluster
+from minikafka.server.node.formatting.directories import (
     lacks_cluster_id,
     prepare_storage,
     stored_cluster_id,
 )
+from minikafka.server.node.log_directories import LogDirectories
+from minikafka.server.node.server import DRAIN_TIMEOUT_S, BrokerServer, StartError, unless_failed
+from minikafka.server.node.stall_guard import StallGuard
+from minikafka.server.raft_runtime.driver import QUORUM_TASK
+from minikafka.server.raft_runtime.manager import RaftManager
+from minikafka.server.raft_runtime.storage import Storage, StorageError, is_sole_voter
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity

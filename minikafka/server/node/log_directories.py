@@ -22,12 +22,8 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.metadata.directory_ids import DAMAGED, NO_SPACE, is_real_directory
 from minikafka.server.metadata.record_versions import has_directories
-from minikafka.server.raft_runtime.storage import (
-    Storage,
-    StorageError,
-    format_directory,
-    lock_directory,
-)
+from minikafka.server.node.formatting.directories import format_directory, lock_directory
+from minikafka.server.raft_runtime.storage import Storage, StorageError
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.server.replication.storage.log_flusher import LogFlusher

@@ -20,11 +20,11 @@ from minikafka.protocol.scram import SCRAM_BY_NUMBER
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.descriptors import METADATA_FILES
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.garbage import resume_collector
 from minikafka.runtime.late_imports import pin_modules
-from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.parent import Parent, call_when_orphaned, follow_stdin, stop_signals
 from minikafka.runtime.pypy.defects import handle_defects
 from minikafka.runtime.system import HANGUP, allow_background_output, raise_descriptor_limit

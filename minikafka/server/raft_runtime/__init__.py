@@ -2,6 +2,6 @@
 
 The rest of the node uses `manager`. `driver` steps the state machine, and `log`, `peers` and
 `request_handler` execute its effects. `replay` applies records to the metadata image and the
-controller, `snapshots` writes and deletes snapshots, and `storage` formats the log directories.
-`shortage` and `read_ahead` handle a full disk.
+controller, and `snapshots` writes and deletes snapshots. `shortage` and `read_ahead` handle a full
+disk.
 """

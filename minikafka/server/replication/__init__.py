@@ -5,5 +5,5 @@ single replica with its high watermark and ISR. `appending` writes batches and `
 `delayed_fetch` and `delayed_produce` are requests that wait in the `purgatory`.
 
 The subpackages `follower` and `leader` implement the two sides of replication, `storage` manages
-the logs, `repair` replaces damaged ones, and `share` holds the per-partition state of share groups.
+the logs, and `repair` replaces damaged ones.
 """

@@ -9,12 +9,9 @@ from typing import Final, NamedTuple
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.controller_core.activation import bootstrap_feature_records
 from minikafka.server.log.formats.checkpoints import MetaProperties, uuid_text
+from minikafka.server.node.formatting.directories import FirstMetadata, format_directory
 from minikafka.server.raft_core.voters import Voter, VoterSet
-from minikafka.server.raft_runtime.storage import (
-    DYNAMIC_KRAFT_VERSION,
-    FirstMetadata,
-    format_directory,
-)
+from minikafka.server.raft_runtime.storage import DYNAMIC_KRAFT_VERSION
 from minikafka.server.settings.keys.replication import RACK_AWARE
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import LOG_DIR, PORT, BrokerNode

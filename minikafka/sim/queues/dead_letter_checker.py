@@ -15,7 +15,7 @@ from minikafka.protocol.records.share.share_snapshot_value import ShareSnapshotV
 from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import Record, decode_batch
-from minikafka.server.replication.share.in_flight import RecordState
+from minikafka.server.broker_services.share.in_flight import RecordState
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.cluster.parameters import Random

@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.broker_services.share.acknowledgements import AcknowledgementBatch, runs
 from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
 from minikafka.server.broker_services.share.delayed_share_fetch import DelayedShareFetch
 from minikafka.server.broker_services.share.led_partition import LedSharePartition, OnWritten
 from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
-from minikafka.server.replication.share.acknowledgements import AcknowledgementBatch, runs
 from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.queues.context import QueueContext

@@ -13,8 +13,8 @@ from typing import Any, Final, NamedTuple
 from minikafka.protocol.coordinator_records import SHARE
 from minikafka.protocol.records.share.share_snapshot_value import ShareSnapshotValue
 from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
-from minikafka.server.replication.share.acknowledgements import AcknowledgeType
-from minikafka.server.replication.share.in_flight import FINISHED
+from minikafka.server.broker_services.share.acknowledgements import AcknowledgeType
+from minikafka.server.broker_services.share.in_flight import FINISHED
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.cluster.partition_checker import CommittedLog

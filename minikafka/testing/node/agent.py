@@ -18,8 +18,8 @@ from minikafka.server.dispatch.dispatcher import BrokerDispatcher, Interceptor
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.metadata.features import BOOTSTRAP_LEVELS, SUPPORTED
 from minikafka.server.node.broker import Broker
+from minikafka.server.node.formatting.directories import FirstMetadata, format_directory
 from minikafka.server.node.server import StartError
-from minikafka.server.raft_runtime.storage import FirstMetadata, format_directory
 from minikafka.server.settings.broker import BrokerSettings, unknown_keys
 from minikafka.server.settings.declare import SettingError
 from minikafka.testing.errors import ClusterError, NotReadyError

@@ -10,9 +10,9 @@ from typing import Any
 
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.local_file import LocalFile
-from minikafka.runtime.open_files import OpenFiles
+from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.disk.local_file import LocalFile
+from minikafka.runtime.disk.open_files import OpenFiles
 from minikafka.runtime.unpatched import block
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.testing.ipc.specs import DiskFault

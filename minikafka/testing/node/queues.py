@@ -15,8 +15,8 @@ from minikafka.testing.node.coordinators import active_contexts
 
 if TYPE_CHECKING:
     from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.broker_services.share.in_flight import Delivery, RecordRange
     from minikafka.server.broker_services.share.led_partition import LedSharePartition
-    from minikafka.server.replication.share.in_flight import Delivery, RecordRange
     from minikafka.testing.node.share_shard import ShareShard
 
 

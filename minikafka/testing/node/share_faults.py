@@ -17,7 +17,7 @@ from minikafka.protocol.messages import share_acknowledge, share_fetch
 
 if TYPE_CHECKING:
     from minikafka.server.broker_services.node_services import BrokerServices
-    from minikafka.server.replication.share.sessions import ShareSession, TopicIdPartition
+    from minikafka.server.broker_services.share.sessions import ShareSession, TopicIdPartition
     from minikafka.testing.node.call import Call
 
 _TOP_LEVEL_ERRORS: Final = (

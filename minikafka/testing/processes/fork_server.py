@@ -27,8 +27,8 @@ from minikafka.runtime.children import (
     receive_with_descriptors,
 )
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.disk.local_disk import remove_paths
 from minikafka.runtime.entropy import random_source
-from minikafka.runtime.local_disk import remove_paths
 from minikafka.testing.ipc.control import READ_BYTES, new_unpacker, pack
 
 _PREFIX: Final = "minikafka-testing-"

@@ -47,7 +47,7 @@ libc.pwrite = pwrite
 # Each pair asks about a small range, which is read with RWF_NOWAIT, and about a large one.
 PROBE_CACHE = """
 import os, sys
-from minikafka.runtime.page_cache import is_cached, read_if_cached
+from minikafka.runtime.disk.page_cache import is_cached, read_if_cached
 fd = os.open(sys.argv[1], os.O_RDONLY)
 large, small = is_cached(fd, 0, 1 << 20), is_cached(fd, 1 << 20, 4096)
 data = os.pread(fd, 2 << 20, 0)

@@ -21,7 +21,7 @@ from minikafka.records import compression
 from minikafka.records.errors import MissingExtraError
 from minikafka.server.broker_services.share.delayed_share_fetch import DelayedShareFetch
 from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
-from minikafka.server.replication.share.sessions import ShareSessionCache
+from minikafka.server.broker_services.share.sessions import ShareSessionCache
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.loop import SimLoop, simulation
 from minikafka_client import (

@@ -45,7 +45,7 @@ from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
 from minikafka.server.api.served_apis import SERVED
 from minikafka.server.broker_services.node_services import BrokerServices

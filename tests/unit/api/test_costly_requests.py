@@ -21,7 +21,7 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.runtime.clock import WALL_TIME_NS, WallClock
-from minikafka.runtime.local_file import LocalFile
+from minikafka.runtime.disk.local_file import LocalFile
 from minikafka.runtime.slices import slices_of
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.server import Server

@@ -10,7 +10,7 @@ from unit.api.serving import NOW_MS, Broker
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
-from minikafka.runtime.local_file import LocalFile
+from minikafka.runtime.disk.local_file import LocalFile
 
 VERSIONS = range(4, 19)
 

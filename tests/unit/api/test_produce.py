@@ -16,7 +16,7 @@ from minikafka.protocol.messages.produce import (
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.records.builder import build_batch
-from minikafka.runtime.local_file import LocalFile
+from minikafka.runtime.disk.local_file import LocalFile
 
 VERSIONS = range(3, 14)
 ORDERS = uuid.uuid5(uuid.NAMESPACE_DNS, "orders")

@@ -8,10 +8,11 @@ from uuid import UUID
 import pytest
 
 from minikafka.cli.main import main
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.formats.checkpoints import MetaProperties, parse_uuid
+from minikafka.server.node.formatting.directories import prepare_storage
 from minikafka.server.raft_core.snapshots import Snapshot
-from minikafka.server.raft_runtime.storage import prepare_storage, read_bootstrap
+from minikafka.server.raft_runtime.storage import read_bootstrap
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.properties import parse_properties
 

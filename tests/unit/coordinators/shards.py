@@ -15,7 +15,7 @@ from minikafka.protocol.messages.offset_commit import (
 )
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
 from minikafka.runtime.clock import AgeClock, WallClock
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard

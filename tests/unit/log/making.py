@@ -8,7 +8,7 @@ from typing import Any
 
 from minikafka.records.batch import BatchHeader, read_header
 from minikafka.records.builder import build_batch
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segments.indexing import load_timestamps

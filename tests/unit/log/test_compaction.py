@@ -12,7 +12,7 @@ from unit.log.making import NOW_MS, append, batch, headers, open_log, record_at,
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.compaction.compaction_pass import compact
 from minikafka.server.log.compaction.dirty_range import dirty_span, is_due

@@ -5,7 +5,7 @@ from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, open_l
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.damage.offline_repair import LogRepair
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, record_at, stored
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.partition_log import PartitionLog
 
 

@@ -8,7 +8,7 @@ from uuid import UUID
 import pytest
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, settings
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.directories.partition_directories import create_partition_directory

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from unit.log.making import NOW_MS, append, batch, open_log
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.log.partition_log import PartitionLog

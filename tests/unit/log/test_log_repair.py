@@ -15,7 +15,7 @@ from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, st
 
 from minikafka.cli.main import main
 from minikafka.records.batch import read_header
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import (
     CLEAN_SHUTDOWN,

@@ -14,7 +14,7 @@ from minikafka.records import compression
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.records.limits import BatchLimits
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.compaction import batch_reader
 from minikafka.server.log.reading import lookups
 

@@ -22,7 +22,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import ATTRIBUTES_AT, has_valid_crc, read_header, rewrite_crc
 from minikafka.records.compression import Codec
 from minikafka.records.errors import CorruptRecordError
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.errors import BatchAroundStartError
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.requests import LogRead

@@ -11,7 +11,7 @@ import pytest
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, open_log, settings, stored
 from unit.log.test_log_repair import SIZE, Capture, offsets_of, repair
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.damage.background_check import check_segment
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints

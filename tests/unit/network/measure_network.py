@@ -18,7 +18,7 @@ from pathlib import Path
 
 import uvloop
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.server import Server

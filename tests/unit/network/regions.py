@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 import pytest
 from unit.network.rig import LOOPS, serving
 
-from minikafka.runtime.local_disk import LocalFile
+from minikafka.runtime.disk.local_disk import LocalFile
 from minikafka.runtime.system import sendfile
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.network.region_sender import Part

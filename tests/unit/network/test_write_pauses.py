@@ -7,7 +7,7 @@ from harness.waiting import eventually
 from unit.network.rig import framed
 from unit.network.wire import Wire
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.server import Server

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from minikafka.runtime.clock import WallClock
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.node.broker import Broker

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.node.formatting.at_startup import format_if_empty
 from minikafka.server.node.volumes import stored_properties
 from minikafka.server.raft_runtime.storage import METADATA_LOG, StorageError, read_bootstrap

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from minikafka.runtime.clock import WallClock
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINTS, decode_offsets

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from minikafka.runtime.disk_calls import DiskCall
+from minikafka.runtime.disk.calls import DiskCall
 from minikafka.runtime.stalls import Sample
 from minikafka.server.metrics.status import NodeStatus, Phase
 from minikafka.server.node.stall_guard import StallGuard

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from minikafka.runtime.clock import WallClock
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.node.broker import Broker
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER

@@ -12,7 +12,7 @@ from harness.broker import free_port
 from harness.controller_node import node_settings
 from harness.listening_controller import ControllerStage
 
-from minikafka.server.raft_runtime.cluster_id import derived_cluster_id, find_cluster_id
+from minikafka.server.node.formatting.cluster_id import derived_cluster_id, find_cluster_id
 from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.server.settings.keys.quorum import parse_voters
 

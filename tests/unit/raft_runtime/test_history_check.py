@@ -10,7 +10,7 @@ from minikafka.protocol.metadata_records import encode_record
 from minikafka.protocol.records.metadata.no_op_record import NoOpRecord
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.raft_core.effects import ReplicatedBatches, SnapshotChunk
 from minikafka.server.raft_core.events import ResponseReceived
 from minikafka.server.raft_core.fetch_messages import fetch_request, fetch_response

@@ -19,7 +19,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
 from minikafka.protocol.messages.fetch_snapshot import FetchSnapshotResponse
 from minikafka.protocol.messages.vote import VoteResponse
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.raft_core.election_messages import vote_request
 from minikafka.server.raft_core.fetch_messages import fetch_request, fetch_snapshot_request
 

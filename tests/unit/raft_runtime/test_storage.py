@@ -11,16 +11,15 @@ import pytest
 
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.formats.checkpoints import MetaProperties
+from minikafka.server.node.formatting.directories import lacks_cluster_id, prepare_storage
 from minikafka.server.raft_core.snapshots import Snapshot, snapshot_name
 from minikafka.server.raft_core.voters import VoterSet
 from minikafka.server.raft_runtime.storage import (
     Storage,
     StorageError,
     is_sole_voter,
-    lacks_cluster_id,
-    prepare_storage,
     read_bootstrap,
 )
 from minikafka.server.settings.broker import BrokerSettings

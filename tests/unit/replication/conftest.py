@@ -17,7 +17,7 @@ from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicR
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.metadata.delta import MetadataDelta

@@ -12,10 +12,10 @@ from minikafka.records.batch import (
 from minikafka.records.builder import build_batch
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.runtime.disk import FileRegion
+from minikafka.server.broker_services.share.log_batches import LogBatches
+from minikafka.server.broker_services.share.share_partition import AcquireRequest, SharePartition
 from minikafka.server.log.formats.placeholders import placeholder
 from minikafka.server.log.formats.transaction_index import AbortedTransaction
-from minikafka.server.replication.share.log_batches import LogBatches
-from minikafka.server.replication.share.share_partition import AcquireRequest, SharePartition
 from minikafka.server.settings.group_configs import DeliveryConfig
 
 CONFIG = DeliveryConfig(100, 5, 10_000, True, True, "earliest")

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.runtime.block_devices import devices_of
+from minikafka.runtime.disk.block_devices import devices_of
 
 MOUNTS = r"""1 0 0:30 / / rw - overlay overlay rw,upperdir=/host/only,workdir=/w
 2 1 8:1 / /my\040disk rw shared:1 - ext4 /dev/sda1 rw

@@ -6,7 +6,7 @@ from http import HTTPStatus
 
 import pytest
 
-from minikafka.runtime.http_server import CONNECTIONS_MAX, HttpServer, Response
+from minikafka.runtime.http.server import CONNECTIONS_MAX, HttpServer, Response
 
 LARGE = bytearray(32 << 20)
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.write_errors import confirm_all_writes
+from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.disk.write_errors import confirm_all_writes
 
 
 def open_descriptors() -> int:

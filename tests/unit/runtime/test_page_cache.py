@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.runtime import page_cache
-from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.local_file import LocalFile
+from minikafka.runtime.disk import page_cache
+from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.disk.local_file import LocalFile
 
 DATA = bytes(range(256)) * 8192
 

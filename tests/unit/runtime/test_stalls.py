@@ -15,9 +15,9 @@ from unit.network.rig import OTHER, on_both_loops, run
 from unit.security.tls import listeners
 
 from minikafka.runtime.disconnecting import listen_again, stop_listening
-from minikafka.runtime.disk_calls import DiskCall
-from minikafka.runtime.disk_progress import PROBE_FILE, DeviceCounters, DiskProgress
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.calls import DiskCall
+from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.disk.progress import PROBE_FILE, DeviceCounters, DiskProgress
 from minikafka.runtime.stalls import Delay, Sample, StallDetector
 from minikafka.runtime.system import HAS_SENDFILE
 from minikafka.runtime.watchdog import ThreadWatchdog, running_time_s
@@ -129,7 +129,7 @@ async def test_watchdog_sees_the_calls_of_worker_threads_and_of_the_blocked_loop
     disk.close()
     calls = [(each.operation, each.path) for each in (*seen[0].calls, seen[0].loop_call)]
     assert calls == [("flush", path), ("read_bytes", path)]
-    assert "LocalDisk.read_bytes (minikafka.runtime.local_disk:" in seen[0].loop_location
+    assert "LocalDisk.read_bytes (minikafka.runtime.disk.local_disk:" in seen[0].loop_location
 
 
 @pytest.mark.skipif(not HAS_SENDFILE, reason="this system has no sendfile")
@@ -163,7 +163,7 @@ async def test_loop_that_is_busy_with_short_reads_is_not_waiting_for_the_disk(
         sampled.wait()
         sampled.clear()
 
-    monkeypatch.setattr("minikafka.runtime.local_file.pread", pread)
+    monkeypatch.setattr("minikafka.runtime.disk.local_file.pread", pread)
     seen, sampled, disk = [], Event(), LocalDisk()
     with closing(disk.open(f"{tmp_path}/f")) as file, closing(ThreadWatchdog(disk)) as watchdog:
         watchdog.start(collect)

@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 from harness.certificates import Identity, client_context
 
-from minikafka.runtime.web_server import WebServer
+from minikafka.runtime.http.web_server import WebServer
 
 GET = b"GET / HTTP/1.1\r\nHost: here\r\n\r\n"
 WAIT = b"GET /wait HTTP/1.1\r\nHost: here\r\n\r\n"

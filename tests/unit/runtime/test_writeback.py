@@ -9,9 +9,9 @@ from contextlib import closing
 
 import pytest
 
-from minikafka.runtime import writeback
-from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.write_backlog import BUSY_BYTES, CHUNK_BYTES, FULL_BYTES, WriteBacklog
+from minikafka.runtime.disk import writeback
+from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.disk.write_backlog import BUSY_BYTES, CHUNK_BYTES, FULL_BYTES, WriteBacklog
 
 MB = 1 << 20
 linux_only = pytest.mark.skipif(sys.platform != "linux", reason="needs sync_file_range")

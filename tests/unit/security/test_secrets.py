@@ -9,7 +9,7 @@ import pytest
 
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.exits import UsageError
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.node.configuration import load, load_file
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity

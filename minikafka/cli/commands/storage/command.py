@@ -16,8 +16,8 @@ from minikafka.cli.commands.storage.repair import repair
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.notation.node_files import read_node_settings
 from minikafka.cli.terminal.output import print_json
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.entropy import random_source, random_uuid
-from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.log.formats.checkpoints import MetaProperties, uuid_text

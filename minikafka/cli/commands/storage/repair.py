@@ -18,7 +18,7 @@ from minikafka.cli.terminal.output import print_json
 from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.damage.offline_repair import LogRepair, Loss
 from minikafka.server.log.directories.directory import LOCK_FILE
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints

@@ -26,14 +26,14 @@ from minikafka.server.broker_services.share.delayed_share_fetch import (
     DelayedShareFetch,
     ShareFetchParams,
 )
+from minikafka.server.broker_services.share.sessions import TopicIdPartition
+from minikafka.server.broker_services.share.share_partition import AcquireRequest
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.dispatch.throttling import MeteredContext
 from minikafka.server.metadata.features import SHARE_VERSION, require_feature
 from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
 from minikafka.server.replication.requested_partition import RequestedPartition
-from minikafka.server.replication.share.sessions import TopicIdPartition
-from minikafka.server.replication.share.share_partition import AcquireRequest
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
     from minikafka.protocol.types import Message
     from minikafka.server.broker_services.share.delayed_share_fetch import ShareFetchResults
-    from minikafka.server.replication.share.sessions import ShareSession
+    from minikafka.server.broker_services.share.sessions import ShareSession
 
 Request = ShareFetchRequest | ShareAcknowledgeRequest
 Acknowledged = dict[TopicIdPartition, KafkaError | None]

@@ -12,20 +12,20 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.broker_services.share.log_batches import LogBatches
+from minikafka.server.broker_services.share.sessions import TopicIdPartition
 from minikafka.server.log.reading.requests import BatchRange, ReadRequest
 from minikafka.server.replication.delayed_fetch import UNRESOLVED
 from minikafka.server.replication.pending_read import PendingRead, read_or_pause
-from minikafka.server.replication.share.log_batches import LogBatches
-from minikafka.server.replication.share.sessions import TopicIdPartition
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.runtime.disk import FileRegion
     from minikafka.server.broker_services.share.led_partition import LedSharePartition
     from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
+    from minikafka.server.broker_services.share.sessions import ShareSession
+    from minikafka.server.broker_services.share.share_partition import Acquired, AcquireRequest
     from minikafka.server.network.exchange import Exchange
-    from minikafka.server.replication.share.sessions import ShareSession
-    from minikafka.server.replication.share.share_partition import Acquired, AcquireRequest
     from minikafka.server.security.authorizer.caller import Caller
     from minikafka.server.settings.group_configs import DeliveryConfig
 

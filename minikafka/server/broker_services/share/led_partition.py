@@ -17,8 +17,8 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.messages import write_share_group_state as write
 from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.server.broker_services.share.persister import COORDINATOR_UNAVAILABLE_ERRORS
+from minikafka.server.broker_services.share.share_partition import SharePartition
 from minikafka.server.coordinators.share.state import UNKNOWN, state_batches
-from minikafka.server.replication.share.share_partition import SharePartition
 from minikafka.server.settings.resources import offset_reset_duration_ms
 
 if TYPE_CHECKING:
@@ -26,17 +26,17 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
+    from minikafka.server.broker_services.share.acknowledgements import AcknowledgementBatch
     from minikafka.server.broker_services.share.dead_letters.writer import DeadLetterWriter
+    from minikafka.server.broker_services.share.in_flight import RecordRange
     from minikafka.server.broker_services.share.persister import Persister
+    from minikafka.server.broker_services.share.sessions import ShareSession, TopicIdPartition
+    from minikafka.server.broker_services.share.share_partition import StateUpdate
     from minikafka.server.coordinators.share.state import SharePartitionKey
     from minikafka.server.replication.partition import Partition
     from minikafka.server.replication.pending_read import PendingRead
     from minikafka.server.replication.purgatory import Purgatory
     from minikafka.server.replication.replica_manager import ReplicaManager
-    from minikafka.server.replication.share.acknowledgements import AcknowledgementBatch
-    from minikafka.server.replication.share.in_flight import RecordRange
-    from minikafka.server.replication.share.sessions import ShareSession, TopicIdPartition
-    from minikafka.server.replication.share.share_partition import StateUpdate
     from minikafka.server.settings.group_configs import DeliveryConfig, GroupConfigs
 
 logger = logging.getLogger("minikafka.share")

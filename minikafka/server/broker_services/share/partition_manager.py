@@ -9,21 +9,21 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.broker_services.share.acknowledgements import validate
 from minikafka.server.broker_services.share.led_partition import LedSharePartition
+from minikafka.server.broker_services.share.sessions import ShareSession, ShareSessionCache
 from minikafka.server.coordinators.share.state import SharePartitionKey
-from minikafka.server.replication.share.acknowledgements import validate
-from minikafka.server.replication.share.sessions import ShareSession, ShareSessionCache
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from minikafka.server.broker_services.share.acknowledgements import AcknowledgementBatch
     from minikafka.server.broker_services.share.led_partition import LeaderParts, OnWritten
+    from minikafka.server.broker_services.share.sessions import TopicIdPartition
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.network.client_connection import ClientConnection
     from minikafka.server.replication.partition import Partition
-    from minikafka.server.replication.share.acknowledgements import AcknowledgementBatch
-    from minikafka.server.replication.share.sessions import TopicIdPartition
     from minikafka.server.security.authorizer.caller import Caller
 
 

@@ -1,5 +1,7 @@
-"""Formats a node's directories with the options of `kafka-storage format`.
+"""Validates and formats a node's directories.
 
-`minikafka storage format` takes the options from its command line, and a new node takes them from
-the environment variable `STORAGE_FORMAT_ARGS`.
+`directories` does this at every startup, and `cluster_id` asks the controllers which id to use.
+
+The other modules implement the options of `kafka-storage format`. `minikafka storage format` takes
+them from its command line, and a new node from the environment variable `STORAGE_FORMAT_ARGS`.
 """

@@ -13,23 +13,19 @@ from minikafka.protocol.records.metadata.user_scram_credential_record import (
 )
 from minikafka.protocol.scram import SCRAM_BY_NUMBER
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.entropy import random_source, random_uuid
-from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties, parse_uuid
 from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.record_types import MetadataRecord
+from minikafka.server.node.formatting.directories import FirstMetadata, format_directory
 from minikafka.server.node.formatting.errors import FormatError, OptionError
 from minikafka.server.node.formatting.initial_credentials import initial_credentials
 from minikafka.server.node.formatting.initial_features import check_kraft_version, initial_levels
 from minikafka.server.node.formatting.releases import release_name
 from minikafka.server.raft_core.voters import Voter, VoterSet
-from minikafka.server.raft_runtime.storage import (
-    DYNAMIC_KRAFT_VERSION,
-    FirstMetadata,
-    format_directory,
-    own_voter,
-)
+from minikafka.server.raft_runtime.storage import DYNAMIC_KRAFT_VERSION, own_voter
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.keys.listeners import parse_host_and_port
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import unquote, urlsplit
 
-from minikafka.runtime.http import HttpRequest, send
+from minikafka.runtime.http.client import HttpRequest, send
 from minikafka.runtime.system import path_of_file_url
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.tls.config import ssl_config_of

@@ -13,7 +13,7 @@ from unit.network.regions import DATA, MIB, every_way
 from unit.network.rig import OTHER, framed, on_both_loops, run, turns
 from unit.security.tls.listeners import BROKER, listening
 
-from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.network.exchange import Exchange
 
 

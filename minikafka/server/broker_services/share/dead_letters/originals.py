@@ -9,12 +9,12 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
 from minikafka.records.limits import PRODUCED_LIMITS
 from minikafka.records.record import decode_records
-from minikafka.server.replication.share.dead_letters import NO_COPY
+from minikafka.server.broker_services.share.dead_letters.records import NO_COPY
 
 if TYPE_CHECKING:
     from minikafka.runtime.slices import Steps
+    from minikafka.server.broker_services.share.dead_letters.records import KeyAndValue
     from minikafka.server.replication.partition import Partition
-    from minikafka.server.replication.share.dead_letters import KeyAndValue
 
 logger = logging.getLogger("minikafka.share")
 

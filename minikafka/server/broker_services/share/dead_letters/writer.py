@@ -17,22 +17,25 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.slices import in_slices
 from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.broker_services.share.dead_letters.originals import Originals
-from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
-from minikafka.server.metadata.features import SHARE_VERSION
-from minikafka.server.replication.share.dead_letters import (
+from minikafka.server.broker_services.share.dead_letters.records import (
     MAX_LETTERS_PER_BATCH,
     BatchLimits,
     Source,
     build_dead_letters,
 )
+from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
+from minikafka.server.metadata.features import SHARE_VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from minikafka.server.broker_services.share.dead_letters.parts import DeadLetterParts
+    from minikafka.server.broker_services.share.dead_letters.records import (
+        DeadLetterBatch,
+        FailedRecords,
+    )
     from minikafka.server.broker_services.share.dead_letters.topics import Destination
     from minikafka.server.replication.partition import Partition
-    from minikafka.server.replication.share.dead_letters import DeadLetterBatch, FailedRecords
     from minikafka.server.settings.group_configs import DeliveryConfig, GroupConfigs
 
 logger = logging.getLogger("minikafka.share")

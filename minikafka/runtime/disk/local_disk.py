@@ -21,12 +21,13 @@ from time import sleep
 
 from minikafka.runtime.descriptors import descriptor_shares, lacks_descriptors
 from minikafka.runtime.disk import FileStatus
-from minikafka.runtime.disk_calls import DiskCalls
-from minikafka.runtime.disk_progress import PROBE_FILE
-from minikafka.runtime.disk_space import DiskSpace
-from minikafka.runtime.held_files import HeldFiles
-from minikafka.runtime.local_file import LocalFile, sync_if_exists
-from minikafka.runtime.open_files import InThread, OpenFiles
+from minikafka.runtime.disk.calls import DiskCalls
+from minikafka.runtime.disk.held_files import HeldFiles
+from minikafka.runtime.disk.local_file import LocalFile, sync_if_exists
+from minikafka.runtime.disk.open_files import InThread, OpenFiles
+from minikafka.runtime.disk.progress import PROBE_FILE
+from minikafka.runtime.disk.space import DiskSpace
+from minikafka.runtime.disk.write_errors import confirm_all_writes
 from minikafka.runtime.system import (
     OPEN_FLAGS,
     change_name,
@@ -38,7 +39,6 @@ from minikafka.runtime.system import (
     sync_path,
 )
 from minikafka.runtime.tasks import yield_to_loop
-from minikafka.runtime.write_errors import confirm_all_writes
 
 _SYNC_ALL_FROM = 64
 """When at least this many files are flushed, their whole file system is flushed at once."""

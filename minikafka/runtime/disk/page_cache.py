@@ -18,7 +18,7 @@ from functools import cache, partial
 from io import FileIO
 
 from minikafka.runtime.clock import real_time_s
-from minikafka.runtime.disk_calls import DiskCalls
+from minikafka.runtime.disk.calls import DiskCalls
 from minikafka.runtime.pypy import IS_PYPY
 from minikafka.runtime.system import pread, sendfile
 

@@ -17,10 +17,10 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from minikafka.runtime.disk_calls import DiskCalls
+from minikafka.runtime.disk.calls import DiskCalls
+from minikafka.runtime.disk.write_backlog import BUSY_BYTES, Chunk, WriteBacklog
 from minikafka.runtime.slices import Wait
 from minikafka.runtime.system import OPEN_FLAGS, sync_data
-from minikafka.runtime.write_backlog import BUSY_BYTES, Chunk, WriteBacklog
 
 # These are the flags of sync_file_range(2).
 _START: Final = 2

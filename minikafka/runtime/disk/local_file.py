@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.open_files import OpenFiles
-from minikafka.runtime.page_cache import FreshTail, is_cached, read_if_cached
-from minikafka.runtime.preallocation import FROM_BYTES, preallocate
+from minikafka.runtime.disk.open_files import OpenFiles
+from minikafka.runtime.disk.page_cache import FreshTail, is_cached, read_if_cached
+from minikafka.runtime.disk.preallocation import FROM_BYTES, preallocate
 from minikafka.runtime.slices import Wait
 from minikafka.runtime.system import (
     pread,
@@ -25,7 +25,7 @@ from minikafka.runtime.system import (
 )
 
 if TYPE_CHECKING:
-    from minikafka.runtime.writeback import Writeback
+    from minikafka.runtime.disk.writeback import Writeback
 
 _CLOSED = -1
 _REPORT_BYTES = 64 << 10

@@ -15,12 +15,12 @@ from typing import Any, Final
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
-from minikafka.runtime.connection_table import (
+from minikafka.runtime.http.connection_table import (
     IDLE_TIMEOUT_S,
     ConnectionTable,
     default_connections_max,
 )
-from minikafka.runtime.http_server import accept_connections, log_failure
+from minikafka.runtime.http.server import accept_connections, log_failure
 from minikafka.runtime.tasks import Scope
 
 _BACKLOG: Final = 512

@@ -12,8 +12,8 @@ from contextlib import suppress
 from threading import Thread
 from typing import Final, NamedTuple
 
-from minikafka.runtime.block_devices import devices_of
 from minikafka.runtime.clock import real_time_s
+from minikafka.runtime.disk.block_devices import devices_of
 from minikafka.runtime.system import OPEN_FLAGS, native_path, pwrite, sync_data
 
 PROBE_FILE: Final = ".disk-probe"

@@ -20,9 +20,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.server.replication.share.acknowledgements import AcknowledgeType, runs
-from minikafka.server.replication.share.dead_letters import EXHAUSTED, REJECTED, FailedRecords
-from minikafka.server.replication.share.in_flight import (
+from minikafka.server.broker_services.share.acknowledgements import AcknowledgeType, runs
+from minikafka.server.broker_services.share.dead_letters.records import (
+    EXHAUSTED,
+    REJECTED,
+    FailedRecords,
+)
+from minikafka.server.broker_services.share.in_flight import (
     FINISHED,
     Delivery,
     InFlightRecords,
@@ -33,7 +37,7 @@ from minikafka.server.replication.share.in_flight import (
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from minikafka.server.replication.share.acknowledgements import AcknowledgementBatch
+    from minikafka.server.broker_services.share.acknowledgements import AcknowledgementBatch
     from minikafka.server.settings.group_configs import DeliveryConfig
 
 StateBatch = tuple[int, int, int, int]

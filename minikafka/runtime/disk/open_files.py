@@ -15,16 +15,16 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from minikafka.runtime.descriptors import lacks_descriptors
-from minikafka.runtime.disk_calls import DiskCalls
-from minikafka.runtime.held_files import HeldFiles
-from minikafka.runtime.page_cache import Prefetcher
+from minikafka.runtime.disk.calls import DiskCalls
+from minikafka.runtime.disk.held_files import HeldFiles
+from minikafka.runtime.disk.page_cache import Prefetcher
 from minikafka.runtime.system import (
     OPEN_FLAGS,
     native_path,
 )
 
 if TYPE_CHECKING:
-    from minikafka.runtime.writeback import Writeback
+    from minikafka.runtime.disk.writeback import Writeback
 
 _EVICTION_SCAN_MAX = 32
 
@@ -81,7 +81,7 @@ class OpenFiles:
         """Return what limits the unwritten data on the device of an open file, if anything can."""
         if sys.platform == "linux":
             with suppress(ImportError, OSError):  # Without free descriptors, a later call retries.
-                from minikafka.runtime.writeback import Writeback, dirty_limit_bytes
+                from minikafka.runtime.disk.writeback import Writeback, dirty_limit_bytes
 
                 if (device := os.fstat(fd).st_dev) not in self.writebacks:
                     limit_bytes = dirty_limit_bytes(device)

@@ -17,8 +17,8 @@ from contextlib import suppress
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeVar
 
-from minikafka.runtime.connection_table import ConnectionTable
 from minikafka.runtime.event_loop import SelectorLoop
+from minikafka.runtime.http.connection_table import ConnectionTable
 from minikafka.runtime.ports import listening_socket
 from minikafka.runtime.tasks import Scope
 
