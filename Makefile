@@ -97,7 +97,7 @@ foreign: $(VENV)/.test  ## install the third-party clients and Apache Kafka
 interop: foreign  ## test with third-party clients and Apache Kafka's tools; a missing tool is a failure
 	$(PYTEST) -m 'interop and not mixed and not kills and not secured' -n 3 --dist loadfile --no-loadscope-reorder \
 		--timeout=600 tests/interop $(PYTEST_ARGS)
-	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/test_sdk_*.py
+	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/sdk/test_sdk_*.py
 
 browser: $(VENV)/.browser  ## test every page of the console and four scenes in Chromium
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.chromium
@@ -134,7 +134,7 @@ security: foreign  ## run every client over every listener type and SASL mechani
 	$(LONG_PYTEST) -n 2 -m secured tests/interop $(PYTEST_ARGS)
 
 setting-effects: $(VENV)/.test  ## check the effect of each setting on Apache Kafka and on minikafka; ten minutes
-	PYTHONPATH=tests $(BIN)/python -c 'from harness import apache; apache.install()'
+	PYTHONPATH=tests $(BIN)/python -c 'from harness.third_party import apache; apache.install()'
 	$(LONG_PYTEST) -n 6 --dist worksteal tests/setting_effects/on_processes.py $(PYTEST_ARGS)
 
 tools: foreign  ## compare the output of Kafka's tools on both kinds of cluster; about three minutes
@@ -178,7 +178,7 @@ hosts: $(VENV)/.test  ## run the blocking producer in real web servers, task que
 	$(INSTALL) 'pip>=25.1'
 	$(INSTALL) --group hosts
 	$(PYTEST) tests/long_runs/hosts/table.py tests/long_runs/hosts/django_recipes.py \
-		tests/cluster/test_sdk_blocking_processes.py::test_eventlet_is_refused $(PYTEST_ARGS)
+		tests/cluster/sdk/test_sdk_blocking_processes.py::test_eventlet_is_refused $(PYTEST_ARGS)
 
 pypy: foreign  ## test brokers on PyPy 3.11 (pypy3, or the variable PYPY) with the real clients; about an hour
 	PYTHONPATH=tests $(BIN)/python -m long_runs.pypy $(PYPY_ARGS)

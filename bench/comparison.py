@@ -13,8 +13,8 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 from typing import Generic
 
-from harness.broker import RunningBroker, Software
-from harness.cluster_node import Node
+from harness.brokers.broker import RunningBroker, Software
+from harness.brokers.cluster_node import Node
 
 from bench.contestants import Contestants
 from bench.scenario import BaseScenario, Brokers, Figures, ReportedScenario

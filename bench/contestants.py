@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness import apache
-from harness.broker import PROJECT, Software
-from harness.cluster_node import Node
+from harness.brokers.broker import PROJECT, Software
+from harness.brokers.cluster_node import Node
+from harness.third_party import apache
 
 NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
 BASELINE = "baseline"

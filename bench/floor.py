@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from crc32c import crc32c
-from harness.wire import uvarint
+from harness.protocol.wire import uvarint
 
 from bench.client import connect
 from bench.frames import FETCH_RECORDS_AT, Fetch, Produce

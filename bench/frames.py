@@ -9,7 +9,7 @@ import uuid
 from typing import NamedTuple
 
 from crc32c import crc32c
-from harness.wire import FETCH, PRODUCE, compact_string, request, uvarint
+from harness.protocol.wire import FETCH, PRODUCE, compact_string, request, uvarint
 
 _BATCH_HEAD = struct.Struct(">qiib")  # base offset, length, partition leader epoch, magic
 _BATCH_BODY = struct.Struct(">hiqqqhii")  # from attributes to record count

@@ -16,8 +16,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.broker import PROJECT, free_port
-from harness.peer import NOW_MS, Peer, Topic, batch_of, fetch_request, framed
+from harness.brokers.broker import PROJECT, free_port
+from harness.protocol.peer import NOW_MS, Peer, Topic, batch_of, fetch_request, framed
 
 from bench.command_line import run_main, suite_parser
 from bench.storage.traffic import produce_when_ready

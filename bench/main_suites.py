@@ -6,7 +6,7 @@ import sys
 from collections.abc import Sequence
 from importlib.util import find_spec
 
-from harness.broker import Software
+from harness.brokers.broker import Software
 
 from bench import RESULTS, everyday
 from bench.catalogue import MICRO, TLS, Selection

@@ -10,8 +10,8 @@ from importlib.metadata import PackageNotFoundError, version
 from os import cpu_count
 from pathlib import Path
 
-from harness import apache
-from harness.broker import Software
+from harness.brokers.broker import Software
+from harness.third_party import apache
 
 from bench import RESULTS
 from bench.bounds import RATIO_BOUNDS

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import ClassVar, Generic, Protocol, TypeVar
 
-from harness.broker import RunningBroker
-from harness.cluster import RunningCluster
+from harness.brokers.broker import RunningBroker
+from harness.brokers.cluster import RunningCluster
 
 from minikafka.experiments.lab.meters import Usage
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 
 from bench.acls.bindings import LOAD_TEAM, all_acls, services
 from bench.cluster.comparison import ClusterComparison

@@ -4,9 +4,9 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.peer import Peer
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.protocol.peer import Peer
 
 from bench.aged.old_logs import METADATA_LOG
 from bench.scenario import Figure, Figures

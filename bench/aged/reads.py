@@ -3,9 +3,9 @@
 from abc import abstractmethod
 from typing import Any, ClassVar
 
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.peer import Topic, fetch_request
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.protocol.peer import Topic, fetch_request
 from harness.waiting import wait_until
 
 from bench.aged import histories

@@ -3,8 +3,8 @@
 import time
 from functools import partial
 
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
 
 from bench.aged import histories
 from bench.aged.histories import LARGE_GROUP, SMALL_GROUP, TOPIC

@@ -3,10 +3,10 @@
 from abc import abstractmethod
 from typing import Any, ClassVar
 
-from harness.broker import listener_settings
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.peer import Topic, batch_of
+from harness.brokers.broker import listener_settings
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.protocol.peer import Topic, batch_of
 
 from bench.aged.histories import PRODUCER_ID, TOPIC
 from bench.aged.observer import TIMEOUT_S, Observer

@@ -1,6 +1,6 @@
 """The start of a single node with an old data log or an old metadata log."""
 
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 
 from bench.aged import histories
 from bench.aged.histories import TOPIC

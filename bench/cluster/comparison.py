@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 
 from bench.cluster.scenario import ClusterScenario
 from bench.comparison import Comparison, settings_for

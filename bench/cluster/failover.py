@@ -6,9 +6,9 @@ from collections.abc import Callable
 from itertools import pairwise
 from typing import ClassVar
 
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.peer import Peer, Topic, batch_of
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.protocol.peer import Peer, Topic, batch_of
 from long_runs.cluster_kills.writer import Writer
 
 from bench.cluster.scenario import ClusterScenario, Roles

@@ -4,8 +4,8 @@ import time
 from contextlib import ExitStack
 from typing import ClassVar
 
-from harness.cluster import RunningCluster
-from harness.peer import Peer, Topic, batch_of
+from harness.brokers.cluster import RunningCluster
+from harness.protocol.peer import Peer, Topic, batch_of
 
 from bench.cluster.scenario import ClusterScenario, pids_of
 from bench.scenario import Figure, Figures

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from itertools import count
 
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.wire import AnswerError
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.protocol.wire import AnswerError
 
 from bench.floor import Floor
 from bench.scenario import BaseScenario

@@ -3,9 +3,9 @@
 import time
 from typing import ClassVar
 
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.peer import Topic, batch_of
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.protocol.peer import Topic, batch_of
 
 from bench.cluster.scenario import ClusterScenario, pids_of
 from bench.scenario import Figure, Figures

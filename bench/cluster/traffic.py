@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import ClassVar
 
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.peer import Peer, Topic, batch_of, fetch_request, records_of
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.protocol.peer import Peer, Topic, batch_of, fetch_request, records_of
 
 from bench import client, floor, frames
 from bench.cluster.scenario import ClusterScenario, Roles, delete_topics, pids_of

@@ -3,8 +3,8 @@
 import time
 from typing import Any
 
-from harness.broker import RunningBroker
-from harness.peer import Peer, framed
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer, framed
 
 from bench.coordinators.traffic import GROUP, find_coordinator, retry_until_ready
 from bench.scenario import Figure, Figures, Scenario

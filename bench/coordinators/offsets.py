@@ -2,8 +2,8 @@
 
 import time
 
-from harness.broker import RunningBroker
-from harness.peer import Peer
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer
 
 from bench.coordinators.traffic import GROUP, find_coordinator, retry_until_ready
 from bench.scenario import Figure, Figures, Scenario

@@ -3,9 +3,9 @@
 import subprocess
 from itertools import count
 
-from harness import apache
-from harness.broker import RunningBroker
-from harness.peer import Topic, batch_of
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Topic, batch_of
+from harness.third_party import apache
 
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import connect, create, produce_when_ready

@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from harness.peer import Peer
+from harness.protocol.peer import Peer
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest

@@ -5,8 +5,8 @@ import struct
 import time
 
 from crc32c import crc32c
-from harness.broker import RunningBroker
-from harness.peer import Topic, batch_of
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Topic, batch_of
 
 from bench.coordinators.traffic import TRANSACTION, find_coordinator, retry_until_ready
 from bench.scenario import Figure, Figures, Scenario

@@ -9,9 +9,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Protocol
 
-from harness import apache
-from harness.broker import PROJECT
-from harness.cluster import RunningCluster
+from harness.brokers.broker import PROJECT
+from harness.brokers.cluster import RunningCluster
+from harness.third_party import apache
 
 from bench.cluster.scenario import pids_of
 from bench.command_line import not_installed

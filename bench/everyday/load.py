@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import count
 from typing import ClassVar
 
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 
 from bench import report
 from bench.cluster.scenario import ClusterScenario, delete_topics

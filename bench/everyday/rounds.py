@@ -11,9 +11,9 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
-from harness.broker import PROJECT
-from harness.cluster import RunningCluster
-from harness.wire import AnswerError
+from harness.brokers.broker import PROJECT
+from harness.brokers.cluster import RunningCluster
+from harness.protocol.wire import AnswerError
 
 from bench.cluster.scenario import pids_of
 from minikafka.experiments.lab.meters import Stopwatch, Usage

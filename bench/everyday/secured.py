@@ -6,8 +6,8 @@ The benchmark still creates topics and counts records through the plaintext list
 from collections.abc import Mapping
 from pathlib import Path
 
-from harness.broker import Software, free_port
-from harness.cluster import RunningCluster
+from harness.brokers.broker import Software, free_port
+from harness.brokers.cluster import RunningCluster
 
 from bench.cluster.comparison import ClusterComparison
 
@@ -47,7 +47,7 @@ class TlsComparison(ClusterComparison):
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]
     ) -> RunningCluster:
         # Import late, because the rest of the benchmark works without the `cryptography` package.
-        from harness.certificates import Identity
+        from harness.security.certificates import Identity
 
         assert node_count == 1, "the TLS comparison supports only single-node clusters"
         authority = Identity("CN=authority")

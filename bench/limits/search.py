@@ -6,7 +6,7 @@ import math
 import sys
 from collections.abc import Callable
 
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 
 from bench.cluster.scenario import ClusterScenario
 from bench.everyday.load import Load

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import run_main

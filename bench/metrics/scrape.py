@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from functools import partial
 
-from harness.broker import RunningBroker, Software, free_port
-from harness.metrics import get
+from harness.brokers.broker import RunningBroker, Software, free_port
+from harness.brokers.metrics import get
 from harness.waiting import wait_until
 
 from bench.command_line import run_main, suite_parser

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 
 from bench.cluster.comparison import ClusterComparison
 from bench.neighbours.slow_disk import SlowDisk, slow_disk

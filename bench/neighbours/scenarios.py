@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import ClassVar
 
-from harness.cluster import RunningCluster
-from harness.peer import Topic, batch_of, fetch_request
+from harness.brokers.cluster import RunningCluster
+from harness.protocol.peer import Topic, batch_of, fetch_request
 
 from bench.cluster.scenario import ClusterScenario, delete_topics, pids_of
 from bench.everyday.clients import FranzGo

@@ -10,8 +10,8 @@ from functools import cached_property
 from pathlib import Path
 
 from crc32c import crc32c
-from harness.broker import RunningBroker
-from harness.peer import Peer
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer
 
 from bench import client, floor, frames
 from bench.scenario import Figure, Figures, Scenario
@@ -150,7 +150,7 @@ class Compaction(Scenario):
     def _fill(self, broker: RunningBroker, topic: str) -> int:
         """Create and fill an uncompacted topic. Return the size of its closed segments in bytes."""
         # Import late, because the other microbenchmarks work without confluent-kafka.
-        from harness.contents import Written, produce
+        from harness.third_party.contents import Written, produce
 
         with broker.connect() as admin:
             admin.create_topic(topic, configs={"segment.bytes": str(16 << 20)})

@@ -4,8 +4,8 @@ import socket
 import struct
 import time
 
-from harness.broker import RunningBroker
-from harness.wire import API_VERSIONS, PRODUCE, request
+from harness.brokers.broker import RunningBroker
+from harness.protocol.wire import API_VERSIONS, PRODUCE, request
 
 from bench import client, frames
 from bench.scenario import Figure, Figures, Scenario

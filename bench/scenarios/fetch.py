@@ -4,7 +4,7 @@ import time
 import uuid
 from pathlib import Path
 
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
 
 from bench import client, floor, frames
 from bench.scenario import Figure, Figures, Scenario, per_gb

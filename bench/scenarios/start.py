@@ -2,7 +2,7 @@
 
 import time
 
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
 
 from bench.scenario import Figure, Figures, Scenario
 from minikafka.experiments.lab.meters import cpu_s, resident_mb

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 
 import uvloop
-from harness import apache
-from harness.broker import RunningBroker, Software
+from harness.brokers.broker import RunningBroker, Software
+from harness.third_party import apache
 
 from bench.command_line import run_main, suite_parser
 from bench.machine_awake import machine_awake

@@ -5,8 +5,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from harness.broker import RunningBroker
-from harness.peer import Peer, Topic, batch_of
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer, Topic, batch_of
 
 from bench import client, floor, frames
 from bench.scenario import Figure, Figures, Scenario

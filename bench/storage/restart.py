@@ -2,8 +2,8 @@
 
 import time
 
-from harness.broker import RunningBroker
-from harness.peer import Topic, batch_of
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Topic, batch_of
 
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage import traffic

@@ -4,8 +4,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-from harness.broker import RunningBroker
-from harness.peer import Peer, Topic
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer, Topic
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest

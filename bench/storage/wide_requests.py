@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from harness.broker import RunningBroker
-from harness.peer import Peer, Topic, batch_of, fetch_request, framed
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer, Topic, batch_of, fetch_request, framed
 
 from bench import floor
 from bench.scenario import Figure, Figures, Scenario

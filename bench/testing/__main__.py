@@ -12,7 +12,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from statistics import median
 
-from harness import apache
+from harness.third_party import apache
 
 from bench.command_line import not_installed, run_main, suite_parser
 from bench.running import measuring

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from harness.broker import RunningBroker, Software
-from harness.cluster import RunningCluster
+from harness.brokers.broker import RunningBroker, Software
+from harness.brokers.cluster import RunningCluster
 
 from minikafka.server.settings.presets import DEV, replicated
 from minikafka.testing import connect

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
-from harness.console import ConsoleClient
+from harness.tools.console import ConsoleClient
 from long_runs.console.chromium import in_other_thread
 from playwright.sync_api import expect
 

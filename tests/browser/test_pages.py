@@ -10,7 +10,7 @@ from functools import partial
 from urllib.parse import urlencode
 
 import pytest
-from harness.console import ConsoleClient
+from harness.tools.console import ConsoleClient
 from long_runs.console.chromium import PATIENT, PHONE, click, in_other_thread, window
 from long_runs.console.pictures import SHOP_PAGES, visit
 from long_runs.console.shop import shop

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from functools import partial
 
 import pytest
-from harness.console import ConsoleClient
-from harness.protobuf_schemas import add_shop_schema
-from harness.registry_stand_in import framed, standing_in_thread
+from harness.schemas.protobuf_schemas import add_shop_schema
+from harness.schemas.registry_stand_in import framed, standing_in_thread
+from harness.tools.console import ConsoleClient
 from long_runs.console.chromium import PHONE, click, in_other_thread, window
 from playwright.sync_api import Locator, Page, Route, expect
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import partial
 
 import pytest
-from harness.console import ConsoleClient
+from harness.tools.console import ConsoleClient
 from long_runs.console.chromium import PATIENT, PHONE, click, in_other_thread, window
 from long_runs.console.pictures import SAMPLE_PAGES
 from long_runs.console.samples import (

@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker
-from harness.clients import IGNORE_KAFKA_PYTHON_WARNINGS
-from harness.peer import Peer, Topic
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer, Topic
+from harness.third_party.clients import IGNORE_KAFKA_PYTHON_WARNINGS
 
 HERE = Path(__file__).parent
 

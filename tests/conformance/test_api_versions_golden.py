@@ -1,7 +1,7 @@
 """ApiVersions lists the same APIs, versions and features as a default Apache Kafka 4.4."""
 
 from harness.advertised import RECORDING, advertised_by_new_node
-from harness.broker import Software
+from harness.brokers.broker import Software
 
 
 def test_new_node_advertises_the_same_as_kafka(tmp_path):

@@ -15,7 +15,7 @@ from uuid import UUID
 
 import pytest
 from conformance.recordings import VECTORS
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
 from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka.protocol.apis import ApiKey, response_class, response_header_version

@@ -3,8 +3,8 @@
 import sys
 
 import pytest
-from harness.broker import Software
-from harness.cluster import RunningCluster
+from harness.brokers.broker import Software
+from harness.brokers.cluster import RunningCluster
 
 from bench.aged.observer import Observer
 from bench.aged.old_logs import OldLogs

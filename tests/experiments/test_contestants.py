@@ -7,7 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from harness.broker import PROJECT, Software
+from harness.brokers.broker import PROJECT, Software
 
 from bench import comparison
 from bench.__main__ import parser

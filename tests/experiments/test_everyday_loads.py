@@ -1,8 +1,8 @@
 """Tests how the benchmark selects and runs the everyday loads, and how it counts their records."""
 
 import pytest
-from harness.broker import PROJECT
-from harness.peer import batch_of
+from harness.brokers.broker import PROJECT
+from harness.protocol.peer import batch_of
 
 from bench.__main__ import DEFAULT
 from bench.acls.bindings import all_acls

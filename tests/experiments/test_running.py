@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from harness.broker import free_port
+from harness.brokers.broker import free_port
 
 from minikafka.cli.main import main
 from minikafka.experiments.catalogue import EXPERIMENTS

@@ -7,7 +7,7 @@ from argparse import Namespace
 from contextlib import nullcontext
 
 import pytest
-from harness.broker import PROJECT
+from harness.brokers.broker import PROJECT
 
 from bench import report, running
 from bench.__main__ import QUICK, parser

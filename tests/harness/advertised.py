@@ -6,8 +6,8 @@ Run this module as a program to record the responses of Apache Kafka.
 import tempfile
 from pathlib import Path
 
-from harness.broker import RunningBroker, Software
-from harness.peer import Peer
+from harness.brokers.broker import RunningBroker, Software
+from harness.protocol.peer import Peer
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 
 RECORDING = Path(__file__).parents[1] / "conformance/vectors/api-versions-4.4.txt"

@@ -14,17 +14,16 @@ AREAS = {
     "protocol": """
         unit/protocol/* unit/records/* unit/api/* unit/network/* unit/channel/* unit/deep_input
         conformance/api_versions* conformance/exchanges conformance/network_* */protocol_*
-        */records_* property/network_* cluster/wire_* cluster/wide_requests cluster/python_clients
+        */records_* property/network_* cluster/wire/*
     """,
     "log": """
-        unit/log/* */log_* */*compact* */*disk* property/failed_* property/latest_records
-        conformance/dump_log* */*damage* */*director* simulation/lost_log_reports
-        simulation/full_nodes
+        unit/log/* cluster/log/* */log_* */*compact* */*disk* property/failed_*
+        property/latest_records conformance/dump_log* */*damage* */*director*
+        simulation/lost_log_reports simulation/full_nodes
     """,
     "replication": """
-        */*replica* */*fetch* */*damage* cluster/throttled_move cluster/node_rejoin
-        cluster/cluster_kills simulation/lost_* simulation/full_nodes simulation/log_checker
-        simulation/hopeless_repairs simulation/late_requests
+        */*replica* */*fetch* */*damage* simulation/lost_* simulation/full_nodes
+        simulation/log_checker simulation/hopeless_repairs simulation/late_requests
     """,
     "quorum": """
         */*raft* */*quorum* */*controller* */*metadata* */*voter* unit/state_machine/*
@@ -33,7 +32,7 @@ AREAS = {
     """,
     "groups": """
         unit/coordinators/* unit/regex/* */*group* */*coordinator* */*share_* */*queue*
-        */*transaction* */*txn* simulation/workers/* cluster/explicit_release
+        */*transaction* */*txn* simulation/workers/*
     """,
     "security": """
         */*security* */*tls* */*quota* */*scram* */*certificate* property/jaas simulation/rights/*
@@ -41,8 +40,7 @@ AREAS = {
     """,
     "node": """
         unit/node/* unit/runtime/* unit/metrics/* unit/extras */*setting* */*config* platforms/*
-        conformance/loop_behaviour cluster/altered_* cluster/image_* cluster/metrics cluster/probes
-        cluster/operating_document cluster/restart cluster/upgrade_* simulation/busy_node
+        conformance/loop_behaviour cluster/node/* cluster/log/restart simulation/busy_node
         simulation/windows_rules
     """,
     "sdk": """
@@ -50,9 +48,8 @@ AREAS = {
         simulation/workers/*
     """,
     "tools": """
-        unit/cli/* cluster/cli* */console/* */doctor/* */*registry* unit/operations/*
-        cluster/changes/* cluster/up cluster/scripts* cluster/daily_tasks experiments/*
-        unit/upstream_verdict simulation/moving_replicas
+        unit/cli/* cluster/cli/* */console/* */doctor/* */*registry* unit/operations/*
+        cluster/changes/* experiments/* unit/upstream_verdict simulation/moving_replicas
     """,
     "kit": """
         testing/* platforms/kit_* simulation/services/*

@@ -14,7 +14,7 @@ import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.clients import Keyed
+from harness.third_party.clients import Keyed
 
 
 def text_files() -> Iterator[tuple[bytes, bytes]]:

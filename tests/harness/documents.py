@@ -4,7 +4,7 @@ import re
 import sys
 from types import ModuleType
 
-from harness.broker import PROJECT
+from harness.brokers.broker import PROJECT
 
 
 def examples(page: str, heading: str = "") -> str:

@@ -9,7 +9,8 @@ import shutil
 import subprocess
 import sys
 
-from harness import apache, go, java_programs, kcat, node, registry
+from harness.schemas import registry
+from harness.third_party import apache, go, java_programs, kcat, node
 
 _PACKAGES = {
     "kcat": "kcat",

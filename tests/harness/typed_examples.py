@@ -11,7 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.broker import PROJECT
+from harness.brokers.broker import PROJECT
 from harness.documents import examples
 
 INFERENCE = """

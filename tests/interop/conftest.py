@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness import apache, kcat
-from harness.broker import RunningBroker
-from harness.clients import IGNORE_KAFKA_PYTHON_WARNINGS
+from harness.brokers.broker import RunningBroker
+from harness.third_party import apache, kcat
+from harness.third_party.clients import IGNORE_KAFKA_PYTHON_WARNINGS
 
 HERE = Path(__file__).parent
 LONGEST = {

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import confluent_kafka
-from harness.broker import RunningBroker
-from harness.java import tool
+from harness.brokers.broker import RunningBroker
+from harness.third_party.java import tool
 
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 

@@ -1,7 +1,7 @@
 """Compares a running Apache Kafka's ApiVersions with minikafka's and with the recording."""
 
 from harness.advertised import RECORDING, advertised, advertised_by_new_node
-from harness.broker import Software
+from harness.brokers.broker import Software
 
 
 def test_both_advertise_the_same(broker, tmp_path):

@@ -4,7 +4,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from harness.broker import target
+from harness.brokers.broker import target
 
 from bench.acls.comparison import WITH_ACLS, AclComparison
 from bench.cluster.comparison import ClusterComparison

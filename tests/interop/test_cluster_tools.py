@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness import apache
-from harness.cluster import RunningCluster
-from harness.cluster_client import wait_for_partitions, wait_for_preferred_leaders
-from harness.cluster_node import Node
-from harness.java_programs import ToolHost
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_client import wait_for_partitions, wait_for_preferred_leaders
+from harness.brokers.cluster_node import Node
+from harness.third_party import apache
+from harness.third_party.java_programs import ToolHost
 
 LED, THIN, ALONE = "led", "thin", "alone"
 

@@ -1,11 +1,11 @@
 """Every client can read what every other client has produced, with each compression codec."""
 
 import pytest
-from harness.broker import RunningBroker
-from harness.clients import CODECS, PYTHON_CLIENTS, Client, Keyed, by_partition
-from harness.java import JavaConsole
-from harness.kcat import Kcat
-from harness.segments import stored_codecs
+from harness.brokers.broker import RunningBroker
+from harness.brokers.segments import stored_codecs
+from harness.third_party.clients import CODECS, PYTHON_CLIENTS, Client, Keyed, by_partition
+from harness.third_party.java import JavaConsole
+from harness.third_party.kcat import Kcat
 
 CLIENTS: tuple[Client, ...] = (Kcat(), *PYTHON_CLIENTS, JavaConsole())
 

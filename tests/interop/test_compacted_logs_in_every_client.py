@@ -1,8 +1,8 @@
 """The clients in other languages read what compaction leaves, with `read_committed`."""
 
 import pytest
-from harness.compacted_logs import assert_reads_everything, broker_with_compacted_topic
-from harness.members import LIBRARIES, PYTHON_LIBRARIES
+from harness.brokers.compacted_logs import assert_reads_everything, broker_with_compacted_topic
+from harness.third_party.members import LIBRARIES, PYTHON_LIBRARIES
 
 READERS = [each for each in LIBRARIES if each.name not in PYTHON_LIBRARIES]
 

@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness import apache
-from harness.broker import RunningBroker, Software
-from harness.clients import CODECS
-from harness.contents import Written, commit, committed, produce, read
-from harness.java import dump_log
-from harness.peer import Peer
+from harness.brokers.broker import RunningBroker, Software
+from harness.protocol.peer import Peer
+from harness.third_party import apache
+from harness.third_party.clients import CODECS
+from harness.third_party.contents import Written, commit, committed, produce, read
+from harness.third_party.java import dump_log
 from harness.waiting import wait_until
 
 TOPIC = "compacted"

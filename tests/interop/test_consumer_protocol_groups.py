@@ -9,10 +9,10 @@ from contextlib import ExitStack
 from typing import Any
 
 import pytest
-from harness.broker import RunningBroker
-from harness.clients import ConfluentKafka, Keyed
-from harness.members import LIBRARIES, Member, wait_for_balanced_assignment
-from harness.peer import Peer
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer
+from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.third_party.members import LIBRARIES, Member, wait_for_balanced_assignment
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest

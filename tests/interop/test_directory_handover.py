@@ -10,12 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from harness import apache
-from harness.broker import RunningBroker, Software
-from harness.clients import CODECS
-from harness.contents import ConsumedRecord, Written, commit, committed, produce, read
-from harness.java import dump_log
-from harness.peer import Peer, Topic
+from harness.brokers.broker import RunningBroker, Software
+from harness.protocol.peer import Peer, Topic
+from harness.third_party import apache
+from harness.third_party.clients import CODECS
+from harness.third_party.contents import ConsumedRecord, Written, commit, committed, produce, read
+from harness.third_party.java import dump_log
 from harness.waiting import wait_until
 from unit.log.making import batch
 

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker
-from harness.clients import AioKafka, ConfluentKafka, Keyed
-from harness.java import dump_log
-from harness.segments import segment_files
+from harness.brokers.broker import RunningBroker
+from harness.brokers.segments import segment_files
+from harness.third_party.clients import AioKafka, ConfluentKafka, Keyed
+from harness.third_party.java import dump_log
 
 TOPIC = "dumped"
 METADATA_TYPES = (

@@ -20,10 +20,10 @@ from statistics import median
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from harness import go, queue_workers, word_count
-from harness.client_process import ClientProcess, python_command
-from harness.cluster import RunningCluster
-from harness.queue_workers import QueueWorker
+from harness.brokers.cluster import RunningCluster
+from harness.third_party import go, queue_workers, word_count
+from harness.third_party.client_process import ClientProcess, python_command
+from harness.third_party.queue_workers import QueueWorker
 from harness.waiting import wait_until
 
 pytestmark = pytest.mark.kills

@@ -4,11 +4,11 @@ import re
 import subprocess
 from pathlib import Path
 
-from harness import kcat
-from harness.broker import RunningBroker
-from harness.clients import PYTHON_CLIENTS, Keyed
-from harness.java import tool
-from harness.members import (
+from harness.brokers.broker import RunningBroker
+from harness.third_party import kcat
+from harness.third_party.clients import PYTHON_CLIENTS, Keyed
+from harness.third_party.java import tool
+from harness.third_party.members import (
     start_python_member,
     wait_for_balanced_assignment,
 )

@@ -4,8 +4,8 @@ import subprocess
 from collections import Counter
 from pathlib import Path
 
-from harness import apache
-from harness.avro_pairs import similar_pair
+from harness.schemas.avro_pairs import similar_pair
+from harness.third_party import apache
 
 from minikafka.registry.formats.parsing import parse_schema
 from minikafka.registry.formats.schema import InvalidSchemaError, ParsedSchema

@@ -5,9 +5,9 @@ import re
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker
-from harness.clients import ConfluentKafka, Keyed
-from harness.java import JavaConsole, refused, tool
+from harness.brokers.broker import RunningBroker
+from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.third_party.java import JavaConsole, refused, tool
 
 
 @pytest.fixture

@@ -9,11 +9,11 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from harness import group_queries
-from harness.client_process import wait_for_clients
-from harness.clients import ConfluentKafka, Keyed
-from harness.cluster import RunningCluster
-from harness.members import (
+from harness.brokers.cluster import RunningCluster
+from harness.third_party import group_queries
+from harness.third_party.client_process import wait_for_clients
+from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.third_party.members import (
     LIBRARIES,
     OUR_SDK,
     Library,

@@ -17,12 +17,18 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from harness import group_queries
-from harness.broker import RunningBroker, Software, target
-from harness.client_process import wait_for_clients
-from harness.clients import ConfluentKafka, Keyed
-from harness.java_programs import GroupTool
-from harness.members import LIBRARIES, Library, Member, member_class, wait_for_balanced_assignment
+from harness.brokers.broker import RunningBroker, Software, target
+from harness.third_party import group_queries
+from harness.third_party.client_process import wait_for_clients
+from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.third_party.java_programs import GroupTool
+from harness.third_party.members import (
+    LIBRARIES,
+    Library,
+    Member,
+    member_class,
+    wait_for_balanced_assignment,
+)
 from harness.waiting import TIMEOUT_S
 
 TOPIC = "story"

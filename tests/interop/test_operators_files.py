@@ -4,9 +4,9 @@ import json
 import subprocess
 from pathlib import Path
 
-from harness import apache, kcat
-from harness.broker import RunningBroker
-from harness.commands import Commands
+from harness.brokers.broker import RunningBroker
+from harness.third_party import apache, kcat
+from harness.tools.commands import Commands
 
 
 def tool(broker: RunningBroker, name: str, *words: str) -> str:

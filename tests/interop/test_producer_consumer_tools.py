@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import Any
 
 import pytest
-from harness.broker import RunningBroker
-from harness.clients import ConfluentKafka, Keyed
-from harness.java import tool
+from harness.brokers.broker import RunningBroker
+from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.third_party.java import tool
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from typing import Any
 from zipfile import ZipFile
 
 import pytest
-from harness import apache
+from harness.third_party import apache
 
 from minikafka.protocol.apis import (
     NEVER,

@@ -2,11 +2,11 @@
 
 import subprocess
 
-from harness import go
-from harness.broker import RunningBroker, Software
-from harness.commands import Commands
-from harness.registry_process import RunningRegistry, registering
-from harness.registry_requests import record
+from harness.brokers.broker import RunningBroker, Software
+from harness.schemas.registry_process import RunningRegistry, registering
+from harness.schemas.registry_requests import record
+from harness.third_party import go
+from harness.tools.commands import Commands
 from harness.waiting import wait_until
 
 

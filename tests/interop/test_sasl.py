@@ -12,9 +12,9 @@ import aiokafka.abc
 import confluent_kafka
 import kafka
 import pytest
-from harness import java
-from harness.broker import RunningBroker, free_port
-from harness.logins import (
+from harness.brokers.broker import RunningBroker, free_port
+from harness.protocol.peer import Peer
+from harness.security.logins import (
     OAUTHBEARER,
     PLAIN,
     SCRAM,
@@ -24,7 +24,7 @@ from harness.logins import (
     on_ports,
     password_change,
 )
-from harness.peer import Peer
+from harness.third_party import java
 from kafka.net.sasl.oauth import AbstractTokenProvider
 
 from minikafka.protocol.errors import ErrorCode

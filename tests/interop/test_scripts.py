@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
-from harness.broker import Listener, RunningBroker, free_port, listener_settings
-from harness.cluster import RunningCluster
-from harness.java_programs import ToolHost
-from harness.script_comparison import Both
+from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
+from harness.brokers.cluster import RunningCluster
+from harness.third_party.java_programs import ToolHost
+from harness.tools.script_comparison import Both
 from harness.waiting import wait_until
 
 PLAIN_LOGIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"

@@ -11,9 +11,9 @@ from confluent_kafka import serialization
 from confluent_kafka.schema_registry import SchemaRegistryClient, avro, json_schema, protobuf
 from google.protobuf import descriptor_pool, message_factory, text_format
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
 from harness.documents import load_examples
-from harness.registry import running_registry
+from harness.schemas.registry import running_registry
 
 from minikafka.testing import Cluster
 from minikafka_client import Admin, SchemaRegistryError

@@ -14,7 +14,14 @@ import pytest
 import trustme
 import uvloop
 from cryptography.hazmat.primitives import serialization
-from harness.broker import Listener, RunningBroker, Software, free_port, listener_settings, new_id
+from harness.brokers.broker import (
+    Listener,
+    RunningBroker,
+    Software,
+    free_port,
+    listener_settings,
+    new_id,
+)
 from harness.documents import load_examples
 
 from minikafka_client import (

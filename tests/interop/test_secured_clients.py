@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.broker import Listener, RunningBroker, free_port, listener_settings
-from harness.certificates import Identity
-from harness.clients import ConfluentKafka, Keyed
-from harness.logins import SETTINGS, SHA_256, SHA_512, password_change
-from harness.members import LIBRARIES, OUR_SDK, Library, member_class
-from harness.peer import Peer
+from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
+from harness.protocol.peer import Peer
+from harness.security.certificates import Identity
+from harness.security.logins import SETTINGS, SHA_256, SHA_512, password_change
+from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.third_party.members import LIBRARIES, OUR_SDK, Library, member_class
 
 from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 

@@ -5,12 +5,12 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from harness import contents, queue_workers, word_count
-from harness.broker import RunningBroker
-from harness.java import tool
-from harness.queue_workers import LIBRARIES, QueueWorker
-from harness.sdk_topics import ask_admin
-from harness.word_count import WordCount
+from harness.brokers.broker import RunningBroker
+from harness.sdk.sdk_topics import ask_admin
+from harness.third_party import contents, queue_workers, word_count
+from harness.third_party.java import tool
+from harness.third_party.queue_workers import LIBRARIES, QueueWorker
+from harness.third_party.word_count import WordCount
 
 
 @pytest.fixture(scope="module")

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from harness.broker import PROJECT
+from harness.brokers.broker import PROJECT
 from harness.waiting import TIMEOUT_S
 
 SHELLS = {

@@ -12,9 +12,9 @@ from itertools import count
 from pathlib import Path
 
 import pytest
-from harness.client_process import ClientProcess, python_command
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 from harness.documents import examples
+from harness.third_party.client_process import ClientProcess, python_command
 from harness.waiting import wait_until
 
 from minikafka_client import ClientError

@@ -1,7 +1,7 @@
 """Four clients each consume every line of the standard library in a group of two members.
 
 While the lines are produced, one member of each group leaves and another joins, the broker is
-killed and restarted, and one member is killed. `harness.journal` checks the result.
+killed and restarted, and one member is killed. `harness.third_party.journal` checks the result.
 """
 
 from __future__ import annotations
@@ -16,10 +16,11 @@ from zlib import crc32
 import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient
-from harness import apache, corpus
-from harness.broker import RunningBroker
-from harness.clients import ConfluentKafka, Keyed
-from harness.journal import (
+from harness import corpus
+from harness.brokers.broker import RunningBroker
+from harness.third_party import apache
+from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.third_party.journal import (
     Span,
     TilingError,
     as_text,
@@ -29,7 +30,7 @@ from harness.journal import (
     spans,
     tiles,
 )
-from harness.kcat import Feeder
+from harness.third_party.kcat import Feeder
 from harness.waiting import wait_until
 
 TOPIC = "stdlib"
@@ -61,7 +62,7 @@ class Member:
 
     def _command(self, bootstrap: str) -> list[str]:
         if self.client != JAVA:
-            command = [sys.executable, "-m", "harness.journal_member", self.client]
+            command = [sys.executable, "-m", "harness.third_party.journal_member", self.client]
             return [*command, bootstrap, self.client, self.topic, str(self.journal)]
         command = [
             "--bootstrap-server",

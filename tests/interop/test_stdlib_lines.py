@@ -7,11 +7,11 @@ from typing import NamedTuple
 
 import pytest
 from harness import corpus
-from harness.broker import RunningBroker
-from harness.clients import PYTHON_CLIENTS, Client, Keyed, Stored
-from harness.java import dump_log
-from harness.kcat import Feeder, Kcat
-from harness.segments import segment_files
+from harness.brokers.broker import RunningBroker
+from harness.brokers.segments import segment_files
+from harness.third_party.clients import PYTHON_CLIENTS, Client, Keyed, Stored
+from harness.third_party.java import dump_log
+from harness.third_party.kcat import Feeder, Kcat
 from harness.waiting import wait_until
 
 TOPIC = "stdlib"

@@ -6,8 +6,8 @@ from io import StringIO
 from pathlib import Path
 
 import pytest
-from harness import apache
-from harness.java_programs import ToolHost
+from harness.third_party import apache
+from harness.third_party.java_programs import ToolHost
 
 from minikafka.cli.main import main
 from minikafka.protocol.records.metadata.user_scram_credential_record import (

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from harness import apache
+from harness.third_party import apache
 from testing.projects import CLIENTS, Project
 
 pytestmark = pytest.mark.interop

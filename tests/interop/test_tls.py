@@ -3,10 +3,10 @@
 import subprocess
 from pathlib import Path
 
-from harness import apache
-from harness.broker import Listener, RunningBroker, free_port, listener_settings
-from harness.certificates import Identity
-from harness.java import tool
+from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
+from harness.security.certificates import Identity
+from harness.third_party import apache
+from harness.third_party.java import tool
 
 
 def keytool(*words: object) -> None:

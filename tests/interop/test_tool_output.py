@@ -5,8 +5,8 @@ This compares with a recording. `make tools` runs both clusters instead.
 
 from pathlib import Path
 
-from harness.broker import target
-from harness.java_programs import ToolHost
+from harness.brokers.broker import target
+from harness.third_party.java_programs import ToolHost
 from long_runs.tool_comparison.recorded import differences, read
 from long_runs.tool_comparison.scenario import run_scenario
 

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
-from harness import group_queries
-from harness.cluster import RunningCluster
-from harness.members import LIBRARIES, Library, Member
-from harness.transactional_producers import PROGRAMS, TransactionalProducer
+from harness.brokers.cluster import RunningCluster
+from harness.third_party import group_queries
+from harness.third_party.members import LIBRARIES, Library, Member
+from harness.third_party.transactional_producers import PROGRAMS, TransactionalProducer
 
 PARTITIONS = 3
 SESSION_MS = 45_000

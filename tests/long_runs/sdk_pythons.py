@@ -22,13 +22,13 @@ OLDEST_SUPPORTED = (3, 11)
 QUICK_TESTS = (
     "tests/unit/runtime/test_tasks.py",
     "tests/unit/runtime/test_thread_future.py",
-    "tests/cluster/test_sdk_asyncio.py",
-    "tests/cluster/test_sdk_dead_letters.py",
-    "tests/cluster/test_sdk_observability.py",
-    "tests/cluster/test_sdk_producer_promises.py",
-    "tests/cluster/test_sdk_service.py",
+    "tests/cluster/sdk/test_sdk_asyncio.py",
+    "tests/cluster/sdk/test_sdk_dead_letters.py",
+    "tests/cluster/sdk/test_sdk_observability.py",
+    "tests/cluster/sdk/test_sdk_producer_promises.py",
+    "tests/cluster/sdk/test_sdk_service.py",
 )
-ALL_TESTS = ("tests/unit/client", "tests/cluster/test_sdk_*.py", "tests/cluster/sdk_consumer")
+ALL_TESTS = ("tests/unit/client", "tests/cluster/sdk/test_sdk_*.py", "tests/cluster/sdk_consumer")
 # Only these packages are installed, because the whole `test` extra takes minutes.
 QUICK_PACKAGES = ("pytest", "pytest-asyncio", "pytest-timeout", "opentelemetry-sdk")
 HARNESS_PACKAGES = ("aiokafka", "confluent-kafka", "kafka-python")

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from harness.raft_cluster import RaftCluster, settle, storm
-from harness.raft_voter_storm import storm_with_changes
+from harness.quorum.raft_cluster import RaftCluster, settle, storm
+from harness.quorum.raft_voter_storm import storm_with_changes
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.raft_core import follower

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from harness.replicated import run_scenario
+from harness.brokers.replicated import run_scenario
 from scenarios.replication import isr_scenarios
 from scenarios.replication import replication_scenarios as scenarios
 

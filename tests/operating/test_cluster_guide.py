@@ -9,9 +9,9 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import systemctl
 from harness.documents import shell_blocks
-from harness.machines import Machine, assert_orders, block, machines, write_orders
+from harness.hosts import systemctl
+from harness.hosts.machines import Machine, assert_orders, block, machines, write_orders
 
 from minikafka_client import Admin, Producer
 

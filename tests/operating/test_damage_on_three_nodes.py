@@ -4,7 +4,8 @@ import shutil
 from functools import partial
 from pathlib import Path
 
-from harness.advice import (
+from harness.brokers.cluster import RunningCluster
+from harness.tools.advice import (
     EAGER_CHECK,
     RECORD_COUNT,
     fill,
@@ -12,8 +13,7 @@ from harness.advice import (
     follow_advice,
     readable_offsets,
 )
-from harness.cluster import RunningCluster
-from harness.examinations import codes, examine, found, until_found
+from harness.tools.examinations import codes, examine, found, until_found
 
 from minikafka_client import Admin, NewTopic
 

@@ -5,9 +5,9 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from harness.broker import Software, free_port, target, wait_for_output
-from harness.cluster import RunningCluster
-from harness.examinations import codes, examine, examine_at_home, found, until_found
+from harness.brokers.broker import Software, free_port, target, wait_for_output
+from harness.brokers.cluster import RunningCluster
+from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
 
 from minikafka.doctor import examine_addresses
 from minikafka.doctor.node_examination import NodeStart, examine_node

@@ -4,11 +4,11 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from harness.broker import PROJECT, RunningBroker, Software
-from harness.cluster import RunningCluster
-from harness.cluster_client import CLUSTER_TIMEOUT_S
-from harness.contents import Written, commit, committed, produce, read
-from harness.peer import Peer
+from harness.brokers.broker import PROJECT, RunningBroker, Software
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_client import CLUSTER_TIMEOUT_S
+from harness.protocol.peer import Peer
+from harness.third_party.contents import Written, commit, committed, produce, read
 from long_runs.cluster_kills.loaded_cluster import loaded
 from long_runs.cluster_kills.run import TOPIC
 

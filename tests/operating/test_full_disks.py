@@ -13,10 +13,10 @@ from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
-from harness.broker import Software, free_port, target
-from harness.cluster import RunningCluster
-from harness.examinations import examine, found
-from harness.small_disk import SmallDisk, small_disk
+from harness.brokers.broker import Software, free_port, target
+from harness.brokers.cluster import RunningCluster
+from harness.hosts.small_disk import SmallDisk, small_disk
+from harness.tools.examinations import examine, found
 from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer

@@ -5,9 +5,9 @@ import shutil
 import subprocess
 
 import pytest
-from harness import apache
-from harness.broker import PROJECT
-from harness.machines import assert_orders, block, machines, verify_unit, write_orders
+from harness.brokers.broker import PROJECT
+from harness.hosts.machines import assert_orders, block, machines, verify_unit, write_orders
+from harness.third_party import apache
 
 from minikafka_client import Admin, NewTopic, TopicPartition
 

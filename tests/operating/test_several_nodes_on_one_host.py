@@ -9,9 +9,9 @@ from contextlib import contextmanager
 from itertools import count
 from threading import Event
 
-from harness import systemctl
 from harness.documents import shell_blocks
-from harness.machines import assert_orders, block, machines, verify_unit, write_orders
+from harness.hosts import systemctl
+from harness.hosts.machines import assert_orders, block, machines, verify_unit, write_orders
 
 from minikafka.testing import connect
 from minikafka_client import Producer

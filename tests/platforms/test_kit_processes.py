@@ -11,9 +11,9 @@ from subprocess import PIPE
 from urllib.request import urlopen
 
 import pytest
-from harness.broker import PROJECT
+from harness.brokers.broker import PROJECT
+from harness.protocol.wire import Wire
 from harness.waiting import TIMEOUT_S, wait_until
-from harness.wire import Wire
 from platforms.programs import Start, is_running, line_of, press
 from testing.projects import Project
 

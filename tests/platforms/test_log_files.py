@@ -9,8 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker
-from harness.peer import NOW_MS, Peer, Topic, batch_of, fetch_request, records_of
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import NOW_MS, Peer, Topic, batch_of, fetch_request, records_of
 from harness.waiting import TIMEOUT_S, wait_until
 from platforms.programs import Start, line_of
 

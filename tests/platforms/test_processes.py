@@ -12,7 +12,7 @@ from urllib.parse import urljoin
 from urllib.request import urlopen
 
 import pytest
-from harness.registry_requests import HttpRegistry, record
+from harness.schemas.registry_requests import HttpRegistry, record
 from harness.waiting import TIMEOUT_S, wait_until
 from platforms.programs import Start, line_of, press, run
 

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from harness.ipv6 import needs_ipv6
+from harness.hosts.ipv6 import needs_ipv6
 
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.event_loop import run_in_new_loop

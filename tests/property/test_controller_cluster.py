@@ -1,14 +1,14 @@
 """The controller's decisions stay consistent for any order of events on five brokers.
 
-The model in `harness.controller_world` tracks the records of each replica. It can therefore detect
-whether an election has lost acknowledged records, not only whether the ISR looks right.
+The model in `harness.quorum.controller_world` tracks the records of each replica. It can therefore
+detect whether an election has lost acknowledged records, not only whether the ISR looks right.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-from harness.controller_world import Broker, ControllerWorld
+from harness.quorum.controller_world import Broker, ControllerWorld
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule

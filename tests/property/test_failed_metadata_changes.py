@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from harness.controller_node import node_settings
+from harness.quorum.controller_node import node_settings
 from property.failing_calls import FAILURES, Failure, each_call
 from unit.log.making import stored
 from unit.raft_runtime.test_history_check import OURS, batch, snapshot

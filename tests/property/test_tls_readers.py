@@ -4,8 +4,8 @@ from contextlib import suppress
 
 import pytest
 from cryptography import x509
-from harness.certificates import Identity, der
-from harness.certificates import jks as write_jks
+from harness.security.certificates import Identity, der
+from harness.security.certificates import jks as write_jks
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 

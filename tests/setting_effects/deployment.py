@@ -3,7 +3,7 @@
 `$name` in a value is replaced separately for each node. See `ProcessNode.expand`.
 """
 
-from harness.peer import Topic, fetch_request
+from harness.protocol.peer import Topic, fetch_request
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest

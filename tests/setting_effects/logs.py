@@ -2,7 +2,7 @@
 
 import asyncio
 
-from harness.peer import Topic, fetch_request
+from harness.protocol.peer import Topic, fetch_request
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import describe_topic_partitions

@@ -8,9 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 from string import Template
 
-from harness import apache
-from harness.broker import free_port
-from harness.cluster_node import Node
+from harness.brokers.broker import free_port
+from harness.brokers.cluster_node import Node
+from harness.third_party import apache
 
 from minikafka.sim.cluster.topologies import NodePlan
 from minikafka.sim.node import LOG_DIR, PORT

@@ -4,7 +4,7 @@ A JVM takes seconds to start, so probes whose settings do not conflict share a c
 """
 
 import pytest
-from harness.broker import Software
+from harness.brokers.broker import Software
 
 from setting_effects import (
     connections,

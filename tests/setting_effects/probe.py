@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import NamedTuple
 
-from harness.broker import new_id
+from harness.brokers.broker import new_id
 
 from minikafka.server.settings.broker import find_setting
 from minikafka.server.settings.topic import TopicSettings

@@ -1,6 +1,6 @@
 """Probes for the share group settings that a partition's leader reads."""
 
-from harness.share_worker import ACCEPT, REJECT, SETTINGS, Queue
+from harness.protocol.share_worker import ACCEPT, REJECT, SETTINGS, Queue
 from harness.waiting import eventually
 
 from minikafka.protocol.errors import ErrorCode

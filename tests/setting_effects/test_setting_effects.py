@@ -42,17 +42,17 @@ PROBES = probes_of(
 BY_SETTING = {key: found for found in PROBES.values() for key in found.settings}
 ALL_PROBES = PROBES | probes_of(deployment, housekeeping)
 NOT_IN_KAFKA = {
-    "minikafka.create.topics": "cluster/test_image_variables.py",
-    "minikafka.disk.reserve.bytes": "cluster/test_disk_full.py",
-    "minikafka.disk.stall.timeout.ms": "cluster/test_disk_stalls.py",
+    "minikafka.create.topics": "cluster/node/test_image_variables.py",
+    "minikafka.disk.reserve.bytes": "cluster/log/test_disk_full.py",
+    "minikafka.disk.stall.timeout.ms": "cluster/log/test_disk_stalls.py",
     "minikafka.log.check.bytes.per.second": "simulation/test_log_checker.py",
     "minikafka.log.format": "unit/node/test_process_logging.py",
-    "minikafka.log.level": "cluster/test_upgrade_while_running.py",
-    "minikafka.max.request.elements": "cluster/test_wide_requests.py",
-    "minikafka.metrics.host": "cluster/test_probes.py",
-    "minikafka.metrics.port": "cluster/test_metrics.py",
-    "minikafka.scram.users": "cluster/test_image_variables.py",
-    "minikafka.send.path": "cluster/test_wire_bad_input.py",
+    "minikafka.log.level": "cluster/node/test_upgrade_while_running.py",
+    "minikafka.max.request.elements": "cluster/wire/test_wide_requests.py",
+    "minikafka.metrics.host": "cluster/node/test_probes.py",
+    "minikafka.metrics.port": "cluster/node/test_metrics.py",
+    "minikafka.scram.users": "cluster/node/test_image_variables.py",
+    "minikafka.send.path": "cluster/wire/test_wire_bad_input.py",
     "minikafka.ssl.crl.location": "unit/security/tls/test_revocation.py",
     "minikafka.uvloop.enable": "unit/node/test_main_process.py",
 }

@@ -3,7 +3,7 @@
 import asyncio
 from itertools import count
 
-from harness.quorum_process import write_value
+from harness.quorum.quorum_process import write_value
 from harness.waiting import eventually
 
 from minikafka.protocol.errors import KafkaError

@@ -8,7 +8,7 @@ from itertools import count
 from typing import Any
 
 import pytest
-from harness.consumer_scenario import World, scenario, take
+from harness.sdk.consumer_scenario import World, scenario, take
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel

@@ -5,7 +5,7 @@ from random import Random
 from uuid import UUID
 
 import pytest
-from harness.replicated import PORT, TOPIC, run_scenario
+from harness.brokers.replicated import PORT, TOPIC, run_scenario
 
 from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ConnectionLost

@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from harness.quorum_process import values
+from harness.quorum.quorum_process import values
 from simulation.quorum_scripts import raft, run_script, until, write_during_faults
 
 from minikafka.records.batch import HEADER_BYTES

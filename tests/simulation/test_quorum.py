@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from harness.quorum_process import values
+from harness.quorum.quorum_process import values
 from simulation.quorum_scripts import (
     KEYS,
     OBSERVER_ID,

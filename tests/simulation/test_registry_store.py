@@ -8,7 +8,7 @@ from itertools import count
 from typing import Any
 
 import pytest
-from harness.registry_requests import handler_for, record
+from harness.schemas.registry_requests import handler_for, record
 from harness.waiting import eventually
 
 from minikafka.registry.core.errors import Code, RegistryError

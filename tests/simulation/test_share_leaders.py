@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from harness.share_worker import ACCEPT, RELEASE, SETTINGS, Queue
+from harness.protocol.share_worker import ACCEPT, RELEASE, SETTINGS, Queue
 from simulation.rights.stage import simulated
 
 from minikafka.protocol.errors import ErrorCode

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from harness.watched import Watched
+from harness.quorum.watched import Watched
 
 from minikafka.runtime.tasks import Scope
 from minikafka.sim.loop import simulation

@@ -5,7 +5,7 @@ subprocesses.
 import sys
 
 import pytest
-from harness.broker import free_port
+from harness.brokers.broker import free_port
 from testing.projects import Project, recipe
 
 CONFTEST = """

@@ -4,8 +4,8 @@ import asyncio
 import socket
 
 import pytest
-from harness.broker import free_port
-from harness.registry_requests import HttpRegistry, record
+from harness.brokers.broker import free_port
+from harness.schemas.registry_requests import HttpRegistry, record
 from testing.projects import Project
 
 from minikafka.registry.core.errors import Code

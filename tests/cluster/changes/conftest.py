@@ -4,9 +4,9 @@ import json
 from pathlib import Path
 
 import pytest
-from harness.cluster_state import ClusterState
-from harness.commands import Commands, Done, captured
-from harness.console import ConsoleClient
+from harness.tools.cluster_state import ClusterState
+from harness.tools.commands import Commands, Done, captured
+from harness.tools.console import ConsoleClient
 
 from minikafka.cli.main import main as minikafka
 from minikafka.console import ConsoleOptions, ConsoleThread

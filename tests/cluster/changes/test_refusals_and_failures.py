@@ -4,7 +4,7 @@ import asyncio
 import json
 
 import pytest
-from harness.console import ConsoleClient, Refused
+from harness.tools.console import ConsoleClient, Refused
 
 from minikafka.operations import OperationError, Survey
 from minikafka.operations.changes import PartialChangeError

@@ -10,9 +10,9 @@ from importlib import import_module
 from importlib.util import find_spec
 
 import pytest
-from harness.cluster import RunningCluster
-from harness.cluster_state import ClusterState
-from harness.commands import Commands, captured, sent_twice
+from harness.brokers.cluster import RunningCluster
+from harness.tools.cluster_state import ClusterState
+from harness.tools.commands import Commands, captured, sent_twice
 from harness.waiting import wait_until
 
 from minikafka.cli import commands

@@ -8,8 +8,8 @@ import re
 from collections.abc import Callable, Iterator
 
 import pytest
-from harness.broker import RunningBroker
-from harness.console import ConsoleClient
+from harness.brokers.broker import RunningBroker
+from harness.tools.console import ConsoleClient
 
 from minikafka.console import ConsoleOptions, ConsoleThread
 from minikafka.testing import BlockingAdmin, BlockingProducer, connect

@@ -6,8 +6,8 @@ from contextlib import ExitStack
 from urllib.parse import parse_qs
 
 import pytest
-from harness.broker import free_port
-from harness.console import ConsoleClient
+from harness.brokers.broker import free_port
+from harness.tools.console import ConsoleClient
 
 from minikafka.console import ConsoleOptions, ConsoleThread
 from minikafka.console.routes import CHANGES, VIEWS

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from functools import partial
 
 import pytest
-from harness.broker import free_port
-from harness.console import ConsoleClient, Refused
-from harness.protobuf_schemas import add_shop_schema
-from harness.registry_stand_in import StandIn, framed, standing_in_thread
+from harness.brokers.broker import free_port
+from harness.schemas.protobuf_schemas import add_shop_schema
+from harness.schemas.registry_stand_in import StandIn, framed, standing_in_thread
+from harness.tools.console import ConsoleClient, Refused
 
 from minikafka.console import ConsoleOptions, ConsoleThread
 from minikafka.testing import connect

@@ -5,8 +5,8 @@ from io import BytesIO
 
 import fastavro
 import pytest
-from harness.console import ConsoleClient, Refused
-from harness.registry_stand_in import framed, standing_in
+from harness.schemas.registry_stand_in import framed, standing_in
+from harness.tools.console import ConsoleClient, Refused
 
 from minikafka.console import ConsoleOptions, ConsoleThread
 from minikafka.testing import connect

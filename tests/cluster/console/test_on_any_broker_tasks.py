@@ -3,7 +3,7 @@
 from functools import partial
 
 import pytest
-from harness.console import Refused
+from harness.tools.console import Refused
 from long_runs.console.samples import dead_letter_headers
 
 from minikafka.testing import connect

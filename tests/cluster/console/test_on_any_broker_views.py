@@ -3,8 +3,8 @@
 from functools import partial
 
 import pytest
-from harness.console import Refused
-from harness.peer import Peer
+from harness.protocol.peer import Peer
+from harness.tools.console import Refused
 
 from minikafka.protocol.messages import streams_group_heartbeat as streams
 from minikafka.testing import connect

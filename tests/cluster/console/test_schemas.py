@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 
 import pytest
-from harness.console import ConsoleClient, Refused
+from harness.tools.console import ConsoleClient, Refused
 from long_runs.console.samples import CURRENCY, ID, dead_letter_headers, invoice_schema
 
 from minikafka.console import open_console

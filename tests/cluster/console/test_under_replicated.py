@@ -3,9 +3,9 @@
 import asyncio
 
 import pytest
-from harness.commands import Commands
-from harness.console import ConsoleClient
-from harness.metrics import Samples
+from harness.brokers.metrics import Samples
+from harness.tools.commands import Commands
+from harness.tools.console import ConsoleClient
 from harness.waiting import wait_until
 
 from minikafka.console import open_console

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 
 import pytest
-from harness.console import PATIENCE_S, ConsoleClient, Refused
+from harness.tools.console import PATIENCE_S, ConsoleClient, Refused
 from harness.waiting import wait_until
 
 from minikafka.console import ConsoleOptions, ConsoleThread, open_console

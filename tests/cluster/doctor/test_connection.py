@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-from harness.broker import RunningBroker, free_port
-from harness.certificates import Identity
-from harness.examinations import codes, examine, examine_at_home, found, until_found
+from harness.brokers.broker import RunningBroker, free_port
+from harness.security.certificates import Identity
+from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
 
 from minikafka.cli.main import main
 from minikafka.doctor import examine_addresses

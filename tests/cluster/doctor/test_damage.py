@@ -10,7 +10,9 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from harness.advice import (
+from harness.brokers.broker import RunningBroker, Software, free_port, target
+from harness.brokers.metrics import Samples
+from harness.tools.advice import (
     EAGER_CHECK,
     RECORD_COUNT,
     fill,
@@ -18,9 +20,7 @@ from harness.advice import (
     follow_advice,
     readable_offsets,
 )
-from harness.broker import RunningBroker, Software, free_port, target
-from harness.examinations import codes, examine, examine_at_home, found, until_found
-from harness.metrics import Samples
+from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
 
 from minikafka_client import Admin, NewTopic, Producer, ResourceType
 

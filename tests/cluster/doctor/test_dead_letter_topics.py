@@ -5,9 +5,9 @@ import re
 import shlex
 from pathlib import Path
 
-from harness.broker import RunningBroker
-from harness.commands import Commands
-from harness.examinations import examine, until_found
+from harness.brokers.broker import RunningBroker
+from harness.tools.commands import Commands
+from harness.tools.examinations import examine, until_found
 from harness.waiting import eventually
 
 from minikafka_client import Admin, NewTopic, ResourceType

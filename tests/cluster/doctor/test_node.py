@@ -9,9 +9,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker, free_port, new_id
-from harness.examinations import codes, examine_at_home, found, until_found
-from harness.small_disk import small_disk
+from harness.brokers.broker import RunningBroker, free_port, new_id
+from harness.hosts.small_disk import small_disk
+from harness.tools.examinations import codes, examine_at_home, found, until_found
 
 from minikafka.doctor.observing.host import User, confirmed_space
 from minikafka.runtime.disk.space import DiskSpace

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import aiokafka
 import pytest
-from harness.broker import RunningBroker
-from harness.examinations import codes, examine, found, until_found
-from harness.peer import Peer
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer
+from harness.tools.examinations import codes, examine, found, until_found
 
 from minikafka.doctor import Report, examine_cluster
 from minikafka.protocol.errors import ErrorCode

@@ -1,8 +1,8 @@
 from collections.abc import Iterator
 
 import pytest
-from harness.broker import RunningBroker
-from harness.consumer_scenario import SETTINGS
+from harness.brokers.broker import RunningBroker
+from harness.sdk.consumer_scenario import SETTINGS
 
 
 @pytest.fixture(scope="session")

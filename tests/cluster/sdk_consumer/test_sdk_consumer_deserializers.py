@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterable
 
 import pytest
-from harness.consumer_scenario import World, scenario, take
+from harness.sdk.consumer_scenario import World, scenario, take
 
 from minikafka_client import (
     Consumer,

@@ -7,8 +7,8 @@ import sys
 from typing import Any
 
 import pytest
-from harness.broker import PROJECT, RunningBroker
-from harness.consumer_scenario import World, scenario
+from harness.brokers.broker import PROJECT, RunningBroker
+from harness.sdk.consumer_scenario import World, scenario
 
 from minikafka_client import Admin, Consumer, ConsumerRecord, Producer
 

@@ -5,7 +5,7 @@ from contextlib import suppress
 from itertools import pairwise
 
 import pytest
-from harness.consumer_scenario import World, scenario, take
+from harness.sdk.consumer_scenario import World, scenario, take
 from harness.waiting import eventually
 from simulation.workers.scenario import QUEUE_SETTINGS
 

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Any
 
 import pytest
-from harness.consumer_scenario import World, every_protocol, scenario, take
+from harness.sdk.consumer_scenario import World, every_protocol, scenario, take
 from harness.waiting import eventually
 
 from minikafka_client import (

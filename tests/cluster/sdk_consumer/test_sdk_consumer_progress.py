@@ -5,7 +5,7 @@ from contextlib import suppress
 from random import Random
 
 import pytest
-from harness.consumer_scenario import World, every_protocol, scenario, take
+from harness.sdk.consumer_scenario import World, every_protocol, scenario, take
 from harness.waiting import eventually
 
 from minikafka_client import (

@@ -5,7 +5,7 @@ import re
 from typing import Any
 
 import pytest
-from harness.consumer_scenario import World, every_protocol, scenario, take
+from harness.sdk.consumer_scenario import World, every_protocol, scenario, take
 from harness.waiting import eventually
 from simulation.sdk_world import intercept
 

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from harness.consumer_scenario import World, scenario
+from harness.sdk.consumer_scenario import World, scenario
 from harness.waiting import eventually
 
 from minikafka_client import NewTopic, NotConnected, Producer, Retry, Service

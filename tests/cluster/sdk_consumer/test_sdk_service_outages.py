@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from harness.consumer_scenario import World, scenario
+from harness.sdk.consumer_scenario import World, scenario
 from harness.waiting import eventually
 from simulation.workers.scenario import QUEUE_SETTINGS
 

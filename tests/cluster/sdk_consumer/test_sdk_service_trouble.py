@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from harness.consumer_scenario import PROTOCOLS, World, every_protocol, scenario
+from harness.sdk.consumer_scenario import PROTOCOLS, World, every_protocol, scenario
 from harness.waiting import eventually
 
 from minikafka_client import ConsumerRecord, NewTopic, Retry, Service

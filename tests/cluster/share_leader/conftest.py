@@ -1,8 +1,9 @@
 from collections.abc import Iterator
 
 import pytest
-from harness import consumer_scenario, share_worker
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
+from harness.protocol import share_worker
+from harness.sdk import consumer_scenario
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,7 @@ import asyncio
 import logging
 
 import pytest
-from harness.share_worker import ACCEPT, REJECT, RELEASE, SETTINGS, Queue, queue_scenario
+from harness.protocol.share_worker import ACCEPT, REJECT, RELEASE, SETTINGS, Queue, queue_scenario
 from harness.waiting import eventually
 from simulation.rights.stage import acl, simulated
 

@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from harness.share_worker import ACCEPT, GAP, REJECT, RELEASE, RENEW, queue_scenario
+from harness.protocol.share_worker import ACCEPT, GAP, REJECT, RELEASE, RENEW, queue_scenario
 from harness.waiting import eventually
 
 from minikafka.protocol.apis import ApiKey

@@ -9,7 +9,7 @@ from functools import partial
 from random import Random
 from uuid import UUID
 
-from harness.share_worker import ACCEPT, RELEASE, queue_scenario
+from harness.protocol.share_worker import ACCEPT, RELEASE, queue_scenario
 from harness.waiting import eventually
 
 from minikafka.protocol.errors import ErrorCode

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness import apache
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
+from harness.third_party import apache
 
 HERE = Path(__file__).parent
 

@@ -5,10 +5,10 @@ from pathlib import Path
 from uuid import UUID
 
 import pytest
-from harness import apache
-from harness.broker import Software, target
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
+from harness.brokers.broker import Software, target
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.third_party import apache
 
 OURS = target()
 KINDS = {

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-from harness.broker import Software, listener_settings, target
-from harness.cluster import RunningCluster
+from harness.brokers.broker import Software, listener_settings, target
+from harness.brokers.cluster import RunningCluster
 
 PARTITIONS = 6
 KINDS = {

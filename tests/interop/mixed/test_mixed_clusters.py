@@ -10,10 +10,10 @@ from pathlib import Path
 
 import confluent_kafka
 import pytest
-from harness.broker import Software, target
-from harness.cluster import RunningCluster
-from harness.cluster_client import wait_for_preferred_leaders
-from harness.cluster_node import Node
+from harness.brokers.broker import Software, target
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_client import wait_for_preferred_leaders
+from harness.brokers.cluster_node import Node
 from long_runs.cluster_kills.loaded_cluster import Load, loaded
 from long_runs.cluster_kills.run import PARTITIONS, TOPIC
 

@@ -12,15 +12,15 @@ from typing import Any
 from uuid import uuid4
 
 import pytest
-from harness import contents, queue_workers, word_count
-from harness.broker import Software, target
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.queue_workers import QueueWorker
-from harness.sdk_topics import ask_admin
-from harness.share_worker import ACCEPT, REJECT, RELEASE, Queue, Worker
+from harness.brokers.broker import Software, target
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.protocol.share_worker import ACCEPT, REJECT, RELEASE, Queue, Worker
+from harness.sdk.sdk_topics import ask_admin
+from harness.third_party import contents, queue_workers, word_count
+from harness.third_party.queue_workers import QueueWorker
+from harness.third_party.word_count import WordCount
 from harness.waiting import eventually
-from harness.word_count import WordCount
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_partition_reassignments import (

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-from harness.broker import Software, listener_settings, target
-from harness.cluster import RunningCluster
+from harness.brokers.broker import Software, listener_settings, target
+from harness.brokers.cluster import RunningCluster
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.raft_core.election_state import ElectionState

@@ -5,10 +5,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.broker import Software, target
-from harness.certificates import Identity, client_context
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
+from harness.brokers.broker import Software, target
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.security.certificates import Identity, client_context
 from harness.waiting import eventually
 
 from minikafka.channel.channel import Channel

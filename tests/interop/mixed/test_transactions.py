@@ -10,13 +10,13 @@ from itertools import count
 from uuid import uuid4
 
 import pytest
-from harness import contents
-from harness.broker import Software, target
-from harness.cluster import RunningCluster
-from harness.cluster_client import wait_for_preferred_leaders
-from harness.cluster_node import Node
-from harness.peer import Topic, batch_of
-from harness.transactional_producers import TransactionalProducer
+from harness.brokers.broker import Software, target
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_client import wait_for_preferred_leaders
+from harness.brokers.cluster_node import Node
+from harness.protocol.peer import Topic, batch_of
+from harness.third_party import contents
+from harness.third_party.transactional_producers import TransactionalProducer
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest

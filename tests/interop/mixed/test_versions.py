@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
-from harness import apache
-from harness.broker import Software, wait_for_output
-from harness.cluster import RunningCluster
-from harness.cluster_client import CLUSTER_TIMEOUT_S
+from harness.brokers.broker import Software, wait_for_output
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_client import CLUSTER_TIMEOUT_S
+from harness.third_party import apache
 from harness.waiting import eventually
 
 from minikafka_client import Admin

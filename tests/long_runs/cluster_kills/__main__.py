@@ -15,9 +15,10 @@ from contextlib import ExitStack
 from itertools import cycle, islice
 from pathlib import Path
 
-from harness import apache, namespaces
-from harness.broker import Software
-from harness.cluster import RunningCluster
+from harness.brokers.broker import Software
+from harness.brokers.cluster import RunningCluster
+from harness.hosts import namespaces
+from harness.third_party import apache
 
 from long_runs.cluster_kills.faults import CUTS, KILLS, PAUSES
 from long_runs.cluster_kills.run import WRITERS, run

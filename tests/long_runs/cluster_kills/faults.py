@@ -4,9 +4,9 @@ import time
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.namespaces import Network
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.hosts.namespaces import Network
 from harness.waiting import wait_until
 
 PAUSE_S = 15.0

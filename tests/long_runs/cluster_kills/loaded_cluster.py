@@ -5,8 +5,8 @@ records afterwards.
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
-from harness import replicas
-from harness.cluster import RunningCluster
+from harness.brokers import replicas
+from harness.brokers.cluster import RunningCluster
 
 from long_runs.cluster_kills.faults import FaultTarget, wait_for_acknowledgements
 from long_runs.cluster_kills.run import PARTITIONS, TOPIC, WRITERS, read_all

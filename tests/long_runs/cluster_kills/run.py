@@ -6,8 +6,8 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 import confluent_kafka
-from harness.cluster import RunningCluster
-from harness.namespaces import Network
+from harness.brokers.cluster import RunningCluster
+from harness.hosts.namespaces import Network
 from harness.waiting import wait_until
 
 from long_runs.cluster_kills.faults import Fault, FaultTarget

@@ -2,7 +2,7 @@
 
 import json
 
-from harness.client_process import ClientProcess, python_command
+from harness.third_party.client_process import ClientProcess, python_command
 
 from long_runs.cluster_kills.verdict import Row
 

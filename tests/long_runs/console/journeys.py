@@ -7,7 +7,7 @@ one order, and to find out which group is furthest behind and why.
 import json
 import time
 
-from harness.console import ConsoleClient
+from harness.tools.console import ConsoleClient
 from playwright.sync_api import Browser, Locator, expect
 
 from long_runs.console.chromium import chromium, window

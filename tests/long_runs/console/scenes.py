@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 
 import pytest
-from harness.console import ConsoleClient
+from harness.tools.console import ConsoleClient
 from playwright.sync_api import Browser, Page, expect
 
 from long_runs.console.chromium import chromium, in_other_thread, window

@@ -7,7 +7,7 @@ import pytest
 from django.conf import settings
 from django.core.cache import caches
 from django.db import connection, models
-from harness.broker import PROJECT
+from harness.brokers.broker import PROJECT
 
 from minikafka_client.blocking import Producer, Service
 

@@ -17,7 +17,7 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 from celery import Celery
-from harness.broker import free_port
+from harness.brokers.broker import free_port
 from harness.documents import table_rows
 from harness.waiting import TIMEOUT_S, wait_until
 from jupyter_client.manager import start_new_kernel

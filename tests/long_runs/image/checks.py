@@ -8,7 +8,7 @@ from signal import SIGTERM
 
 import pytest
 import yaml
-from harness.certificates import Identity, jks
+from harness.security.certificates import Identity, jks
 
 from long_runs.image import building
 from long_runs.image.containers import DATA

@@ -6,8 +6,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.broker import Listener, Software, free_port, listener_settings
-from harness.cluster import RunningCluster
+from harness.brokers.broker import Listener, Software, free_port, listener_settings
+from harness.brokers.cluster import RunningCluster
 
 from long_runs.metrics import steps
 from long_runs.metrics.prometheus import scraping

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-from harness.broker import free_port
-from harness.metrics import get
+from harness.brokers.broker import free_port
+from harness.brokers.metrics import get
 from harness.waiting import wait_until
 
 

@@ -8,7 +8,7 @@ from functools import partial
 from threading import Event, Thread
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 from harness.waiting import wait_until
 
 from long_runs.metrics.prometheus import Prometheus

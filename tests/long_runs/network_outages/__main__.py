@@ -16,9 +16,10 @@ from contextlib import ExitStack
 from pathlib import Path
 from random import Random
 
-from harness import apache, namespaces
-from harness.broker import Software
-from harness.cluster import RunningCluster
+from harness.brokers.broker import Software
+from harness.brokers.cluster import RunningCluster
+from harness.hosts import namespaces
+from harness.third_party import apache
 
 from long_runs.network_outages import failover, outages
 

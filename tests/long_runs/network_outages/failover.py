@@ -6,9 +6,9 @@ from collections.abc import Callable
 from random import Random
 from statistics import median
 
-from harness.cluster import RunningCluster
-from harness.cluster_client import wait_for_preferred_leaders
-from harness.namespaces import Network
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_client import wait_for_preferred_leaders
+from harness.hosts.namespaces import Network
 
 from long_runs.cluster_kills.loaded_cluster import loaded
 from long_runs.cluster_kills.run import PARTITIONS, TOPIC

@@ -1,7 +1,7 @@
 """A topic that is written only on request, because every new record could hide a stale state."""
 
 import confluent_kafka
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 from harness.waiting import wait_until
 
 IDLE_TOPIC = "idle"

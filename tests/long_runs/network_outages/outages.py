@@ -6,9 +6,9 @@ from contextlib import closing, contextmanager
 from itertools import permutations
 from random import Random
 
-from harness.cluster import RunningCluster
-from harness.cluster_node import Node
-from harness.namespaces import Network
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.cluster_node import Node
+from harness.hosts.namespaces import Network
 
 from long_runs.cluster_kills.loaded_cluster import loaded
 from long_runs.cluster_kills.run import PARTITIONS, TOPIC

@@ -14,7 +14,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.broker import PROJECT
+from harness.brokers.broker import PROJECT
 
 from long_runs.pypy.soak import soak
 
@@ -28,18 +28,18 @@ Install PyPy 3.11 for Linux: download it from https://pypy.org/download.html, or
 # These files contain the tests of tests/cluster that depend most on the operating system.
 FEATURES = (
     "tests/long_runs/pypy/checks.py",
-    "tests/cluster/test_compacted_coordinators.py",
-    "tests/cluster/test_directory_locks.py",
-    "tests/cluster/test_disk_full.py",
-    "tests/cluster/test_metrics.py",
-    "tests/cluster/test_reading_compacted_logs.py",
-    "tests/cluster/test_restart.py",
-    "tests/cluster/test_security_administration.py",
-    "tests/cluster/test_tls_cluster.py",
-    "tests/cluster/test_wide_requests.py",
-    "tests/cluster/test_wire_bad_input.py",
-    "tests/cluster/test_wire_fetch.py",
-    "tests/cluster/test_wire_produce_validation.py",
+    "tests/cluster/coordinators/test_compacted_coordinators.py",
+    "tests/cluster/log/test_directory_locks.py",
+    "tests/cluster/log/test_disk_full.py",
+    "tests/cluster/node/test_metrics.py",
+    "tests/cluster/log/test_reading_compacted_logs.py",
+    "tests/cluster/log/test_restart.py",
+    "tests/cluster/security/test_security_administration.py",
+    "tests/cluster/security/test_tls_cluster.py",
+    "tests/cluster/wire/test_wide_requests.py",
+    "tests/cluster/wire/test_wire_bad_input.py",
+    "tests/cluster/wire/test_wire_fetch.py",
+    "tests/cluster/wire/test_wire_produce_validation.py",
 )
 # These tests let the broker grow by about 10 MB. PyPy's compiler and collector alone use more.
 ONLY_ON_CPYTHON = (
@@ -49,8 +49,8 @@ ONLY_ON_CPYTHON = (
     "never_reads_responses_uses_little_memory",
 )
 CLIENTS = (
-    "tests/cluster/test_groups_python_clients.py",
-    "tests/cluster/test_python_clients.py",
+    "tests/cluster/coordinators/test_groups_python_clients.py",
+    "tests/cluster/wire/test_python_clients.py",
     "tests/interop/test_codecs.py",
     "tests/interop/test_compacted_logs_in_every_client.py",
     "tests/interop/test_compaction.py",

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import confluent_kafka
 import pytest
-from harness.broker import (
+from harness.brokers.broker import (
     PROJECT,
     Listener,
     RunningBroker,
@@ -22,12 +22,12 @@ from harness.broker import (
     new_id,
     wait_for_output,
 )
-from harness.certificates import Identity, client_context
-from harness.churn import Churn
-from harness.clients import CODECS, ConfluentKafka, Keyed
-from harness.cluster import RunningCluster
-from harness.metrics import get
-from harness.peer import framed
+from harness.brokers.churn import Churn
+from harness.brokers.cluster import RunningCluster
+from harness.brokers.metrics import get
+from harness.protocol.peer import framed
+from harness.security.certificates import Identity, client_context
+from harness.third_party.clients import CODECS, ConfluentKafka, Keyed
 from harness.waiting import wait_until
 
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest

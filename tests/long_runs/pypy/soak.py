@@ -5,8 +5,8 @@ from collections.abc import Callable
 from pathlib import Path
 from statistics import median_high
 
-from harness.broker import RunningBroker, Software
-from harness.churn import RECORDS_PER_ROUND, Churn, descriptor_count, memory_mb
+from harness.brokers.broker import RunningBroker, Software
+from harness.brokers.churn import RECORDS_PER_ROUND, Churn, descriptor_count, memory_mb
 
 MEMORY_MAX_MB = 400
 _KEPT_ROUNDS = 20

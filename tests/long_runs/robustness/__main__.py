@@ -13,7 +13,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from harness.broker import RunningBroker, Software, free_port
+from harness.brokers.broker import RunningBroker, Software, free_port
 
 from long_runs.robustness.logins import SaslFuzzer, broker_with_sasl
 from long_runs.robustness.trial import Trial

@@ -16,9 +16,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from harness.broker import RunningBroker
-from harness.peer import Peer, framed
-from harness.wire import API_VERSIONS, AnswerError
+from harness.brokers.broker import RunningBroker
+from harness.protocol.peer import Peer, framed
+from harness.protocol.wire import API_VERSIONS, AnswerError
 
 from long_runs.robustness.mutation import Mutator
 from long_runs.robustness.values import RequestGenerator

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from harness.broker import RunningBroker, Software
-from harness.logins import OAUTHBEARER, SHA_256, SHA_512, on_ports, password_change
-from harness.peer import Peer, framed
+from harness.brokers.broker import RunningBroker, Software
+from harness.protocol.peer import Peer, framed
+from harness.security.logins import OAUTHBEARER, SHA_256, SHA_512, on_ports, password_change
 
 from long_runs.robustness.fuzzer import BadAnswerError, Fuzzer
 from minikafka.channel.sasl_mechanisms import oauth_bearer

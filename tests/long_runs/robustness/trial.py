@@ -4,8 +4,8 @@ import gc
 import time
 from collections.abc import Iterator
 
-from harness.broker import BrokerDied, RunningBroker
-from harness.peer import Peer, Topic, batch_of, records_of
+from harness.brokers.broker import BrokerDied, RunningBroker
+from harness.protocol.peer import Peer, Topic, batch_of, records_of
 from harness.waiting import WaitTimedOut, wait_until
 
 from long_runs.robustness import process

@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 
 import uvloop
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 
 from long_runs.sdk_endurance.load import PARTITIONS, TOPICS, Load, say
 from minikafka_client import Admin

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import uvloop
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
 
 from long_runs.sdk_endurance.load import Load, say
 from minikafka_client import Admin, Consumer, Producer

@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from random import Random
 
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
 
 from long_runs.sdk_trials.outage import Failure
 from long_runs.sdk_trials.rounds import Moment, Outcome, run_round

@@ -7,7 +7,7 @@ import socket
 from contextlib import ExitStack
 from enum import Enum
 
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
 
 
 class Failure(Enum):

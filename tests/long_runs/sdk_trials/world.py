@@ -10,7 +10,7 @@ from itertools import count
 from random import Random
 from typing import Any, NamedTuple
 
-from harness.broker import RunningBroker
+from harness.brokers.broker import RunningBroker
 
 from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from typing import Any
 
-from harness import apache, java_programs
+from harness.third_party import apache, java_programs
 
 from long_runs.setting_comparison.combinations import combinations
 from long_runs.setting_comparison.recorded import Keys, Reasons, write

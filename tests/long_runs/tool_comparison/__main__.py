@@ -4,8 +4,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.broker import Software
-from harness.java_programs import ToolHost
+from harness.brokers.broker import Software
+from harness.third_party.java_programs import ToolHost
 
 from long_runs.tool_comparison.recorded import differences, write
 from long_runs.tool_comparison.scenario import run_scenario

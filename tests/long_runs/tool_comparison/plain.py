@@ -3,7 +3,7 @@
 import json
 import re
 
-from harness.cluster import RunningCluster
+from harness.brokers.cluster import RunningCluster
 
 # These tools print their lines in hash order.
 _UNORDERED = {

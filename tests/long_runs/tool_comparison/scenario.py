@@ -5,11 +5,11 @@ import shlex
 from pathlib import Path
 from typing import NamedTuple
 
-from harness import apache
-from harness.broker import Software
-from harness.clients import ConfluentKafka, Keyed
-from harness.cluster import RunningCluster
-from harness.java_programs import ToolHost
+from harness.brokers.broker import Software
+from harness.brokers.cluster import RunningCluster
+from harness.third_party import apache
+from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.third_party.java_programs import ToolHost
 
 from long_runs.tool_comparison import commands
 from long_runs.tool_comparison.plain import plain

@@ -6,7 +6,7 @@ import tempfile
 from pathlib import Path
 from zipfile import ZipFile
 
-from harness import apache
+from harness.third_party import apache
 
 SOURCES = Path(__file__).with_name("java")
 BUILD = Path(__file__).parents[3] / "build/upstream"

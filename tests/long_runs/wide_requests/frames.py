@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from harness.peer import framed
+from harness.protocol.peer import framed
 
 from minikafka.protocol.apis import ApiKey, request_class
 from minikafka.protocol.codec import encode

@@ -4,8 +4,8 @@ import socket
 import sys
 from pathlib import Path
 
-from harness.broker import Listener, RunningBroker, free_port, listener_settings
-from harness.peer import Peer
+from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
+from harness.protocol.peer import Peer
 
 from long_runs.wide_requests import metered_broker
 from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest

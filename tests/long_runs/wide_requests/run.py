@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 from uuid import UUID
 
-from harness.peer import Peer, Topic
+from harness.protocol.peer import Peer, Topic
 from harness.waiting import wait_until
 
 from long_runs.wide_requests.frames import TOPIC, Target, filled_frame

@@ -43,7 +43,7 @@ def _run_node() -> None:
 
 
 def _run_cluster() -> int:
-    from harness.cluster_node import Node
+    from harness.brokers.cluster_node import Node
 
     from long_runs.cluster_kills.__main__ import main
 

@@ -21,7 +21,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from harness.controller_world import HEARTBEAT_MS, ControllerWorld
+from harness.quorum.controller_world import HEARTBEAT_MS, ControllerWorld
 from harness.transcripts import assert_transcript_matches
 
 from minikafka.protocol.errors import ErrorCode

@@ -21,7 +21,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from harness.raft_cluster import RaftCluster
+from harness.quorum.raft_cluster import RaftCluster
 from harness.transcripts import assert_transcript_matches
 
 TRANSCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from harness.replicated import TOPIC, World
+from harness.brokers.replicated import TOPIC, World
 from scenarios.replication.replication_scenarios import (
     NONE,
     fetch,

@@ -7,7 +7,7 @@ uses the same scenarios to detect planted bugs.
 import asyncio
 from typing import Any
 
-from harness.replicated import TOPIC, World
+from harness.brokers.replicated import TOPIC, World
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import (

@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from harness.replicated import TOPIC, run_scenario
+from harness.brokers.replicated import TOPIC, run_scenario
 from scenarios.replication.replication_scenarios import start_cluster
 from scenarios.replication.throttle_scenarios import TOPIC_CONFIGS
 

@@ -2,7 +2,7 @@
 
 from errno import ENOSPC
 
-from harness.replicated import run_scenario
+from harness.brokers.replicated import run_scenario
 from scenarios.replication.replication_scenarios import start_cluster, wait_until_caught_up
 from unit.log.making import NOW_MS, append, batch
 

@@ -4,7 +4,7 @@ import asyncio
 from itertools import pairwise
 
 import pytest
-from harness.replicated import run_scenario
+from harness.brokers.replicated import run_scenario
 from scenarios.replication.replication_scenarios import NONE, start_cluster
 
 from minikafka.server.replication.follower import fetcher, partition_fetch_state

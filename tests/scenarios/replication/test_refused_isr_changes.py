@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from harness.replicated import run_scenario
+from harness.brokers.replicated import run_scenario
 from scenarios.replication.replication_scenarios import isr, start_cluster
 
 from minikafka.protocol.errors import ErrorCode

@@ -1,5 +1,5 @@
 import pytest
-from harness.replicated import run_scenario
+from harness.brokers.replicated import run_scenario
 from scenarios.replication import (
     deletion_scenarios,
     isr_scenarios,

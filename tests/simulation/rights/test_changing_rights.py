@@ -7,7 +7,7 @@ import logging
 from itertools import count
 
 import pytest
-from harness.any_message import error_codes
+from harness.protocol.any_message import error_codes
 from simulation.rights.stage import acl, creating, producing, simulated
 
 from minikafka.channel.errors import ChannelError

@@ -6,7 +6,7 @@ import asyncio
 import logging
 
 import pytest
-from harness.any_message import error_codes
+from harness.protocol.any_message import error_codes
 from simulation.mutant import Mutant
 from simulation.rights.stage import acl, creating, producing, simulated
 

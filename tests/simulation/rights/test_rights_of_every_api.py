@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from harness.any_message import error_codes, request_of
+from harness.protocol.any_message import error_codes, request_of
 from simulation.rights.stage import CONTROLLER_SASL_PORT, acl, creating, simulated
 
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey

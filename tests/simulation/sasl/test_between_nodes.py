@@ -4,7 +4,7 @@ import asyncio
 import logging
 
 import pytest
-from harness.logins import (
+from harness.security.logins import (
     OAUTHBEARER,
     PLAIN,
     SCRAM,

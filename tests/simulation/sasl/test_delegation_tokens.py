@@ -7,7 +7,7 @@ import hmac
 from base64 import b64encode
 
 import pytest
-from harness.logins import SHA_256, SHA_512, Client, logged_in, until_serving, with_broker
+from harness.security.logins import SHA_256, SHA_512, Client, logged_in, until_serving, with_broker
 
 from minikafka.channel.sasl_mechanisms import Scram
 from minikafka.protocol.errors import ErrorCode

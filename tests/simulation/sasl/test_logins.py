@@ -8,7 +8,8 @@ import struct
 from base64 import b64encode
 
 import pytest
-from harness.logins import (
+from harness.protocol.peer import framed
+from harness.security.logins import (
     PLAIN,
     SHA_256,
     SHA_512,
@@ -19,7 +20,6 @@ from harness.logins import (
     until_serving,
     with_broker,
 )
-from harness.peer import framed
 
 from minikafka.channel.sasl_mechanisms import Scram
 from minikafka.protocol.errors import ErrorCode

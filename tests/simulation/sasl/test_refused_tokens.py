@@ -3,7 +3,7 @@
 import logging
 
 import pytest
-from harness.logins import Client, with_broker
+from harness.security.logins import Client, with_broker
 
 from minikafka.channel.sasl_mechanisms import oauth_bearer
 from minikafka.protocol.apis import ApiKey, request_class, valid_versions

@@ -12,7 +12,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 import pytest
-from harness.consumer_scenario import SETTINGS
+from harness.sdk.consumer_scenario import SETTINGS
 from harness.waiting import eventually
 from simulation.workers.fleet import DEAD, GROUP, HAS_CODEC, JOBS, LOCK_S, Fleet, Job
 

@@ -4,7 +4,7 @@ import asyncio
 from typing import Any
 
 import pytest
-from harness.consumer_scenario import World, scenario
+from harness.sdk.consumer_scenario import World, scenario
 from harness.waiting import eventually
 from simulation.workers.mutants import send_stale_locks_along
 from simulation.workers.scenario import LOCK_S, QUEUE_SETTINGS

@@ -3,7 +3,7 @@
 import time
 from typing import Any
 
-from harness.peer import framed
+from harness.protocol.peer import framed
 
 from minikafka.protocol.apis import (
     response_class,

@@ -6,7 +6,7 @@ from itertools import count
 from typing import Any
 
 import pytest
-from harness.peer import batch_of, framed
+from harness.protocol.peer import batch_of, framed
 from harness.waiting import eventually
 from unit.api.serving import CapturedExchange, frame_of
 from unit.network.wire import Wire

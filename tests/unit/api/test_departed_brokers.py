@@ -5,7 +5,7 @@ import socket
 from typing import Any
 
 import pytest
-from harness.broker import free_port
+from harness.brokers.broker import free_port
 from harness.waiting import eventually
 
 from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest

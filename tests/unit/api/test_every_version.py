@@ -3,7 +3,7 @@
 from typing import Any
 
 import pytest
-from harness.any_message import error_codes, request_of
+from harness.protocol.any_message import error_codes, request_of
 
 from minikafka.protocol.apis import ADVERTISED_BROKER, ApiKey, response_class
 from minikafka.protocol.codec import decode, encode

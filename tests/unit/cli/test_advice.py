@@ -14,7 +14,7 @@ from functools import cache
 from io import StringIO
 
 import pytest
-from harness.broker import PROJECT
+from harness.brokers.broker import PROJECT
 
 from minikafka.cli.compatibility import normalize_arguments
 from minikafka.cli.connecting.client_configs import CONSUMER, PRODUCER, REGISTRY

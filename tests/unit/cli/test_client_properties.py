@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.certificates import Identity, jks, pkcs12_trust_store
+from harness.security.certificates import Identity, jks, pkcs12_trust_store
 
 from minikafka.cli.commands.topics.arguments import parser
 from minikafka.cli.connecting.client_configs import (

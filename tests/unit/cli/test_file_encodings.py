@@ -5,7 +5,7 @@ from argparse import Namespace
 from pathlib import Path
 
 import pytest
-from harness.certificates import Identity
+from harness.security.certificates import Identity
 
 from minikafka.cli.commands.registry.command import _passwords, _tls
 from minikafka.cli.commands.schemas.schema_files import read_schema

@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator
 
 import pytest
-from harness.scripted import ScriptedCluster
+from harness.protocol.scripted import ScriptedCluster
 
 
 @pytest.fixture

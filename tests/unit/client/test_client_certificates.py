@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
-from harness.scripted import ScriptedCluster
+from harness.protocol.scripted import ScriptedCluster
 
 from minikafka_client import Admin, ConfigError, TlsError
 

@@ -5,7 +5,7 @@ import socket
 from collections.abc import AsyncIterator
 
 import pytest
-from harness.scripted import TOPIC, ScriptedCluster
+from harness.protocol.scripted import TOPIC, ScriptedCluster
 from harness.waiting import eventually
 
 from minikafka.protocol.apis import ApiKey

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 
 import pytest
-from harness.scripted import TOPIC, ScriptedCluster, produced, records_of
+from harness.protocol.scripted import TOPIC, ScriptedCluster, produced, records_of
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from harness.scripted import TOPIC, ScriptedCluster, ScriptedNode
+from harness.protocol.scripted import TOPIC, ScriptedCluster, ScriptedNode
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 import uvloop
-from harness.ipv6 import needs_ipv6
-from harness.scripted import TOPIC, ScriptedCluster
+from harness.hosts.ipv6 import needs_ipv6
+from harness.protocol.scripted import TOPIC, ScriptedCluster
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel

@@ -5,7 +5,7 @@ import threading
 from typing import Any
 
 import pytest
-from harness.scripted import TOPIC, ScriptedCluster
+from harness.protocol.scripted import TOPIC, ScriptedCluster
 
 from minikafka.channel.sasl_mechanisms import AuthenticationFailed, Scram
 from minikafka.protocol.apis import ApiKey

@@ -10,7 +10,7 @@ from itertools import count, pairwise
 from uuid import UUID
 
 import pytest
-from harness.scripted import TOPIC
+from harness.protocol.scripted import TOPIC
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.init_producer_id import InitProducerIdResponse

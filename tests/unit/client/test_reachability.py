@@ -4,7 +4,7 @@ import logging
 import socket
 
 import pytest
-from harness.broker import free_port
+from harness.brokers.broker import free_port
 
 from minikafka_client import Admin
 from minikafka_client.errors import Timeout

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
-from harness.listening_controller import ControllerStage
+from harness.quorum.listening_controller import ControllerStage
 
 from minikafka.protocol.apis import FORWARDED, ApiKey, request_class, response_class
 from minikafka.protocol.codec import decode, encode

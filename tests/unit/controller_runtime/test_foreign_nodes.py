@@ -5,7 +5,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from harness.listening_controller import ControllerStage
+from harness.quorum.listening_controller import ControllerStage
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import suppress
 
 import pytest
-from harness.watched import Watched
+from harness.quorum.watched import Watched
 
 from minikafka.runtime.tasks import Scope
 from minikafka.sim.loop import simulation

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
-from harness.listening_controller import ControllerStage
+from harness.quorum.listening_controller import ControllerStage
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest

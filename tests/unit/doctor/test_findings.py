@@ -8,7 +8,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from harness.broker import free_port
+from harness.brokers.broker import free_port
 
 from minikafka.doctor import Finding, Report, examine_cluster
 from minikafka.doctor.judging.connection import judge_connection

@@ -4,7 +4,7 @@ import re
 from types import SimpleNamespace
 
 import pytest
-from harness.broker import PROJECT
+from harness.brokers.broker import PROJECT
 
 from minikafka.doctor import Report
 from minikafka.doctor.judging.connection import judge_connection, skipped_connection_checks

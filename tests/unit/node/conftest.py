@@ -1,3 +1,3 @@
-from harness.controller_node import make_node
+from harness.quorum.controller_node import make_node
 
 __all__ = ["make_node"]

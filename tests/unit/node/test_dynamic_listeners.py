@@ -7,7 +7,7 @@ import socket
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from harness.broker import free_port
+from harness.brokers.broker import free_port
 from unit.node.test_lifecycle import make_lifecycle
 
 from minikafka.server.network.listeners import Listeners

@@ -6,7 +6,7 @@ import asyncio
 from typing import Any
 
 import pytest
-from harness.controller_node import node_settings
+from harness.quorum.controller_node import node_settings
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.unregister_broker import UnregisterBrokerRequest

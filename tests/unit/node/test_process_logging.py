@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
-from harness.peer import Peer, Topic, batch_of, fetch_request, records_of
+from harness.protocol.peer import Peer, Topic, batch_of, fetch_request, records_of
 from harness.waiting import wait_until
 
 from minikafka.protocol.errors import ErrorCode

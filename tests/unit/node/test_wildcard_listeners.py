@@ -7,10 +7,10 @@ from concurrent.futures import Future
 from contextlib import closing
 
 import pytest
-from harness.broker import free_port
-from harness.controller_node import Node
-from harness.ipv6 import needs_ipv6
-from harness.listening_controller import services_of
+from harness.brokers.broker import free_port
+from harness.hosts.ipv6 import needs_ipv6
+from harness.quorum.controller_node import Node
+from harness.quorum.listening_controller import services_of
 from unit.node.test_dynamic_listeners import running
 
 from minikafka.runtime.host_name import own_host_name

@@ -9,8 +9,8 @@ from uuid import UUID
 import fastavro
 import pytest
 from google.protobuf.struct_pb2 import ListValue
-from harness.protobuf_schemas import add_shop_schema
-from harness.registry_stand_in import standing_in
+from harness.schemas.protobuf_schemas import add_shop_schema
+from harness.schemas.registry_stand_in import standing_in
 
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.avro import AvroFormat

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from harness.raft_cluster import Member, RaftCluster, settle
+from harness.quorum.raft_cluster import Member, RaftCluster, settle
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.raft_core.addresses import AddressBook, QuorumAddresses

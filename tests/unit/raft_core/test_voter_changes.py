@@ -6,7 +6,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from harness.raft_cluster import RaftCluster
+from harness.quorum.raft_cluster import RaftCluster
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.begin_quorum_epoch import (

@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.broker import free_port
-from harness.controller_node import node_settings
-from harness.listening_controller import ControllerStage
+from harness.brokers.broker import free_port
+from harness.quorum.controller_node import node_settings
+from harness.quorum.listening_controller import ControllerStage
 
 from minikafka.server.node.formatting.cluster_id import derived_cluster_id, find_cluster_id
 from minikafka.server.security.channel_builder import ChannelBuilder

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
-from harness.controller_node import node_settings
+from harness.quorum.controller_node import node_settings
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.metadata_records import encode_record

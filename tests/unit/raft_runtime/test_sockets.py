@@ -9,8 +9,8 @@ from pathlib import Path
 from uuid import UUID
 
 import pytest
-from harness.broker import free_port
-from harness.quorum_process import CLUSTER_ID, QuorumProcess, node_settings, values
+from harness.brokers.broker import free_port
+from harness.quorum.quorum_process import CLUSTER_ID, QuorumProcess, node_settings, values
 from harness.waiting import eventually
 
 from minikafka.channel.channel import Channel

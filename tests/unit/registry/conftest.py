@@ -1,7 +1,7 @@
 """Provides a schema registry without HTTP and without a cluster."""
 
 import pytest
-from harness.registry_requests import OfflineRegistry
+from harness.schemas.registry_requests import OfflineRegistry
 
 
 @pytest.fixture

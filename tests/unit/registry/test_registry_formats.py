@@ -5,7 +5,7 @@ from base64 import b64decode, b64encode
 
 import pytest
 from google.protobuf import descriptor_pb2, timestamp_pb2
-from harness.registry_requests import record
+from harness.schemas.registry_requests import record
 
 from minikafka.registry.core.errors import Code
 

@@ -4,7 +4,7 @@ import json
 from random import Random
 
 import pytest
-from harness.registry_requests import OfflineRegistry, record
+from harness.schemas.registry_requests import OfflineRegistry, record
 
 from minikafka.registry.core.errors import Code
 from minikafka.registry.store.encoding import decode

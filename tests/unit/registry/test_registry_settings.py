@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from harness.registry_requests import record
+from harness.schemas.registry_requests import record
 
 from minikafka.registry.core.errors import Code
 

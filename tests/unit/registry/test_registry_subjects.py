@@ -5,7 +5,7 @@ from hashlib import md5
 from uuid import UUID
 
 import pytest
-from harness.registry_requests import record
+from harness.schemas.registry_requests import record
 
 from minikafka.registry.core.errors import Code
 

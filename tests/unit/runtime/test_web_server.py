@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 
 import pytest
 from aiohttp import web
-from harness.certificates import Identity, client_context
+from harness.security.certificates import Identity, client_context
 
 from minikafka.runtime.http.web_server import WebServer
 

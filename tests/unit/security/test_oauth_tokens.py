@@ -12,7 +12,7 @@ import jwt
 import pytest
 import trustme
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
-from harness.logins import OAUTHBEARER, SETTINGS
+from harness.security.logins import OAUTHBEARER, SETTINGS
 from harness.waiting import eventually
 
 from minikafka.channel.sasl_mechanisms import AuthenticationFailed, oauth_bearer

@@ -6,8 +6,8 @@ The first test fails for any ignored setting that nobody has classified below.
 from fnmatch import fnmatch
 
 import pytest
-from harness.certificates import Identity
-from harness.logins import OAUTHBEARER, PLAIN
+from harness.security.certificates import Identity
+from harness.security.logins import OAUTHBEARER, PLAIN
 
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from harness.logins import OAUTHBEARER, PLAIN, SETTINGS
+from harness.security.logins import OAUTHBEARER, PLAIN, SETTINGS
 
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope

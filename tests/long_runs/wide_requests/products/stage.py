@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from harness.peer import Peer, Topic, batch_of, framed
+from harness.protocol.peer import Peer, Topic, batch_of, framed
 from harness.waiting import wait_until
 
 from long_runs.wide_requests.run import USERS, Run

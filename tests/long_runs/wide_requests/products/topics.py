@@ -2,7 +2,7 @@
 
 from contextlib import ExitStack
 
-from harness.peer import NOW_MS, Topic, batch_of, fetch_request
+from harness.protocol.peer import NOW_MS, Topic, batch_of, fetch_request
 
 from long_runs.wide_requests.frames import TOPIC
 from long_runs.wide_requests.products.stage import Stage

@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator
 
 import pytest
-from harness.registry_stand_in import StandIn, standing_in
+from harness.schemas.registry_stand_in import StandIn, standing_in
 
 from minikafka_client.schema_registry import SchemaRegistry
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.registry_stand_in import StandIn, framed, read
+from harness.schemas.registry_stand_in import StandIn, framed, read
 
 from minikafka.operations.schema_codecs.avro import AvroFormat
 from minikafka_client.schema_registry import SchemaRegistry

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from fastavro.read import LOGICAL_READERS
 from fastavro.write import LOGICAL_WRITERS
-from harness.registry_stand_in import StandIn, framed, read, write
+from harness.schemas.registry_stand_in import StandIn, framed, read, write
 
 from minikafka_client.schema_registry import Schema, SchemaReference, SchemaRegistry
 from minikafka_client.schema_registry.avro import AvroDeserializer, AvroSerializer

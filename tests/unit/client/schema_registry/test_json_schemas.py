@@ -4,7 +4,7 @@ import json
 from typing import Any
 
 import pytest
-from harness.registry_stand_in import StandIn, framed, read, write
+from harness.schemas.registry_stand_in import StandIn, framed, read, write
 
 from minikafka.registry.formats.parsing import parse_schema
 from minikafka_client import ConfigError

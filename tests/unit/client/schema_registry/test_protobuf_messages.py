@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from google.protobuf import descriptor_pool, message_factory, text_format, timestamp_pb2
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
-from harness.registry_stand_in import StandIn, framed, read, standing_in, write
+from harness.schemas.registry_stand_in import StandIn, framed, read, standing_in, write
 
 from minikafka_client import ConfigError, ConsumerRecord
 from minikafka_client.schema_registry import SchemaReference, SchemaRegistry

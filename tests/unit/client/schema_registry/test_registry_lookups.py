@@ -5,7 +5,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from harness.registry_stand_in import StandIn, framed, read, standing_in, write
+from harness.schemas.registry_stand_in import StandIn, framed, read, standing_in, write
 
 from minikafka_client import ConfigError, ConsumerRecord, DeserializationError, SchemaRegistryError
 from minikafka_client.schema_registry import (

@@ -7,7 +7,7 @@ import pytest
 from avro.compatibility import ReaderWriterCompatibilityChecker
 from avro.errors import AvroException
 from avro.schema import parse
-from harness.avro_pairs import similar_pair
+from harness.schemas.avro_pairs import similar_pair
 
 from minikafka.registry.formats.parsing import parse_schema
 from minikafka.registry.formats.schema import (

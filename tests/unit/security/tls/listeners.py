@@ -5,7 +5,7 @@ import contextlib
 import ssl
 from collections.abc import AsyncIterator, Mapping
 
-from harness.certificates import Identity, client_context
+from harness.security.certificates import Identity, client_context
 from unit.network import rig
 
 from minikafka.server.network.exchange import Exchange, Serve

@@ -8,7 +8,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from harness.certificates import Identity, client_context
+from harness.security.certificates import Identity, client_context
 from harness.waiting import eventually
 from unit.network import rig
 from unit.network.rig import OTHER, framed, on_both_loops, run, turns

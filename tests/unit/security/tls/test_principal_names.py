@@ -1,7 +1,7 @@
 """Tests certificate subjects and principal mapping rules against Java and Kafka 4.3."""
 
 import pytest
-from harness.certificates import Identity, der
+from harness.security.certificates import Identity, der
 
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.tls.certificate import distinguished_name, read_certificate

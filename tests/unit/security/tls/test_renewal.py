@@ -4,7 +4,7 @@ import ssl
 from pathlib import Path
 
 import pytest
-from harness.certificates import Identity, client_context
+from harness.security.certificates import Identity, client_context
 from unit.network.rig import OTHER
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, TRUSTING, listening, settings_of
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives.serialization import PrivateFormat
-from harness.certificates import Identity, client_context, jks, pkcs12_trust_store
+from harness.security.certificates import Identity, client_context, jks, pkcs12_trust_store
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, settings_of
 
 from minikafka.server.node.configuration import load

@@ -1,0 +1,103 @@
+"""Tests the commands on real-world input: files from editors, output of other tools, and unusual
+names.
+"""
+
+import json
+
+import pytest
+from harness.brokers.broker import RunningBroker
+from harness.tools.commands import Commands
+
+# The output of kcat 1.7.1 for a record with the headers a=1, n (null) and a=2, and non-UTF-8 bytes.
+KCAT = (
+    b'{"topic":"elsewhere","partition":5,"offset":0,"tstype":"create","ts":1760000000000,'
+    b'"broker":0,"headers":["a","1","n",null,"a","2"],"key":null,"payload":"\\u0000\xff\xed\xa0\x80"}\n'
+)
+
+
+@pytest.fixture
+def cli(shared_broker: RunningBroker) -> Commands:
+    return Commands(shared_broker.bootstrap)
+
+
+def test_produce_accepts_kcat_json(cli: Commands) -> None:
+    cli.run("topics", "create", "typed-kcat", "-p", 1)
+    assert cli.run("produce", "typed-kcat", "-J", stdin=KCAT).err == ""
+    record = json.loads(cli.run("consume", "typed-kcat", "-e", "-J").out)
+    assert (record["key"], record["value"]) == (None, {"base64": "AP/toIA="})
+    assert record["headers"] == [["a", "1"], ["n", None], ["a", "2"]]
+    assert record["timestamp"] == 1760000000000
+
+
+def test_copy_option_redirects_records_and_its_absence_warns(cli: Commands) -> None:
+    cli.run("topics", "create", "typed-from", "-p", 3)
+    cli.run("topics", "create", "typed-to", "-p", 1)
+    cli.run("produce", "typed-from", "-p", 2, stdin=b"a\n")
+    dump = cli.run("consume", "typed-from", "-e", "--json").out.encode()
+    assert cli.run("produce", "typed-to", "--json", "--copy", stdin=dump).err == ""
+    assert "--copy" in cli.run("produce", "typed-to", "--json", stdin=dump).err
+    shown = cli.run("consume", "--regex", "typed-(from|to)", "-e", "-f", r"%t\n").out
+    assert sorted(shown.split()) == ["typed-from", "typed-from", "typed-to"]
+
+
+def test_bom_and_carriage_returns_are_sent_with_one_warning(cli: Commands) -> None:
+    cli.run("topics", "create", "typed-editor", "-p", 1)
+    mark, line_ends = cli.run(
+        "produce", "typed-editor", stdin=b"\xef\xbb\xbfa\r\nb\r\n"
+    ).err.splitlines()
+    assert ("byte-order mark" in mark, "(CR)" in line_ends) == (True, True)
+    assert cli.run("produce", "typed-editor", "-D", r"\r\n", stdin=b"c\r\nd\re\r\n").err == ""
+    assert cli.run("consume", "typed-editor", "-e").out == "\ufeffa\r\nb\r\nc\nd\re\n"
+
+
+def test_control_characters_in_names_are_escaped(cli: Commands) -> None:
+    name = "typed-\x1b]0;title\x07\x9b2J\u202e\nü"
+    cli.run("topics", "create", "typed-names", "-p", 1)
+    cli.run("groups", "reset-offsets", name, "--topic", "typed-names", "--to-latest", "--execute")
+    assert [each["group"] for each in cli.json("groups", "list", name)] == [name]
+    for words in (
+        ("list",),
+        ("list", "--json"),
+        ("lag", name),
+        ("describe", name),
+        ("describe", f"{name}-not"),
+        ("delete", "--regex", "(?s)typed-.*ü"),
+    ):
+        done = cli.run("groups", *words, code=None)
+        assert "ü" in done.out + done.err
+        assert (done.out + done.err).replace("\n", "").isprintable(), words
+        assert "\nü" not in done.out + done.err
+
+
+def test_delete_asks_for_confirmation_only_with_regex(cli: Commands) -> None:
+    for name in ("typed-x1", "typed-x2", "typed-x3"):
+        cli.run("topics", "create", name, "-p", 1)
+    assert "--regex" in cli.run("topics", "delete", "typed-x.*", code=1).err
+    assert "no topic matches" in cli.run("topics", "delete", "-r", "yped-x", code=1).err
+    assert cli.answering("n", "topics", "delete", "typed-x1") == (0, "", "n\r\n")
+    assert cli.answering("n", "topics", "delete", "-r", "typed-x[2]", "--yes").code == 0
+    assert cli.answering("y", "topics", "delete", "-r", "typed-x.").code == 0
+    assert cli.json("topics", "list", "-r", "typed-x.") == []
+
+
+def test_relative_times_are_accepted(cli: Commands) -> None:
+    cli.run("topics", "create", "typed-ago", "-p", 1, "-c", "retention.ms=-1")
+    cli.run(
+        "produce", "typed-ago", "-J", stdin=b'{"timestamp": 1000, "value": "old"}\n{"value": "new"}'
+    )
+    assert cli.run("consume", "typed-ago", "-e", "-o", "@-1d12h").out == "new\n"
+    assert (
+        cli.json("topics", "offsets", "typed-ago", "-t", "1969-12-31T23:59:59.999")[0]["offset"]
+        == 0
+    )
+    assert (
+        cli.json("topics", "delete-records", "typed-ago", "--before", "-1d")[0]["startOffset"] == 1
+    )
+
+
+def test_shift_by_fails_without_a_committed_offset(cli: Commands) -> None:
+    cli.run("topics", "create", "typed-shift", "-p", 1)
+    cli.run("produce", "typed-shift", stdin=b"a\n")
+    reset = ("groups", "reset-offsets", "typed-shifting", "--topic", "typed-shift")
+    assert "no committed offset" in cli.run(*reset, "--shift-by", 0, "--execute", code=1).err
+    assert cli.json(*reset, "--to-current")["offsets"][0]["after"] == 1

@@ -1,0 +1,164 @@
+"""Tests `minikafka up` as a subprocess: starting brokers, restarting a killed one, and stopping."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from harness.brokers.broker import PROJECT
+from harness.protocol.peer import Peer
+from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.waiting import wait_until
+
+from minikafka.cli.commands.up.supervisor import Supervised
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+
+PATIENCE_S = 60
+
+
+class Up:
+    """A running `minikafka up` process and the lines that it has printed."""
+
+    def __init__(self, *words: str, cwd: Path = PROJECT) -> None:
+        self.process = subprocess.Popen(
+            [sys.executable, "-P", "-m", "minikafka.cli.main", "up", *words],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            cwd=cwd,
+        )
+        self.lines: list[str] = []
+        self._listening = threading.Thread(target=self._listen, daemon=True)
+        self._listening.start()
+
+    def _listen(self) -> None:
+        assert self.process.stdout is not None
+        with self.process.stdout:
+            for line in self.process.stdout:
+                self.lines.append(line.rstrip())
+
+    def wait(self, condition: Callable[[], object]) -> None:
+        def is_met() -> bool:
+            if condition():
+                return True
+            assert self.process.poll() is None, self.lines
+            return False
+
+        wait_until(is_met, what=lambda: f"a condition, with the output {self.lines}")
+
+    def wait_for_line(self, pattern: str) -> re.Match[str]:
+        self.wait(lambda: any(re.search(pattern, line) for line in self.lines))
+        return next(found for line in self.lines if (found := re.search(pattern, line)))
+
+    @property
+    def addresses(self) -> str:
+        return self.wait_for_line(r"listens? on (\S+); data in")[1]
+
+    def pids(self) -> list[int]:
+        children = subprocess.check_output(["pgrep", "-P", str(self.process.pid)])
+        return list(map(int, children.split()))
+
+    def end(self, number: int = signal.SIGTERM) -> int:
+        self.process.send_signal(number)
+        return self.exit_status()
+
+    def exit_status(self) -> int:
+        """Wait until the process has exited and `lines` holds all of its output."""
+        status = self.process.wait(PATIENCE_S)
+        self._listening.join()
+        return status
+
+
+@pytest.fixture
+def start() -> Iterator[Callable[..., Up]]:
+    """Yield a function that starts `minikafka up`. Leftover brokers are killed afterwards."""
+    started: list[Up] = []
+
+    def begin(*words: str, cwd: Path = PROJECT) -> Up:
+        started.append(Up(*words, cwd=cwd))
+        return started[-1]
+
+    yield begin
+    for up in started:
+        if up.process.poll() is None:
+            up.process.send_signal(signal.SIGTERM)
+            time.sleep(0.3)
+            up.end()
+
+
+def in_sync(address: str, topic: str) -> list[int]:
+    host, _, port = address.partition(":")
+    with Peer(host, int(port)) as peer:
+        answer = peer.call(MetadataRequest(topics=[MetadataRequestTopic(name=topic)]), 12)
+    (described,) = answer.topics
+    return sorted(described.partitions[0].isr_nodes) if described.partitions else []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("brokers", [1, 3])
+def test_killed_broker_is_restarted_and_keeps_its_data(
+    brokers: int, start: Callable[..., Up], tmp_path: Path
+) -> None:
+    words = ("--brokers", str(brokers), "--dev", "--port", "0", "--data", str(tmp_path))
+    up = start(*words)
+    addresses = up.addresses
+    assert addresses.count(",") == brokers - 1
+    records = [Keyed(b"%d" % number, b"first") for number in range(100)]
+    client = ConfluentKafka()
+    client.produce(addresses, "kept", records)
+    everybody = list(range(1, brokers + 1))
+    first = addresses.split(",")[0]
+    up.wait(lambda: in_sync(first, "kept") == everybody)
+
+    victim = up.pids()[-1]
+    os.kill(victim, signal.SIGKILL)
+    up.wait_for_line(rf"broker \d+ \(pid {victim}\) was killed by SIGKILL; restarting")
+    up.wait_for_line(r"broker \d+ is back")
+    up.wait(lambda: in_sync(first, "kept") == everybody)
+    assert up.end() == 0
+
+    again = start(*words)
+    stored = client.read(again.addresses, "kept")
+    assert [Keyed(each.key, each.value) for each in stored] == records
+    assert again.end(signal.SIGINT) == 0
+
+
+def test_up_exits_when_a_broker_cannot_start(start: Callable[..., Up], tmp_path: Path) -> None:
+    up = start("--brokers", "1", "--data", str(tmp_path), "--override", "num.partitions=no")
+    assert up.exit_status() == 2
+    assert any("num.partitions" in line for line in up.lines), up.lines
+
+
+def test_changing_the_number_of_voters_is_rejected(
+    start: Callable[..., Up], tmp_path: Path
+) -> None:
+    (tmp_path / "broker-1").mkdir()
+    (tmp_path / "broker-1/meta.properties").write_text(
+        "version=1\ncluster.id=abc\nnode.id=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n"
+    )
+    up = start("--brokers", "3", "--port", "0", "--data", str(tmp_path))
+    assert up.exit_status() == 1
+    assert any("voters 1 to 1" in line for line in up.lines), up.lines
+
+
+def test_modules_in_the_working_directory_are_not_imported(
+    start: Callable[..., Up], tmp_path: Path
+) -> None:
+    for name in ("queue", "token", "minikafka"):
+        (tmp_path / f"{name}.py").write_text("raise SystemExit(7)")
+    up = start("--dev", "--brokers=1", "--port=0", cwd=tmp_path)
+    assert up.addresses
+    assert up.end() == 0
+
+
+async def test_other_output_does_not_make_a_broker_ready(tmp_path: Path) -> None:
+    broker = Supervised(1, "", [sys.executable, "-c", "print('ready')"], str(tmp_path / "log"))
+    _, status = await broker.run(lambda: pytest.fail("the broker was reported as ready"))
+    assert status == 0

@@ -1,0 +1,393 @@
+"""The blocking clients in processes that fork, exit and are killed, and the guide's examples."""
+
+import os
+import signal
+import socket
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from http.client import HTTPConnection
+from importlib.util import find_spec
+from textwrap import dedent
+
+import pytest
+from harness.brokers.broker import free_port
+from harness.documents import examples, load_examples
+from harness.sdk.blocking_clients import Stage
+from harness.waiting import wait_until
+
+PRELUDE = """
+import atexit, multiprocessing, os, signal, sys, threading, time
+from minikafka_client import ClientError
+from minikafka_client.blocking import *
+bootstrap, topic = sys.argv[1:3]
+"""
+posix_only = pytest.mark.skipif(sys.platform == "win32", reason="needs fork and signals")
+
+
+@pytest.fixture
+def stage(shared_broker):
+    return Stage(shared_broker.bootstrap)
+
+
+@pytest.fixture
+def python(tmp_path):
+    """A function that starts Python in a directory that contains the guide's examples."""
+    (tmp_path / "guide.py").write_text(examples("client/blocking.md"))
+
+    def start(*words, **options):
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+        process = subprocess.Popen([sys.executable, *words], cwd=tmp_path, **pipes, **options)
+        running.enter_context(process)
+        running.callback(process.kill)
+        return process
+
+    with ExitStack() as running:
+        yield start
+
+
+@pytest.fixture
+def run_program(python, stage, tmp_path):
+    """A function that runs a program and returns its standard error."""
+
+    def run(source, bootstrap=stage.bootstrap, first=""):
+        (tmp_path / "program.py").write_text(first + PRELUDE + dedent(source))
+        process = python("-Werror", "-Wignore:This process", "program.py", bootstrap, stage.topic)
+        _, errors = process.communicate(timeout=90)
+        assert process.returncode == 0, errors
+        return errors
+
+    return run
+
+
+def numbers(stage):
+    return sorted(int(record.value) for record in stage.records())
+
+
+@pytest.mark.parametrize(
+    "use", ["post()", "atexit.register(post)", "threading.Timer(0.2, post).start()"]
+)
+def test_the_exit_delivers_queued_records(run_program, stage, use):
+    program = f"""
+        producer = Producer(bootstrap, linger_ms=60_000)
+        assert threading.active_count() == 1
+        post = lambda: producer.post(topic, b"1")
+        {use}
+    """
+    assert run_program(program, stage.bootstrap.replace("127.0.0.1", "localhost")) == ""
+    assert numbers(stage) == [1]
+
+
+def test_the_exit_reports_undelivered_records(run_program):
+    program = "producer = Producer(bootstrap, close_timeout_ms=100); producer.post(topic, b'')"
+    assert "1 record(s) for blocking-" in run_program(program, f"127.0.0.1:{free_port()}")
+
+
+@posix_only
+def test_a_child_uses_nothing_of_its_parent(run_program, stage):
+    program = """
+        producer, admin = Producer(bootstrap, linger_ms=60_000), Admin(bootstrap)
+        transactional = Producer(bootstrap, transactional_id=topic)
+        consumer = Consumer(bootstrap, topic, group=topic, start="earliest")
+        records = iter(consumer)
+        assert [next(records).offset for _ in range(2)] == [0, 1]
+        producer.post(topic, b"3")
+        if os.fork() == 0:
+            for use in (records.__next__, consumer.commit, transactional.begin_transaction):
+                try:
+                    sys.exit(f"the call returned {use()}")
+                except ClientError as error:
+                    assert "before a fork" in str(error)
+            consumer.close()
+            assert admin.describe_group(topic).members
+            producer.post(topic, b"4")
+            sys.exit()
+        assert os.wait()[1] == 0
+        producer.flush()
+        assert [next(records).offset for _ in range(3)] == [2, 3, 4]
+    """
+    stage.fill(3)
+    assert run_program(program) == ""
+    assert (numbers(stage), stage.committed()) == ([0, 1, 2, 3, 4], 4)
+
+
+@pytest.mark.parametrize(
+    "method",
+    [
+        pytest.param("fork", marks=posix_only),
+        pytest.param("forkserver", marks=[posix_only, pytest.mark.slow]),
+        pytest.param("spawn", marks=pytest.mark.slow),
+    ],
+)
+def test_the_children_of_multiprocessing_deliver_their_records(run_program, stage, method):
+    program = f"""
+        producer = Producer(bootstrap, linger_ms=60_000)
+        producer.post(topic, None)
+
+        def post(number):
+            producer.post(topic, b"%d" % number)
+
+        if __name__ == "__main__":
+            post(0)
+            pool = multiprocessing.get_context({method!r}).Pool(2)
+            pool.map(post, range(1, 200))
+            pool.close()
+            pool.join()
+    """
+    assert run_program(program) == ""
+    assert numbers(stage) == list(range(200))
+
+
+def test_other_greenlets_run_during_a_call(run_program):
+    program = """
+        producer = Producer(bootstrap)
+        for _ in range(300):
+            gevent.spawn_later(0.2, producer.send, topic, b"")
+        with Consumer(bootstrap, topic, group=topic, start="earliest", on_assigned=len) as consumer:
+            assert any(record.offset == 299 for record in consumer)
+    """
+    assert run_program(program, first="import gevent.monkey; gevent.monkey.patch_all()") == ""
+
+
+@posix_only
+@pytest.mark.slow
+@pytest.mark.parametrize("workers", ["", "--preload --threads=4", "-kgevent", "--preload -kgevent"])
+def test_gunicorn_loses_no_record(python, stage, tmp_path, workers):
+    def click(number):
+        with closing(HTTPConnection(*listener.getsockname(), timeout=60)) as connection:
+            connection.request("POST", "/clicks", b"%d" % number)
+            assert connection.getresponse().status == 202
+
+    # With this linger time, only the exit of a worker delivers its records.
+    source = examples("client/blocking.md").replace("max_block_ms=1000", "linger_ms=100_000")
+    (tmp_path / "shop.py").write_text(source.replace('"clicks"', repr(stage.topic)))
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(8) as pool:
+        words = f"-m gunicorn -w2 -b fd://{listener.fileno()} {workers} shop:app".split()
+        places = dict.fromkeys(("HOME", "XDG_RUNTIME_DIR"), str(tmp_path))
+        environment = os.environ | places | {"KAFKA_BOOTSTRAP": stage.bootstrap}
+        server = python(*words, pass_fds=[listener.fileno()], env=environment)
+        list(pool.map(click, range(200)))
+        server.terminate()
+        _, errors = server.communicate(timeout=60)
+    assert numbers(stage) == list(range(200)), errors
+
+
+@posix_only
+@pytest.mark.slow
+def test_no_record_is_lost_when_members_die_raise_and_join(python, shared_broker, tmp_path):
+    program = """
+        options = dict(auto_commit_ms=10, session_timeout_ms=6000, heartbeat_interval_ms=100)
+        options |= dict(start="earliest", on_revoked=len)
+        consumer = Consumer(bootstrap, topic, group=topic, **options)
+        with open("handled", "ab", buffering=0) as handled:
+            for count, record in enumerate(consumer):
+                time.sleep(0.2 if count == 150 else 0.005)
+                if count == 150:
+                    exec(sys.argv[3])
+                handled.write(b"%d-%d " % (record.partition, record.offset))
+    """
+    stage, handled = Stage(shared_broker.bootstrap, partitions=4), tmp_path / "handled"
+    handled.touch()
+    for partition in range(4):
+        stage.fill(500, partition=partition)
+
+    def member(fate):
+        return python("-c", PRELUDE + dedent(program), stage.bootstrap, stage.topic, fate)
+
+    doomed = [member("os.kill(os.getpid(), signal.SIGKILL)"), member("1 / 0")]
+    assert [each.wait(60) for each in doomed] == [-signal.SIGKILL, 1]
+    member("pass")
+    wait_until(lambda: len(handled.read_text().split()) > 400)
+    member("pass")
+    wait_until(lambda: len(set(handled.read_text().split())) == 2000)
+    assert len(handled.read_text().split()) < 2200
+
+
+@posix_only
+async def test_the_examples_of_the_guide(python, own_broker):
+    # The test is async because a notebook, too, runs its cells inside an event loop.
+    guide, bootstrap = load_examples("client/blocking.md"), own_broker.bootstrap
+    assert guide.import_lines(bootstrap, ["a", "x" * 2_000_000]) == 1
+    workers = [python("-c", f"import guide; guide.{f}({bootstrap!r})") for f in ("work", "serve")]
+    assert guide.peek(bootstrap, "lines") == [b"a"]
+    for worker in workers:
+        assert worker.stdout.readline() == "b'a'\n"
+        worker.terminate()
+        assert (worker.communicate(timeout=60), worker.returncode) == (("", ""), 0)
+
+
+@posix_only
+def test_a_fork_that_skips_the_hooks_is_detected(run_program, stage):
+    program = """
+        import ctypes
+        sys.setswitchinterval(100)  # Such a child hangs if another thread has asked for the GIL.
+        producer, admin = Producer(bootstrap, linger_ms=60_000), Admin(bootstrap)
+        admin.list_topics()
+        pending = producer.submit(topic, b"0")
+        producer._driver.process.pause()
+        if ctypes.PyDLL(None).fork() == 0:
+            signal.alarm(60)
+            producer.post(topic, b"1")
+            assert topic in admin.list_topics()
+            try:
+                pending.result()
+            except ClientError as error:
+                sys.exit("before a fork" not in str(error))
+        producer._driver.process.resume()
+        assert os.wait()[1] == 0
+    """
+    assert run_program(program) == ""
+    assert numbers(stage) == [0, 1]
+
+
+def test_a_logging_handler_delivers_every_line(run_program, stage):
+    program = """
+        def partition(*_):
+            if once:  # The main thread holds the handler's lock and waits for this thread.
+                logging.info(once.pop())
+            return 0
+
+        class ToKafka(logging.Handler):
+            def emit(self, record):
+                producer.post(topic, record.msg.encode() if record.name == "root" else None)
+                if record.msg == "0":
+                    self.flush()
+                elif record.msg == "1":
+                    postponed.set()
+
+            def flush(self):
+                producer.flush()
+
+            def close(self):
+                producer.post(topic, b"4")
+
+        once, postponed = ["1"], threading.Event()
+        producer = Producer(bootstrap, linger_ms=60_000, partitioner=partition)
+        target = ToKafka()
+        logging.basicConfig(level="DEBUG", handlers=[target])
+        logging.debug("0")
+        postponed.wait()
+        logging.root.handlers = [logging.handlers.MemoryHandler(100, target=target)]
+        logging.info("2")
+    """
+    first = "import atexit, logging.handlers; atexit.register(logging.info, '3')"
+    assert run_program(program, first=first) == ""
+    assert numbers(stage) == [0, 1, 2, 3, 4]
+
+
+def test_a_logging_handler_that_outlives_dictconfig_may_wait(run_program, stage):
+    program = """
+        def partition(*_):
+            logging.warning("The main thread holds the handler's lock and waits for this thread.")
+            return 0
+
+        class ToKafka(logging.Handler):
+            def emit(self, record):
+                if record.msg == "0":
+                    producer.send(topic, b"0")
+
+        producer = Producer(bootstrap, partitioner=partition)
+        logging.root.addHandler(ToKafka())
+        logging.config.dictConfig({"version": 1})  # Django and uvicorn call this function.
+        logging.warning("0")
+    """
+    assert run_program(program, first="import logging.config") == ""
+    assert numbers(stage) == [0]
+
+
+def test_the_loop_may_already_wait_for_a_handler_at_its_first_call(run_program, stage):
+    program = """
+        def partition(*_):
+            if not contended.is_set():
+                locked.wait()
+                logging.warning("1")
+            return 0
+
+        class ToKafka(logging.Handler):
+            def filter(self, record):
+                result = super().filter(record)
+                if record.msg == "1":
+                    contended.set()
+                return result
+
+            def emit(self, record):
+                if record.msg == "2":
+                    locked.set()
+                    contended.wait()
+                    producer.flush()
+                producer.post(topic, record.msg.encode())
+
+        locked, contended = threading.Event(), threading.Event()
+        producer = Producer(bootstrap, partitioner=partition)
+        logging.root.addHandler(ToKafka())
+        producer.post(topic, b"0")
+        logging.warning("2")
+    """
+    assert run_program(program, first="import logging") == ""
+    assert numbers(stage) == [0, 1, 2]
+
+
+@pytest.mark.skipif(not find_spec("eventlet"), reason="needs eventlet")
+def test_eventlet_is_refused(run_program):
+    program = """
+        for use in (Admin(bootstrap).list_topics, lambda: Producer(bootstrap).post(topic, b"")):
+            try:
+                use()
+            except ClientError as error:
+                print(repr(error), file=sys.stderr)
+    """
+    first = "import warnings; warnings.simplefilter('ignore')\n"
+    errors = run_program(program, first=first + "import eventlet; eventlet.monkey_patch()")
+    assert errors.count("ConfigError('the blocking clients do not support eventlet") == 2
+
+
+def test_the_exit_waits_for_on_undelivered(run_program):
+    program = """
+        def store(record):
+            time.sleep(0.01)
+            os.write(2, record.value)
+
+        producer = Producer(bootstrap, close_timeout_ms=500, on_undelivered=store)
+        for number in range(5):
+            producer.post(topic, b"<%d>" % number)
+    """
+    first = "import logging; logging.disable()"
+    assert run_program(program, f"127.0.0.1:{free_port()}", first) == "<0><1><2><3><4>"
+
+
+@posix_only
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "fate"), [("classic", "kill"), ("classic", "terminate"), ("consumer", "terminate")]
+)
+def test_workers_that_poll_repeat_records_only_after_a_kill(
+    python, shared_broker, tmp_path, protocol, fate
+):
+    """This test also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka)."""
+    program = """
+        protocol, size = sys.argv[3:]
+        options = dict(auto_commit_ms=10, start="earliest", group_protocol=protocol)
+        if protocol == "classic":
+            options |= dict(session_timeout_ms=6000, heartbeat_interval_ms=100)
+        consumer = Consumer(bootstrap, topic, group=topic, **options)
+        signal.signal(signal.SIGTERM, lambda *_: consumer.stop())
+        with consumer, open("handled", "ab", buffering=0) as handled:
+            while records := consumer.poll(max_records=int(size)):
+                print(flush=True)
+                time.sleep(0 if os.path.exists("hurry") else 0.01 * len(records))
+                handled.write(b"".join(b"%d-%d " % record[1:3] for record in records))
+    """
+    stage, handled = Stage(shared_broker.bootstrap, partitions=4), tmp_path / "handled"
+    for partition, batch_size in enumerate((30, 70, 400, 3000)):
+        stage.fill(3000, batch_size, partition)
+    workers = []
+    for size in ("150", "8", "1"):
+        words = stage.bootstrap, stage.topic, protocol, size
+        workers.append(python("-c", PRELUDE + dedent(program), *words))
+        assert workers[-1].stdout.readline() == "\n"
+    for worker in workers[:2]:
+        getattr(worker, fate)()
+    (tmp_path / "hurry").touch()
+    wait_until(lambda: len(set(handled.read_text().split())) == 12_000)
+    assert len(handled.read_text().split()) <= (12_500 if fate == "kill" else 12_000)

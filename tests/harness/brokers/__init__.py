@@ -1,0 +1,1 @@
+"""Runs brokers and clusters, puts load on them, and inspects their files and metrics."""

@@ -1,0 +1,350 @@
+"""Runs a broker as a child process that tests can kill, stop and restart.
+
+The same class starts minikafka or Apache Kafka from the same `server.properties`. A test can
+therefore be validated against Apache Kafka, and a benchmark gives both the same work.
+"""
+
+import base64
+import os
+import secrets
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import uuid
+from collections.abc import Callable, Mapping
+from enum import Enum
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple, Self
+
+from harness.protocol.wire import Wire
+from harness.third_party import apache
+from harness.waiting import TIMEOUT_S, WaitTimedOut, wait_until
+
+if sys.platform == "win32":
+    import msvcrt
+else:
+    import fcntl
+
+PROJECT = Path(__file__).parents[3]
+
+
+class Software(Enum):
+    MINIKAFKA = "minikafka"
+    APACHE = "kafka"
+
+
+class BrokerDied(Exception):
+    """The broker exited unexpectedly or did not respond.
+
+    The message includes the end of its log.
+    """
+
+
+def target() -> Software:
+    """Return the software under test: minikafka, unless MINIKAFKA_INTEROP_TARGET is `kafka`."""
+    return Software(os.environ.get("MINIKAFKA_INTEROP_TARGET", "minikafka"))
+
+
+def broker_python() -> str:
+    """Return the interpreter of minikafka nodes: MINIKAFKA_BROKER_PYTHON, or else this one."""
+    return os.environ.get("MINIKAFKA_BROKER_PYTHON") or sys.executable
+
+
+# These ports are below the kernel's ephemeral range, so no outgoing connection can take the port of
+# a broker that is restarting.
+LISTENING_PORTS = range(12_000, 32_000)
+_handed_out: set[int] = set()
+
+
+@cache
+def _reservations() -> int:
+    """Open the file in which test processes reserve ports.
+
+    A process locks the byte at each of its port numbers, and keeps the locks until it exits.
+    """
+    user = "" if sys.platform == "win32" else os.getuid()  # Windows has a directory per user.
+    path = Path(tempfile.gettempdir(), f"minikafka-test-ports-{user}")
+    return os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+
+
+def free_port() -> int:
+    """Reserve and return a port that is neither in use nor reserved by another test."""
+    while True:
+        port = secrets.choice(LISTENING_PORTS)
+        if reserve_port(port):
+            return port
+
+
+def reserve_port(port: int) -> bool:
+    """Reserve `port` for this process. Return False if it is in use or already reserved."""
+    if port in _handed_out:
+        return False
+    with socket.socket() as probe:
+        try:
+            probe.bind(("127.0.0.1", port))
+            if sys.platform == "win32":
+                os.lseek(_reservations(), port, os.SEEK_SET)
+                msvcrt.locking(_reservations(), msvcrt.LK_NBLCK, 1)
+            else:
+                fcntl.lockf(_reservations(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+        except OSError:
+            return False
+    _handed_out.add(port)
+    return True
+
+
+def new_id() -> str:
+    """Return a random cluster or directory id. Tools would mistake a leading dash for an option."""
+    while True:
+        made = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
+        if not made.startswith("-"):
+            return made
+
+
+def _environment() -> dict[str, str]:
+    """Return the environment for a broker process.
+
+    KAFKA_ variables are removed because the broker would read them as settings. Bytecode caching is
+    enabled because compiling adds 0.12 s to every start.
+    """
+    return {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith("KAFKA_") and name != "PYTHONDONTWRITEBYTECODE"
+    }
+
+
+class Listener(NamedTuple):
+    """An additional listener of a node."""
+
+    name: str
+    port: int
+    protocol: str = "PLAINTEXT"
+
+
+class RunningBroker:
+    """A combined broker and controller process on fixed loopback ports.
+
+    The log directory outlives the process, so `kill()` followed by `start()` restarts the node with
+    the same data and ports.
+    """
+
+    jvm_flags: tuple[str, ...] = apache.SERVER_FLAGS
+
+    def __init__(
+        self,
+        directory: Path,
+        settings: Mapping[str, str] | None = None,
+        software: Software | None = None,
+        *,
+        node_id: int = 0,
+        host: str = "127.0.0.1",
+        packages: Path = PROJECT,
+    ) -> None:
+        """`packages` is the directory that contains the `minikafka` package to run."""
+        self.directory = directory
+        self.packages = packages
+        self.software = software or target()
+        self.node_id = node_id
+        self.host = host
+        self.port = free_port()
+        self.controller_port = free_port()
+        self.log_dir = directory / "data"
+        self.properties_file = directory / "server.properties"
+        self.output_file = directory / "broker.log"
+        self.python = broker_python()
+        self.process: subprocess.Popen[bytes] | None = None
+        directory.mkdir(parents=True, exist_ok=True)
+        self.configure(settings or {})
+
+    def configure(self, settings: Mapping[str, str]) -> None:
+        """Rewrite `server.properties`. The settings take effect at the next start."""
+        self.properties_file.write_text(
+            "".join(f"{key}={value}\n" for key, value in self._settings(settings).items())
+        )
+
+    def _settings(self, overrides: Mapping[str, str]) -> dict[str, str]:
+        settings = {
+            **listener_settings(self),
+            "node.id": str(self.node_id),
+            "controller.quorum.voters": f"{self.node_id}@{self.host}:{self.controller_port}",
+            "controller.listener.names": "CONTROLLER",
+            "inter.broker.listener.name": "PLAINTEXT",
+            "log.dirs": self.log_dir.as_posix(),
+            "offsets.topic.replication.factor": "1",
+            "offsets.topic.num.partitions": "1",
+            "transaction.state.log.replication.factor": "1",
+            "transaction.state.log.min.isr": "1",
+            "share.coordinator.state.topic.replication.factor": "1",
+            "share.coordinator.state.topic.min.isr": "1",
+            "group.initial.rebalance.delay.ms": "0",
+        }
+        return settings | dict(overrides)
+
+    @property
+    def bootstrap(self) -> str:
+        return f"{self.host}:{self.port}"
+
+    @property
+    def pid(self) -> int:
+        assert self.process is not None, "the broker is not running"
+        return self.process.pid
+
+    def __enter__(self) -> Self:
+        self.format()
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.kill()
+
+    def connect(self) -> Wire:
+        return Wire(self.host, self.port)
+
+    def format(self) -> float:
+        """Format Apache Kafka's log directory with kafka-storage, and return the seconds it took.
+
+        minikafka needs no formatting, so this returns 0 for it.
+        """
+        if self.software is Software.MINIKAFKA or (self.log_dir / "meta.properties").exists():
+            return 0.0
+        cluster_id = new_id()
+        started = time.perf_counter()
+        done = apache.run_tool(
+            "kafka-storage",
+            "format",
+            "--cluster-id=" + cluster_id,
+            "--config",
+            str(self.properties_file),
+        )
+        if done.returncode:
+            raise BrokerDied(f"kafka-storage format: {done.stdout.decode()}{done.stderr.decode()}")
+        return time.perf_counter() - started
+
+    def start(self, timeout_s: float = 60, *, until_listed: bool = True) -> float:
+        """Start the broker, and return the seconds until its first ApiVersions response.
+
+        With `until_listed`, also wait until the broker lists itself in Metadata. That time is not
+        counted.
+        """
+        started = time.perf_counter()
+        self.spawn()
+        self._wait_for_response("ApiVersions", Wire.api_versions, timeout_s)
+        elapsed = time.perf_counter() - started
+        if until_listed:
+            self._wait_for_response("Metadata", Wire.broker_ids, timeout_s)
+        return elapsed
+
+    def spawn(self) -> None:
+        """Start the process without waiting for it to respond."""
+        assert self.process is None, "the broker is already running"
+        with self.output_file.open("ab") as output:
+            self.process = subprocess.Popen(
+                self._command(),
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+                env=_environment(),
+                cwd=self.packages,  # `python -m` imports from here, installed or not.
+            )
+
+    def _command(self) -> list[str]:
+        if self.software is Software.APACHE:
+            return apache.server_command(self.properties_file, self.jvm_flags)
+        return [self.python, "-m", "minikafka.broker", str(self.properties_file)]
+
+    def _wait_for_response(
+        self, api: str, send: Callable[[Wire], object], timeout_s: float
+    ) -> None:
+        process = self.process
+        assert process is not None
+
+        def has_responded() -> bool:
+            if process.poll() is not None:
+                raise BrokerDied
+            with self.connect() as wire:
+                return bool(send(wire))
+
+        try:
+            # A node that is starting refuses or closes connections.
+            wait_until(has_responded, timeout_s=timeout_s, interval_s=0.002, tolerate=OSError)
+        except (BrokerDied, WaitTimedOut):
+            state = f"exit code {process.poll()}"
+            self.kill()
+            raise BrokerDied(
+                f"the broker did not respond to {api} ({state}):\n{self.output_tail()}"
+            ) from None
+
+    def output_tail(self, lines: int = 40) -> str:
+        text = self.output_file.read_text(errors="replace") if self.output_file.exists() else ""
+        return "\n".join(text.splitlines()[-lines:])
+
+    def kill(self) -> None:
+        """Kill the process with SIGKILL, so that it flushes and closes nothing."""
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+            self.process = None
+
+    def stop(self, timeout_s: float = TIMEOUT_S) -> int:
+        """Send SIGTERM and return the exit status.
+
+        Raises BrokerDied if the process does not exit.
+        """
+        assert self.process is not None, "the broker is not running"
+        self.process.terminate()
+        try:
+            code = self.process.wait(timeout_s)
+        except subprocess.TimeoutExpired:
+            self.kill()
+            tail = self.output_tail()
+            raise BrokerDied(
+                f"the broker still runs {timeout_s} s after SIGTERM:\n{tail}"
+            ) from None
+        self.process = None
+        return code
+
+    def assert_alive(self) -> None:
+        assert self.process is not None
+        assert self.process.poll() is None, self.output_tail()
+
+
+def listener_settings(
+    node: RunningBroker,
+    *extra: Listener,
+    roles: str = "broker,controller",
+    controller_protocol: str = "PLAINTEXT",
+) -> dict[str, str]:
+    """Return the settings for the node's roles and listeners.
+
+    A broker has the listener PLAINTEXT and the `extra` ones. A controller has CONTROLLER.
+    """
+
+    def urls(listeners: list[Listener]) -> str:
+        return ",".join(f"{each.name}://{node.host}:{each.port}" for each in listeners)
+
+    for_clients = [Listener("PLAINTEXT", node.port), *extra]
+    controller = [Listener("CONTROLLER", node.controller_port, controller_protocol)]
+    every = for_clients + controller
+    bound = {"broker": for_clients, "controller": controller, "broker,controller": every}[roles]
+    settings = {
+        "process.roles": roles,
+        "listeners": urls(bound),
+        "advertised.listeners": urls(controller if roles == "controller" else for_clients),
+    }
+    if extra or controller_protocol != "PLAINTEXT":
+        protocols = ",".join(f"{each.name}:{each.protocol}" for each in every)
+        settings["listener.security.protocol.map"] = protocols
+    return settings
+
+
+def wait_for_output(node: RunningBroker, text: str) -> str:
+    """Wait until the node's log contains `text`, and return the whole log."""
+    return wait_until(
+        lambda: node.output_file.read_text(errors="replace"),
+        lambda output: text in output,
+        what=f"{text!r} in the log",
+    )

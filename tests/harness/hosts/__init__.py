@@ -1,0 +1,1 @@
+"""Imitates the machines under a cluster: their networks, their disks and systemd."""

@@ -1,0 +1,147 @@
+"""Runs the commands of docs/operating/README.md on fake machines.
+
+Each machine is a directory and a loopback address.
+"""
+
+import os
+import pwd
+import re
+import shlex
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from harness.brokers.broker import PROJECT, free_port
+from harness.documents import shell_blocks
+from harness.hosts import systemctl
+from minikafka_client import Admin, Producer, TopicPartition
+
+FOLDERS = ("etc/systemd/system", "var/backups", "var/lib", "usr/local/bin", "mnt/larger", "opt")
+_PATHS = re.compile(r"(?<![\w.])/(?=(?:etc|var|opt|mnt|usr/local)/)")
+_USER = re.compile(r"(?:(?<=User=)|(?<=-o ))minikafka")
+
+
+def block(heading: str, number: int = 0) -> str:
+    return shell_blocks("operating/README.md", heading)[number]
+
+
+class Machine:
+    """Runs the page's commands below its own root directory. 10.0.0.N becomes 127.0.0.1N."""
+
+    def __init__(self, root: Path, number: int, ports: dict[str, int], user: str) -> None:
+        self.root, self.number, self.user = root, number, user
+        self._ports = ports
+        self.bootstrap = self.localized(f"10.0.0.{number}:9092")
+        self.unit = root / "etc/systemd/system/minikafka.service"
+        self.properties = root / "etc/minikafka/server.properties"
+        for folder in FOLDERS:
+            (root / folder).mkdir(parents=True)
+        self.add_program("/usr/local/bin/useradd", ["true"])
+        stand_in = [sys.executable, "-P", systemctl.__file__, str(self.unit)]
+        self.add_program("/usr/local/bin/systemctl", stand_in)
+
+    def add_program(self, path: str, words: list[str]) -> None:
+        file = Path(self.localized(path))
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(f'#!/bin/sh\nexec {shlex.join(words)} "$@"\n')
+        file.chmod(0o755)
+
+    def localized(self, script: str) -> str:
+        script = script.replace("id=1 host=10.0.0.1", f"id={self.number} host=10.0.0.{self.number}")
+        script = re.sub(r"\b9(?:09[2-5]|404)\b", lambda port: str(self._ports[port[0]]), script)
+        script = _USER.sub(self.user, script.replace("10.0.0.", "127.0.0.1"))
+        return _PATHS.sub(f"{self.root}/", script)
+
+    def run(self, script: str) -> str:
+        """Run a shell script, assert that every command succeeds, and return the output."""
+        environment = {k: v for k, v in os.environ.items() if not re.match("KAFKA_|PYTHON", k)}
+        if (self.root / "borrowed").exists():
+            environment["PYTHONPATH"] = f"{PROJECT}:{PROJECT / 'clients'}"
+        environment["PATH"] = f"{self.root}/usr/local/bin:{environment['PATH']}"
+        environment["MINIKAFKA_BOOTSTRAP_SERVER"] = self.localized("10.0.0.1:9092")
+        environment["no_proxy"] = f"{environment.get('no_proxy', '')},127.0.0.11"
+        done = subprocess.run(
+            ["bash", "-e", "-c", self.localized(script)],
+            cwd=self.root,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=300,
+            check=False,
+        )
+        assert done.returncode == 0, f"{script}\n{done.stdout}"
+        return done.stdout
+
+    def borrow_software(self) -> None:
+        """Use this checkout instead of running the page's slow `pip install` block."""
+        (self.root / "borrowed").touch()
+        broker = [sys.executable, "-m", "minikafka.broker"]
+        self.add_program("/opt/minikafka/bin/minikafka-broker", broker)
+        self.add_program("/usr/local/bin/minikafka", [sys.executable, "-m", "minikafka"])
+
+    def set_up(self) -> None:
+        self.borrow_software()
+        self.run(block("Install", 1) + block("Install", 2))
+
+
+def _unprivileged_user() -> str:
+    """Return `nobody` if this process can switch to that user and it can read this checkout.
+
+    Otherwise return the current user.
+    """
+    if os.geteuid() == 0:
+        reading = ["test", "-r", __file__, "-a", "-x", os.path.realpath(sys.executable)]
+        if subprocess.run(reading, user="nobody", check=False).returncode == 0:
+            return "nobody"
+    return pwd.getpwuid(os.geteuid()).pw_name
+
+
+@contextmanager
+def machines(count: int, *, as_ourselves: bool = False) -> Iterator[list[Machine]]:
+    if sys.platform != "linux":
+        pytest.skip("the page is for Linux")
+    user = pwd.getpwuid(os.geteuid()).pw_name if as_ourselves else _unprivileged_user()
+    ports = {port: free_port() for port in ("9092", "9093", "9094", "9095", "9404")}
+    with TemporaryDirectory() as folder:  # Other users cannot read pytest's directories.
+        Path(folder).chmod(0o755)
+        made = [Machine(Path(folder, str(n)), n, ports, user) for n in range(1, count + 1)]
+        try:
+            yield made
+        finally:
+            for machine in made:
+                for unit in systemctl.running_units(machine.unit.parent):
+                    systemctl.stop(unit, signal.SIGKILL)
+
+
+def verify_unit(unit: Path) -> None:
+    done = subprocess.run(
+        ["systemd-analyze", "verify", unit], capture_output=True, text=True, check=False
+    )
+    # systemd warns about the user `nobody`, which replaces the page's user here.
+    lines = [line for line in done.stderr.splitlines() if "Special user nobody" not in line]
+    assert (done.returncode, [line for line in lines if "minikafka" in line]) == (0, [])
+
+
+async def write_orders(machine: Machine, *values: bytes) -> None:
+    """Write values to `orders` in a transaction, and set the group `billing` to offset 1."""
+    async with Producer(machine.bootstrap, transactional_id="shop") as shop, shop.transaction():
+        await shop.send_many("orders", values)
+    async with Admin(machine.bootstrap) as admin:
+        await admin.alter_group_offsets("billing", {TopicPartition("orders", 0): 1})
+
+
+async def assert_orders(machine: Machine, *values: bytes) -> None:
+    """Assert that `orders` holds exactly these values and that `billing` is at offset 1."""
+    at = machine.bootstrap
+    async with Admin(at) as admin:
+        assert await admin.list_group_offsets("billing") == {TopicPartition("orders", 0): 1}
+    said = machine.run(f"minikafka consume orders -e -b {at}")
+    assert said.encode().split() == list(values)

@@ -1,0 +1,1 @@
+"""Sends and answers raw Kafka requests, without a client library."""

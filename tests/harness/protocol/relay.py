@@ -1,0 +1,103 @@
+"""A proxy in front of a real broker that can hold back requests and drop responses."""
+
+from __future__ import annotations
+
+import asyncio
+import struct
+from collections import Counter
+from typing import Self
+
+from harness.brokers.broker import RunningBroker
+from minikafka.protocol.apis import ApiKey
+
+_DESCRIBE_THE_BROKER = (ApiKey.METADATA, ApiKey.FIND_COORDINATOR, ApiKey.API_VERSIONS)
+
+
+class Relay:
+    """The proxy. It forwards one request at a time per connection, so it does not
+    support acks=0.
+    """
+
+    def __init__(self, broker: RunningBroker) -> None:
+        self.bootstrap = ""
+        self.versions: dict[ApiKey, int] = {}
+        """The version of the latest request for each API."""
+        self.responses_to_lose: Counter[ApiKey] = Counter()
+        self._broker = broker
+        self._replacements: dict[bytes, bytes] = {}
+        self._held: set[ApiKey] = set()
+        self._waiting: set[ApiKey] = set()
+        self._changed = asyncio.Condition()
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    async def __aenter__(self) -> Self:
+        host = self._broker.host
+        self._server = await asyncio.start_server(self._accept, host, 0)
+        port = self._server.sockets[0].getsockname()[1]
+        self.bootstrap = f"{host}:{port}"
+        theirs, ours = (host.encode() + each.to_bytes(4) for each in (self._broker.port, port))
+        self._replacements[theirs] = ours
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._server.close()
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+    def hide_feature(self, name: str) -> None:
+        """Remove a feature from the broker's responses, to imitate an older broker."""
+        self._replacements[name.encode()] = b"x" * len(name)
+
+    def hold(self, *apis: ApiKey) -> None:
+        """Hold back requests for these APIs until `release` is called."""
+        self._held.update(apis)
+
+    async def until_holding(self, api: ApiKey) -> None:
+        async with self._changed:
+            await self._changed.wait_for(lambda: api in self._waiting)
+
+    async def release(self) -> None:
+        async with self._changed:
+            self._held.clear()
+            self._changed.notify_all()
+
+    def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        task = asyncio.create_task(self._serve(reader, writer))
+        task.add_done_callback(lambda _: writer.transport.abort())
+        self._tasks.add(task)
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        responses, requests = await asyncio.open_connection(self._broker.host, self._broker.port)
+        try:
+            while True:
+                request = await _frame(reader)
+                key, version = struct.unpack_from(">hh", request, 4)
+                api = ApiKey(key)
+                self.versions[api] = version
+                await self._until_released(api)
+                requests.write(request)
+                response = await _frame(responses)
+                if self.responses_to_lose[api] > 0:
+                    self.responses_to_lose[api] -= 1
+                    return
+                if api in _DESCRIBE_THE_BROKER:
+                    for theirs, ours in self._replacements.items():
+                        response = response.replace(theirs, ours)
+                writer.write(response)
+        except (asyncio.IncompleteReadError, ConnectionError):
+            return
+        finally:
+            requests.transport.abort()
+
+    async def _until_released(self, api: ApiKey) -> None:
+        async with self._changed:
+            self._waiting.add(api)
+            self._changed.notify_all()
+            await self._changed.wait_for(lambda: api not in self._held)
+            self._waiting.discard(api)
+
+
+async def _frame(reader: asyncio.StreamReader) -> bytes:
+    size = await reader.readexactly(4)
+    return size + await reader.readexactly(int.from_bytes(size))

@@ -1,0 +1,1 @@
+"""Runs Raft state machines and controllers for the tests of the metadata quorum."""

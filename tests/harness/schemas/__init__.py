@@ -1,0 +1,1 @@
+"""Generates schemas, and runs real and fake schema registries."""

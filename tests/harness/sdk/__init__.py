@@ -1,0 +1,1 @@
+"""Fixtures and scenarios for the tests of the SDK."""

@@ -1,0 +1,1 @@
+"""Generates certificates, and authenticates to simulated brokers."""
