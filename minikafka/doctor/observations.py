@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from minikafka.runtime.disk.space import DiskSpace
+from minikafka.runtime.disk_space import DiskSpace
 
 if TYPE_CHECKING:
     from minikafka.operations import GroupLag, Health

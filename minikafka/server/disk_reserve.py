@@ -6,7 +6,7 @@ from enum import Enum, IntEnum, auto
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
-    from minikafka.runtime.disk.space import DiskSpace
+    from minikafka.runtime.disk_space import DiskSpace
 
 MIN_FREE_BYTES = 64 << 10
 """Below this much free space, no write is worth trying."""

@@ -12,7 +12,7 @@ from functools import partial
 
 from minikafka.runtime.disk import FileStatus
 from minikafka.runtime.disk.held_files import HeldFiles
-from minikafka.runtime.disk.space import DiskSpace
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka.sim.device import SimDevice
 from minikafka.sim.disk_jobs import DiskJobs
 from minikafka.sim.disk_thread import DiskThread

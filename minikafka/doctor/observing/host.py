@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.doctor.observations import Directory, Host, Process
-from minikafka.runtime.disk.space import DiskSpace
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.system import descriptor_limits, disk_space, is_mounted_read_only
 from minikafka.runtime.users import current_user_id, describe_user, user_id_of
 from minikafka.server.log.directories.partition_directories import STRAY_SUFFIX

@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from minikafka.protocol.types import Buffer
-from minikafka.runtime.disk.space import DiskSpace
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.slices import Wait
 
 

@@ -26,8 +26,8 @@ from minikafka.runtime.disk.held_files import HeldFiles
 from minikafka.runtime.disk.local_file import LocalFile, sync_if_exists
 from minikafka.runtime.disk.open_files import InThread, OpenFiles
 from minikafka.runtime.disk.progress import PROBE_FILE
-from minikafka.runtime.disk.space import DiskSpace
 from minikafka.runtime.disk.write_errors import confirm_all_writes
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.system import (
     OPEN_FLAGS,
     change_name,

@@ -16,7 +16,7 @@ import fcntl
 import resource
 import termios
 
-from minikafka.runtime.disk.space import WORKING_BYTES, DiskSpace
+from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
 from minikafka.runtime.pypy import IS_PYPY
 
 # -- files --------------------------------------------------------------------------------------

@@ -17,7 +17,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from minikafka.protocol.types import Buffer
-from minikafka.runtime.disk.space import DiskSpace
+from minikafka.runtime.disk_space import DiskSpace
 
 assert sys.platform == "win32", "this module is only for Windows"
 

@@ -14,7 +14,7 @@ from harness.hosts.small_disk import small_disk
 from harness.tools.examinations import codes, examine_at_home, found, until_found
 
 from minikafka.doctor.observing.host import User, confirmed_space
-from minikafka.runtime.disk.space import DiskSpace
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka_client import Admin, NewTopic
 
 pytestmark = pytest.mark.own_broker

@@ -17,7 +17,7 @@ from unit.replication.test_maintenance import Aging
 from minikafka.operations.health import is_nearly_full
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
-from minikafka.runtime.disk.space import DiskSpace
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka.server.disk_reserve import DirectorySpace, Reserve, SpaceLevel, Writer
 from minikafka.server.log.directories.space_monitor import SpaceMonitor, WatchedSpace
 from minikafka.server.settings.presets import DEV

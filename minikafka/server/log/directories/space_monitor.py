@@ -7,7 +7,7 @@ from contextlib import suppress
 from errno import EDQUOT, ENOSPC
 
 from minikafka.runtime.disk import Disk
-from minikafka.runtime.disk.space import WORKING_BYTES, DiskSpace
+from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
 from minikafka.server.disk_reserve import (
     MIN_FREE_BYTES,
     DirectorySpace,

@@ -1,4 +1,7 @@
-"""Describes how much of a file system is free."""
+"""Describes how much of a file system is free.
+
+This module is outside the package `disk`, because `system` must load without importing asyncio.
+"""
 
 from typing import NamedTuple
 
