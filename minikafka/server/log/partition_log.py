@@ -13,6 +13,7 @@ readable. `pending_operations` explains how.
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from errno import ENOENT
 from functools import partial
 from itertools import pairwise
 from random import Random
@@ -216,6 +217,8 @@ class PartitionLog:
         """Return an open log for this cleanly closed one, whose directory was renamed to `path`."""
         assert self._unflushed.is_closed, "two open logs must not share their files"
         loaded = load_moved(self._disk, path, self.leader_epochs, producers, self.log_end_offset)
+        if not loaded.segments or loaded.segments[0].base_offset > self.log_start_offset:
+            raise FileNotFoundError(ENOENT, "the first segment of the log is missing", path)
         segments = LogSegments(
             self._disk,
             path,

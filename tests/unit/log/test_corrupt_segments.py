@@ -241,3 +241,28 @@ def test_empty_snapshots_from_kafka_hide_no_abort(tmp_path, between):
     for path in tmp_path.glob("*.txncrc"):
         path.unlink()
     assert aborted(open_log(tmp_path, clean=True), 1, 2) == [(7, 1, 2 + len(between))]
+
+
+def test_truncation_reports_a_batch_that_begins_before_its_segment(tmp_path):
+    log = open_log(tmp_path)
+    for count in (3, 5, 1):
+        append(log, batch(count))
+        log.roll(NOW_MS)
+    log.close()
+    path = tmp_path / f"{3:020d}.log"
+    path.write_bytes((2).to_bytes(8) + path.read_bytes()[8:])  # The CRC omits the base offset.
+    log = open_log(tmp_path, clean=True)
+    with pytest.raises(CorruptLogError, match="offset 2"):
+        log.truncate_to(4)
+    assert log.damage.startswith(str(path))
+    assert log.log_end_offset == 9
+
+
+def test_copy_that_has_lost_its_first_segment_is_not_reopened(tmp_path):
+    log = open_log(tmp_path)
+    append(log, batch())
+    log.roll(NOW_MS)
+    log.close()
+    (tmp_path / f"{0:020d}.log").unlink()
+    with pytest.raises(FileNotFoundError):
+        log.reopen_at(str(tmp_path), log.producers, log.settings, NOW_MS)

@@ -8,6 +8,7 @@ from random import Random
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
 from minikafka.server.log.formats.segment_files import (
     CLEANED_SUFFIX,
@@ -281,7 +282,7 @@ class LogSegments:
         """Remove the batches that end at or after `offset`, and return the new log end offset.
 
         `offset` must not be before the first segment. If it is inside a batch, the new log end
-        offset is that batch's base offset.
+        offset is that batch's base offset. After a `CorruptLogError`, nothing has been removed.
         """
         count = bisect_right(self.base_offsets, offset)
         assert count, "a truncation must keep the first segment"
@@ -289,6 +290,9 @@ class LogSegments:
         last = kept[-1]
         run_to_completion(load_indexes(last))
         batch = run_to_completion(find_offset(last, offset))
+        if batch.base_offset < last.base_offset:
+            reason = f"the batch at offset {batch.base_offset} begins before its segment"
+            raise last.mark_damaged(NoBatchError(batch.position, reason))
         last.truncate(offset, batch.position, largest_below(last, offset, batch.position))
         self.truncation_count += 1
         # Delete the last segment first, so that a crash cannot leave a gap.
