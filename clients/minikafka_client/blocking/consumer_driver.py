@@ -64,6 +64,13 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         self._has_returned = asyncio.Event()
         self._coordinator: GroupCoordinator | None = None
 
+    def _poll_clock(self) -> float:
+        """Read the clock of the poll interval, which stops while the group waits for other members.
+
+        A `commit` has to wait during that time, and this member delays nobody.
+        """
+        return monotonic_s() - (0 if self._coordinator is None else self._coordinator.rejoining_s)
+
     # --- in the application's threads
 
     def read(self, function: Callable[[], Awaitable[T]], *, has_deadline: bool = False) -> T:
@@ -74,7 +81,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
         async def begin() -> T:
             self._is_idle.set()
-            _release_fellow_members(self, has_deadline)
+            self._release_fellow_members(has_deadline)
             try:
                 return await function()
             finally:
@@ -104,7 +111,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                 result: T = self._run(partial(self.perform, begin), self._serve, is_read=True)
                 return result
             finally:
-                self._busy_since = _poll_clock(self._coordinator)
+                self._busy_since = self._poll_clock()
         finally:
             self._reads.pop()
 
@@ -175,7 +182,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     def _run_hook(self, job: Job) -> None:
         caller, busy_since = threading.get_ident(), self._busy_since
-        self._hook_contexts[caller], self._busy_since = job.context, _poll_clock(self._coordinator)
+        self._hook_contexts[caller], self._busy_since = job.context, self._poll_clock()
         try:
             job.run()
         finally:
@@ -185,6 +192,27 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                 self.thread.loop.call_soon_threadsafe(self._has_returned.set)
 
     # --- in the loop thread
+
+    def _release_fellow_members(self, has_deadline: bool) -> None:
+        """Keep a thread that reads several members of one group from waiting for itself.
+
+        A member with unfinished records keeps its partitions if the thread can come back to it.
+        """
+        for other in self.thread.clients.copy():
+            if (
+                isinstance(other, ConsumerDriver)
+                and other.consuming_thread == self.consuming_thread
+                and not other._is_idle.is_set()
+                and other._group() == self._group()
+                and not (has_deadline and other.runtime.reader.leases.has_unfinished)
+            ):
+                other._is_idle.set()
+
+    def _group(self) -> tuple[str | None, str | None] | None:
+        """Return the ids of the cluster and the group, or None if the consumer is not a member."""
+        if self.runtime.subscriber.member is None:
+            return None
+        return self.runtime.cluster.cluster_id, self.client._settings.group_id
 
     def _relayed(self, name: str, hook: Any) -> Any:
         """Return a hook for the asyncio consumer that has the consuming thread call `hook`."""
@@ -223,7 +251,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
             self.runtime.reader.leases.thread_is_idle = self._is_idle
             if self.client._settings.group_id is not None:
                 self._coordinator = self.runtime.committer.coordinator
-            self._busy_since = None if self._reads else _poll_clock(self._coordinator)
+            self._busy_since = None if self._reads else self._poll_clock()
             self.runtime.cluster.scope.spawn(self._watch_poll_interval(), "poll interval")
         if self.is_stopped:
             self.client.stop()
@@ -256,9 +284,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
     async def _watch_poll_interval(self) -> None:
         while not self.is_closed:
             since, member = self._busy_since, self.runtime.subscriber.member
-            busy_s = (
-                0 if since is None or member is None else _poll_clock(self._coordinator) - since
-            )
+            busy_s = 0 if since is None or member is None else self._poll_clock() - since
             if member is None or busy_s < self._poll_interval_s:
                 await asyncio.sleep(max(self._poll_interval_s - busy_s, _SHORTEST_SLEEP_S))
                 continue
@@ -280,34 +306,3 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
             await self._has_returned.wait()
             self.runtime.committer.absence = None
             self.runtime.reader.joining.extend(self.runtime.cluster.deadline())
-
-
-def _poll_clock(coordinator: GroupCoordinator | None) -> float:
-    """Read the clock of the poll interval, which stops while the group waits for other members.
-
-    A `commit` has to wait during that time, and this member delays nobody.
-    """
-    return monotonic_s() - (0 if coordinator is None else coordinator.rejoining_s)
-
-
-def _release_fellow_members(driver: ConsumerDriver, has_deadline: bool) -> None:
-    """Keep a thread that reads several members of one group from waiting for itself.
-
-    A member with unfinished records keeps its partitions if the thread can come back to it.
-    """
-    for other in driver.thread.clients.copy():
-        if (
-            isinstance(other, ConsumerDriver)
-            and other.consuming_thread == driver.consuming_thread
-            and not other._is_idle.is_set()
-            and _group_of(other) == _group_of(driver)
-            and not (has_deadline and other.runtime.reader.leases.has_unfinished)
-        ):
-            other._is_idle.set()
-
-
-def _group_of(driver: ConsumerDriver) -> tuple[str | None, str | None] | None:
-    """Return the ids of the cluster and the group, or None if the consumer is not a member."""
-    if driver.runtime.subscriber.member is None:
-        return None
-    return driver.runtime.cluster.cluster_id, driver.client._settings.group_id
