@@ -245,7 +245,7 @@ class ModernGroup(Generic[MemberT]):
 
     def _admit(self, member: MemberT) -> None:
         self.members[member.member_id] = member
-        self.owners.update(dict.fromkeys(_all_claims(self, member), member.member_id))
+        self.owners.update(dict.fromkeys(self._all_claims(member), member.member_id))
         if member.instance_id is not None:
             self.static_members[member.instance_id] = member.member_id
 
@@ -253,9 +253,13 @@ class ModernGroup(Generic[MemberT]):
         instance_id = member.instance_id
         if instance_id is not None and self.static_members.get(instance_id) == member.member_id:
             del self.static_members[instance_id]
-        for claim in _all_claims(self, member):
+        for claim in self._all_claims(member):
             if self.owners.get(claim) == member.member_id:
                 del self.owners[claim]
+
+    def _all_claims(self, member: MemberT) -> Iterator[Hashable]:
+        for source, index in member.assignment.held():
+            yield from self.claims(member, source, index)
 
     def epoch_value(self, epoch: int, metadata_hash: int) -> Any:
         """Build the value of the record that starts a group epoch."""
@@ -285,8 +289,3 @@ class ModernGroup(Generic[MemberT]):
         which Kafka deletes them.
         """
         raise NotImplementedError
-
-
-def _all_claims(group: ModernGroup[MemberT], member: MemberT) -> Iterator[Hashable]:
-    for source, index in member.assignment.held():
-        yield from group.claims(member, source, index)
