@@ -165,6 +165,10 @@ class RaftNode:
         return self._quorum.voters
 
     @property
+    def is_only_voter(self) -> bool:
+        return self.voters.is_only_voter(self.node_id, self.directory_id)
+
+    @property
     def can_write(self) -> bool:
         """False between `WriteFailed` and `WritesResumed`, unless this node is the only voter."""
         return self._quorum.can_write
@@ -253,12 +257,12 @@ class RaftNode:
             case AppendRequested():
                 self._leader.append(event)
             case Flushed() | WriteFailed() | WritesResumed():
-                _handle_disk_event(event, quorum, self._leader, self._follower, self._elections)
+                self._handle_disk_event(event)
             case RequestReceived():
                 self._handle_request(event)
             case ResponseReceived():
                 self._handle_response(event)
-                _learn_addresses(quorum, event)
+                self._learn_addresses(event)
             case RequestFailed():
                 self._handle_request_failure(event)
             case SnapshotInstalled() | SnapshotRejected():
@@ -270,6 +274,27 @@ class RaftNode:
                 self._voter_changes.upgrade_kraft_version(event.level)
             case _:
                 assert_never(event)
+
+    def _handle_disk_event(self, event: Flushed | WriteFailed | WritesResumed) -> None:
+        quorum = self._quorum
+        if isinstance(event, WriteFailed):
+            self._handle_write_failure()
+        elif isinstance(event, WritesResumed):
+            quorum.can_write = True
+        elif event.epoch == quorum.epoch:
+            assert event.end_offset <= quorum.next_offset
+            quorum.flushed_offset = max(quorum.flushed_offset, event.end_offset)
+            self._leader.flushed(event)
+
+    def _handle_write_failure(self) -> None:
+        """Forget the unwritten records, and leave the work to the other voters if there are any."""
+        quorum = self._quorum
+        if not self.is_only_voter:
+            quorum.can_write = False
+            self._elections.stand_down()
+            self._follower.abandon_snapshot()
+        quorum.next_offset = min(quorum.next_offset, quorum.log.log_end_offset)
+        quorum.voter_set_history.truncate(quorum.next_offset)
 
     def _handle_request(self, event: RequestReceived) -> None:
         request, token = event.request, event.token
@@ -312,6 +337,25 @@ class RaftNode:
             assert isinstance(response, UpdateRaftVoterResponse)
             self._own_voter.handle_update_response(request, response)
 
+    def _learn_addresses(self, event: ResponseReceived) -> None:
+        """Record what a response shows about the leader's address and its sender's address."""
+        quorum = self._quorum
+        request, response, addresses = event.request, event.response, quorum.addresses
+        leader, error = leader_of(response), error_of(response)
+        if leader.epoch >= quorum.epoch and (address := leader_address_of(response)) is not None:
+            addresses.reported(leader.leader_id, address)
+        if event.address is None:
+            return
+        is_fetch = isinstance(request, FetchRequest)
+        if error in _MAY_BE_ANOTHER_NODE:
+            addresses.failed(event.node_id, event.address)
+        elif not error and isinstance(request, (VoteRequest, BeginQuorumEpochRequest)):
+            addresses.reached(request.voter_id, event.address)
+        elif not error and is_fetch:
+            addresses.reached(leader.leader_id, event.address)  # Only the leader serves fetches.
+        elif is_fetch and error in _NOT_THE_LEADER and event.node_id == quorum.state.leader_id:
+            addresses.failed(event.node_id, event.address)
+
     def _handle_request_failure(self, event: RequestFailed) -> None:
         if event.address is not None:
             self._quorum.addresses.failed(event.node_id, event.address)
@@ -345,45 +389,3 @@ class RaftNode:
         else:
             at_ms = min(state.deadline_ms, self._follower.next_request_ms())
         return None if at_ms >= NEVER else at_ms
-
-
-def _handle_disk_event(
-    event: Flushed | WriteFailed | WritesResumed,
-    quorum: QuorumState,
-    leader: Leader,
-    follower: Follower,
-    elections: Elections,
-) -> None:
-    if isinstance(event, WriteFailed):
-        if not quorum.voters.is_only_voter(*quorum.key):
-            quorum.can_write = False
-            elections.stand_down()
-            follower.abandon_snapshot()
-        # Forget the records that did not reach the log.
-        quorum.next_offset = min(quorum.next_offset, quorum.log.log_end_offset)
-        quorum.voter_set_history.truncate(quorum.next_offset)
-    elif isinstance(event, WritesResumed):
-        quorum.can_write = True
-    elif event.epoch == quorum.epoch:
-        assert event.end_offset <= quorum.next_offset
-        quorum.flushed_offset = max(quorum.flushed_offset, event.end_offset)
-        leader.flushed(event)
-
-
-def _learn_addresses(quorum: QuorumState, event: ResponseReceived) -> None:
-    """Record what a response shows about the leader's address and the address that it came from."""
-    request, response, addresses = event.request, event.response, quorum.addresses
-    leader, error = leader_of(response), error_of(response)
-    if leader.epoch >= quorum.epoch and (address := leader_address_of(response)) is not None:
-        addresses.reported(leader.leader_id, address)
-    if event.address is None:
-        return
-    is_fetch = isinstance(request, FetchRequest)
-    if error in _MAY_BE_ANOTHER_NODE:
-        addresses.failed(event.node_id, event.address)
-    elif not error and isinstance(request, (VoteRequest, BeginQuorumEpochRequest)):
-        addresses.reached(request.voter_id, event.address)
-    elif not error and is_fetch:
-        addresses.reached(leader.leader_id, event.address)  # Only the leader serves fetches.
-    elif is_fetch and error in _NOT_THE_LEADER and event.node_id == quorum.state.leader_id:
-        addresses.failed(event.node_id, event.address)

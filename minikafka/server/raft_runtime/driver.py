@@ -133,7 +133,7 @@ class RaftDriver:
         self._request_timeout_s = request_timeout_s
         self._connected_peers: QuorumPeers | None = None
         self.request_handler = RaftRequestHandler(cluster_id, node, log, self.enqueue)
-        self._history = HistoryCheck(node, log, lambda to, request: self.peers.send(to, request))
+        self._history = HistoryCheck(node, log, lambda to, request: self._peers.send(to, request))
         read_ahead = ReadAhead(
             node=node,
             log=log,
@@ -141,7 +141,7 @@ class RaftDriver:
             history=self._history,
             cluster_id=cluster_id,
             timeout_s=request_timeout_s,
-            connect=lambda node_id: self.peers.open(node_id),  # `peers` is lazy.
+            connect=lambda node_id: self._peers.open(node_id),  # `_peers` is lazy.
             require_supported=self._require_supported,
             failing_on_conflict=self._failing_on_conflict,
             publish=on_load,
@@ -214,8 +214,15 @@ class RaftDriver:
         address = self._node.address_of(node_id)
         if address is None:
             return f"{name} has no known address"
-        failure = self.peers.failures.get(node_id, "no response yet") or "responding"
+        failure = self._peers.failures.get(node_id, "no response yet") or "responding"
         return f"{name} at {address[0]}:{address[1]} ({failure})"
+
+    def address_failed(self, node_id: int, address: tuple[str, int]) -> None:
+        """Record that a new connection to a controller has failed outside the Raft client."""
+        self._node.addresses.failed(node_id, address)
+        # A bootstrap server is forgotten instead, and only Raft requests can find the next one.
+        if self._node.addresses.has_failed(node_id, address):
+            self._peers.keep(node_id, address)
 
     # -- events -----------------------------------------------------------------------------------
 
@@ -309,7 +316,7 @@ class RaftDriver:
         self._execute(self._node.step(event, int(self._loop.time() * 1000)))
 
     @property
-    def peers(self) -> QuorumPeers:
+    def _peers(self) -> QuorumPeers:
         """The connections to the other nodes. They are created on first use, because a sole voter
         needs none.
         """
@@ -333,7 +340,7 @@ class RaftDriver:
             try:
                 self._persist(effects.persist)
             except OSError as error:
-                if not _can_undo(effects.persist, error, self._node, self._log):
+                if not self._can_undo(effects.persist, error):
                     raise
                 self._undo(effects, error)
                 return
@@ -343,7 +350,7 @@ class RaftDriver:
             if isinstance(send, Request):
                 self._history.send(send.node_id, send.message)
             elif isinstance(send, ProbeVoter):
-                self.peers.probe(send)
+                self._peers.probe(send)
             else:
                 self.request_handler.complete(send)
         self._schedule_timer(effects.timer_at_ms)
@@ -379,6 +386,14 @@ class RaftDriver:
             log.write_snapshot_chunk(persist.snapshot)
             if persist.snapshot.is_last:
                 self._spawn(self._install(persist.snapshot), "install")
+
+    def _can_undo(self, persist: Persist, error: OSError) -> bool:
+        """Return whether the node can continue although `persist` has failed with `error`."""
+        if not is_shortage(error) or persist.truncate_to not in (None, self._log.log_end_offset):
+            return False
+        # The only voter remains the leader, so it needs its election state and control records.
+        has_only_data = all(isinstance(batch, DataBatch) for batch in persist.batches)
+        return not self._node.is_only_voter or (has_only_data and persist.election_state is None)
 
     def _undo(self, effects: Effects, error: OSError) -> None:
         """Cancel the effects of a step whose writes did not fit on the disk."""
@@ -493,13 +508,3 @@ class RaftDriver:
     def _is_running(self, what: str) -> bool:
         task = self._tasks.get(what)
         return task is not None and not task.done()
-
-
-def _can_undo(persist: Persist, error: OSError, node: RaftNode, log: RaftLog) -> bool:
-    """Return whether the node can continue although `persist` has failed with `error`."""
-    if not is_shortage(error) or persist.truncate_to not in (None, log.log_end_offset):
-        return False
-    # The only voter remains the leader, so it cannot do without its election or control records.
-    has_only_data = all(isinstance(batch, DataBatch) for batch in persist.batches)
-    is_only_voter = node.voters.is_only_voter(node.node_id, node.directory_id)
-    return not is_only_voter or (has_only_data and persist.election_state is None)

@@ -184,10 +184,7 @@ class RaftManager:
         connection stays open.
         """
         assert self._driver is not None, "the quorum must be started first"
-        self._node.addresses.failed(node_id, address)
-        # A bootstrap server is forgotten instead, and only Raft requests can find the next one.
-        if self._node.addresses.has_failed(node_id, address):
-            self._driver.peers.keep(node_id, address)
+        self._driver.address_failed(node_id, address)
 
     @property
     def log_end_offset(self) -> int:
