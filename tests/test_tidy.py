@@ -65,6 +65,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/testing/node/clock.py", rules.log_boundary, "segment", "it ages the segments"),
     ("*/raft_runtime/inspection.py", rules.log_boundary, "private", "the log is not open yet"),
     ("*/dump_log/segments.py", rules.log_boundary, "private", "it prints a segment file"),
+    ("*/storage/repair.py", rules.log_boundary, "segment", "it names the files of a closed log"),
+    ("*/pattern_search.py", rules.releasing, "_match_all", "a late cleanup only shrinks a cache"),
     ("minikafka/records/record.py", rules.sizes, "_decode", "a call costs as much as a field"),
     ("minikafka/cli/commands/consume/printing.py", rules.imports, "decoding", _OPTIONAL),
     ("minikafka/cli/commands/produce/command.py", rules.imports, "encoding", _OPTIONAL),
