@@ -204,6 +204,18 @@ def test_only_replica_skips_old_segments_that_are_deleted_while_it_runs():
     run(scenario, NO_CHECK, topology="1")
 
 
+def test_repair_finishes_although_flushing_the_copy_outlasts_the_socket_timeout(caplog):
+    async def scenario(world, _, second, __):
+        world.nodes[second].disk.flush_s = 0.3
+        world.flip(second, 1)
+        await world.until(lambda: world.replicas(second).repairs.repaired_count, 40)
+        await world.assert_all_intact()
+
+    caplog.set_level("INFO", "minikafka.replicas")
+    run(scenario, EARLY_CHECK | {"replica.socket.timeout.ms": "600"})
+    assert "was interrupted" not in caplog.text
+
+
 def test_repair_waits_for_space_above_the_reserve():
     async def scenario(world, _, second, __):
         leave_free(world.nodes[second], WITHIN_RESERVE_BYTES)

@@ -53,18 +53,25 @@ class LeaderCopy:
 
         Raises `CORRUPT_MESSAGE` if the leader's log is damaged too, another `KafkaError` or
         `ChannelError` if the leader is unavailable, and `OSError` if the disk fails or is full.
+
+        Raises `TimeoutError` if the leader sends no records for `replica.socket.timeout.ms`.
+        Waiting for the disk or the throttle does not count, because a retry would be as slow.
         """
-        future = self._future
+        future, patience_ms = self._future, self._context.settings.replica_socket_timeout_ms
         try:
             if not await self._leader.connect():
                 raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
             leader_end = await self._offset(LATEST_TIMESTAMP)
             future.truncate_fully_and_start_at(await self._offset(EARLIEST_TIMESTAMP))
+            progress_ms = loop_time_ms()
             while future.log_end_offset < min(leader_end, self._partition.log.log_end_offset):
                 before = future.log_end_offset
                 await self._fetch()
                 if future.log_end_offset != before:
+                    progress_ms = loop_time_ms()
                     on_progress()
+                elif loop_time_ms() - progress_ms >= patience_ms:
+                    raise TimeoutError
         finally:
             self._leader.disconnect()
         await future.flush()

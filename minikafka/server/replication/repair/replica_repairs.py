@@ -83,7 +83,7 @@ class ReplicaRepairs:
         self._peers: PeerReports | None = None
         self._task: asyncio.Task[None] | None = None
         self._changed = asyncio.Event()
-        # This is the copy in progress, with the leader epoch in which it began, and its time limit.
+        # This is the copy in progress, its leader epoch, and the timeout that can interrupt it.
         self._copying: tuple[Partition, int, asyncio.Timeout] | None = None
         self.repaired_count = 0
         self.on_intact: list[Callable[[Partition], None]] = []
@@ -238,22 +238,19 @@ class ReplicaRepairs:
         old, source, epoch = partition.log, partition.leader, partition.leader_epoch
         unique = random_uuid(context.random)
         future = create_future_log(directory, old, partition.topic_id, unique, clock.now_ms())
-        patience_s = context.settings.replica_socket_timeout_ms / 1000
 
-        def extend_limit() -> None:
+        def on_progress() -> None:
             if partition.retired or partition.leader_epoch != epoch or partition.log is not old:
                 raise TimeoutError
             self._enter(damaged, RepairState.COPYING)
-            if not limit.expired():
-                limit.reschedule(asyncio.get_running_loop().time() + patience_s)
 
         try:
             self._cancel_move(partition)
             with self._replicas.fetcher_manager.suspended(partition):
-                async with asyncio.timeout(patience_s) as limit:
+                async with asyncio.timeout(None) as limit:
                     self._copying, damaged.is_copying = (partition, epoch, limit), True
-                    await LeaderCopy(context, partition, future).run(extend_limit)
-                    extend_limit()
+                    await LeaderCopy(context, partition, future).run(on_progress)
+                    on_progress()
                 self._replace(partition, directory, future, clock.now_ms())
         except BaseException as error:
             damaged.copied_bytes = future.size_bytes
