@@ -134,6 +134,24 @@ class RestoredCluster(Part):
             except (ClientError, TimeoutError) as error:
                 self._obstacle = f"a client of the restored cluster gets {error!r}"
                 await asyncio.sleep(0.2)
+                if isinstance(error, TimeoutError):
+                    with suppress(ClientError):
+                        await self._restart_producers()
+
+    async def _restart_producers(self) -> None:
+        """Restart the producers whose transactions began later than their coordinator's time.
+
+        As in Kafka, their timeout is postponed. The manual has the operator restart all clients,
+        but the other transactions must end without that.
+        """
+        world = self._world
+        async with world.admin() as admin:
+            for listed in await admin.list_transactions(states=["Ongoing"]):
+                found = await admin.describe_transaction(listed.transactional_id)
+                if found.start_time_ms > world.cluster.nodes[found.coordinator_id].disk.wall_ms():
+                    options: dict[str, Any] = {"transactional_id": found.transactional_id}
+                    async with Producer(world.cluster.bootstrap, **options, **TIMEOUTS):
+                        world.log_event(f"{found.transactional_id} is restarted")
 
     async def _write_and_read(self) -> None:
         """Write a record to each partition, read up to it with read_committed, and commit."""
