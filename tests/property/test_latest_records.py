@@ -12,7 +12,7 @@ from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
-from minikafka.records.record import decode_records
+from minikafka.records.record import decode_batch
 from minikafka.server.coordinators.runtime import latest_records
 from minikafka.server.coordinators.runtime.latest_records import (
     Entry,
@@ -170,8 +170,8 @@ def test_batches_with_the_same_keys_are_superseded_without_decoding(monkeypatch,
     decoded = []
     monkeypatch.setattr(
         latest_records,
-        "decode_records",
-        lambda batch: decoded.append(batch) or decode_records(batch),
+        "decode_batch",
+        lambda batch, limits: decoded.append(batch) or decode_batch(batch, limits),
     )
     entries = read(write([*commits, *[End(7, committed=True)] * 100]))
     assert len(decoded) < 10

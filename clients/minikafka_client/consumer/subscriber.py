@@ -139,7 +139,8 @@ class Subscriber:
         self.update()
 
     async def _until_unsubscribed(self) -> None:
-        if self._unsubscribing is not None:
+        # `wait` pauses even for a finished task, and a cancellation would then skip the change.
+        if self._unsubscribing is not None and not self._unsubscribing.done():
             await asyncio.wait([self._unsubscribing])
 
     async def _hand_over(self, timeout_s: float) -> BaseException | None:

@@ -196,9 +196,10 @@ async def test_fetch_skips_a_long_aborted_transaction(queue, world):
             await producer.send_many(world.name, [b"a", b"b"], partition=0)
         await producer.abort_transaction()
     await asyncio.sleep(1)
+    await queue.put(1)  # It follows the abort marker, which has offset 10.
     worker = await queue.worker()
     async with asyncio.timeout(1):
-        assert await worker.fetch(max_records=1, max_wait_ms=20_000) == [(10, 10, 1)]
+        assert await worker.fetch(max_records=1, max_wait_ms=20_000) == [(11, 11, 1)]
 
 
 @queue_scenario(simulated="1")
