@@ -48,7 +48,7 @@ quick: $(VENV)/.test  ## run the fast unit tests, for the edit loop; under a min
 	$(PYTEST) -p no:anyio -n 3 --dist loadfile -m 'not slow' tests/unit \
 		$(addprefix --ignore=tests/unit/,$(NOT_QUICK)) $(PYTEST_ARGS)
 
-test: $(VENV)/.test  ## run the tests, except for the slowest; seven to eight minutes; AREA=log selects a subject
+test: $(VENV)/.test  ## run the tests, except for the slowest; about ten minutes; AREA=log selects a subject
 	$(PARALLEL_PYTEST) -m 'not slow' $(IN_AREA) $(PYTEST_ARGS)
 
 check: $(VENV)/.check  ## check formatting, lint, types, import layers, style rules and links
