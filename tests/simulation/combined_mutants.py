@@ -372,6 +372,6 @@ MUTANTS: dict[str, Mutant] = {
         keep_stale_segments, "compaction, many keys, backup over backup", NO_FALSE_ALARM
     ),
     "lost end of an only replica is damage": mutant(
-        keep_lost_end, "checkpoints, restore all nodes", NO_FALSE_ALARM
+        keep_lost_end, "checkpoints, restore all nodes", "restored cluster gets CorruptMessage"
     ),
 }
