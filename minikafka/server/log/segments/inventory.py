@@ -58,7 +58,10 @@ class Inventory:
         self.listed = listed
 
     def record(self, first_offset: int, segment_count: int) -> None:
-        """Update the file. At a shortage, remove it instead, because it must not be wrong."""
+        """Update the file. At a shortage, remove it, because it must not be wrong.
+
+        It is then created again if possible, because its absence after a crash suggests a loss.
+        """
         listed = Listed(first_offset, segment_count)
         if listed == self.listed:
             return
@@ -71,7 +74,9 @@ class Inventory:
         except OSError as error:
             if not (is_shortage(error) or isinstance(error, FileNotFoundError)):
                 raise
-            self.remove()
+            if self.listed is not None:
+                self.remove()
+                self.record(first_offset, segment_count)
 
     def remove(self) -> None:
         if self.listed is not None:

@@ -127,10 +127,16 @@ class ReplicaRepairs:
         return damaged is not None and damaged.should_step_aside()
 
     def unfit_leaders(self) -> Iterator[tuple[UUID, int]]:
-        """Yield the topic id and index of each preferred replica that would hand over at once."""
+        """Yield the topic id and index of each preferred replica that would hand over at once.
+
+        A replica that is being repaired is left out. It is not in the ISR anyway, and the
+        controller would go on skipping it until the first heartbeat after the repair.
+        """
         for damaged in self:
             partition = damaged.partition
-            if partition.replicas[0] == partition.node_id and damaged.has_better_replica():
+            is_stuck = damaged.state in (RepairState.NO_SPACE, RepairState.NO_COPY)
+            is_preferred = partition.replicas[0] == partition.node_id
+            if is_stuck and is_preferred and damaged.has_better_replica():
                 yield partition.topic_id, partition.index
 
     def has_lost_all_before(self, partition: Partition | None, offset: int) -> bool:
