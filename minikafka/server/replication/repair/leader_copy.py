@@ -55,7 +55,7 @@ class LeaderCopy:
         `ChannelError` if the leader is unavailable, and `OSError` if the disk fails or is full.
 
         Raises `TimeoutError` if the leader sends no records for `replica.socket.timeout.ms`.
-        Waiting for the disk or the throttle does not count, because a retry would be as slow.
+        Waiting for this broker's disk or throttle does not count, because a retry would be as slow.
         """
         future, patience_ms = self._future, self._context.settings.replica_socket_timeout_ms
         try:
