@@ -38,7 +38,8 @@ def confirm_all_writes(fd: int) -> bool:
 
 
 def _type_of(fd: int) -> bytes | None:
-    assert sys.platform == "linux", "only Linux lists its mounts in /proc"
+    if sys.platform != "linux":
+        return None
     device = os.fstat(fd).st_dev
     number = b"%d:%d" % (os.major(device), os.minor(device))
     with open("/proc/self/mountinfo", "rb") as mounts:  # noqa: PTH123  # pathlib loads slowly.
