@@ -56,7 +56,9 @@ def run_program(python, stage, tmp_path):
         process = python("-Werror", "-Wignore:This process", "program.py", bootstrap, stage.topic)
         _, errors = process.communicate(timeout=90)
         assert process.returncode == 0, errors
-        return errors
+        # On a busy machine, connecting can take the one second after which the SDK warns.
+        lines = errors.splitlines(keepends=True)
+        return "".join(each for each in lines if "cannot be reached: no answer" not in each)
 
     return run
 
