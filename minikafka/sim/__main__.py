@@ -5,7 +5,6 @@ the run. `docs/internals/simulation.md` describes the options and has examples.
 """
 
 import argparse
-import logging
 import os
 import secrets
 import sys
@@ -19,7 +18,14 @@ from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 from minikafka.sim.combined import catalog
 from minikafka.sim.runner import Options
-from minikafka.sim.search import WORKLOADS, Summary, run_in_processes, run_seed, shrink_run
+from minikafka.sim.search import (
+    WORKLOADS,
+    Summary,
+    configure_logging,
+    run_in_processes,
+    run_seed,
+    shrink_run,
+)
 
 ONE_NODE = single_broker.TOPOLOGY
 RECORDS = "records"
@@ -35,14 +41,12 @@ def main() -> int:
     """
     arguments = _parse_arguments()
     workload, options = arguments.workload, _options(arguments)
-    configure_logging = partial(_configure_logging, arguments.log_level)
-    configure_logging()
+    start_logging = partial(configure_logging, arguments.log_level)
+    start_logging()
     summary, started = Summary(workload, options), time.perf_counter()
     run, seeds = partial(run_seed, workload, options), _seeds(arguments, started)
     jobs = arguments.jobs or os.cpu_count() or 1
-    outcomes = (
-        run_in_processes(run, seeds, jobs, configure_logging) if jobs > 1 else map(run, seeds)
-    )
+    outcomes = run_in_processes(run, seeds, jobs, start_logging) if jobs > 1 else map(run, seeds)
     status = 0
     try:
         for outcome in outcomes:
@@ -64,17 +68,6 @@ def _report(arguments: argparse.Namespace, options: Options, outcome: ClusterOut
         _print_outcome(arguments.workload, options, outcome)
     if outcome.violations and arguments.shrink:
         _print_shrunk(arguments.workload, shrink_run(arguments.workload, options, outcome), outcome)
-
-
-def _configure_logging(level: str) -> None:
-    handler = logging.StreamHandler()
-    handler.setLevel(level)
-    # The checkers need the warnings and errors even when the user does not want to see them.
-    logging.basicConfig(
-        level=min(handler.level, logging.WARNING),
-        handlers=[handler],
-        format="%(levelname)s %(message)s (%(name)s)",
-    )
 
 
 def _options(arguments: argparse.Namespace) -> Options:

@@ -1,6 +1,7 @@
 """Runs many seeds of a workload, sums up what they covered, and shrinks those that fail."""
 
 import gc
+import logging
 import signal
 import time
 import traceback
@@ -60,6 +61,18 @@ def run_seed(workload: str, options: Options, seed: int) -> ClusterOutcome:
         gc.collect(0 if seed % 20 else 2)
         gc.enable()
     return outcome._replace(cpu_s=time.process_time() - began_s)
+
+
+def configure_logging(level: str) -> None:
+    """Print log messages from `level` on. Spawned workers cannot import this from `__main__`."""
+    handler = logging.StreamHandler()
+    handler.setLevel(level)
+    # The checkers need the warnings and errors even when the user does not want to see them.
+    logging.basicConfig(
+        level=min(handler.level, logging.WARNING),
+        handlers=[handler],
+        format="%(levelname)s %(message)s (%(name)s)",
+    )
 
 
 def run_in_processes(
