@@ -2,6 +2,7 @@
 
 import gc
 import logging
+import multiprocessing
 import signal
 import time
 import traceback
@@ -79,7 +80,9 @@ def run_in_processes(
     run: Callable[[int], ClusterOutcome], seeds: Iterator[int], jobs: int, init: Callable[[], None]
 ) -> Iterator[ClusterOutcome]:
     """Yield the outcomes as they finish. A seed is taken only when a process is free for it."""
-    with ProcessPoolExecutor(jobs, initializer=_start_worker, initargs=(init,)) as pool:
+    # The default way to start a worker differs between systems and versions of Python.
+    context = multiprocessing.get_context("spawn")
+    with ProcessPoolExecutor(jobs, context, initializer=_start_worker, initargs=(init,)) as pool:
         running = {pool.submit(run, seed) for seed in islice(seeds, jobs)}
         while running:
             done, running = wait(running, return_when=FIRST_COMPLETED)
