@@ -1,6 +1,6 @@
 """The table that says, for each API, how a request with very many elements is served.
 
-`protocol/decoding.py` defines what counts as an element, and docs/operating/README.md lists the
+`protocol/decoding.py` defines what counts as an element, and docs/reference/limits.md lists the
 limits for operators.
 """
 
