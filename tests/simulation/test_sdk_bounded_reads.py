@@ -8,7 +8,17 @@ from simulation.sdk_world import intercept, simulated
 
 from minikafka.protocol.messages.list_offsets import ListOffsetsResponse
 from minikafka.runtime.clock import WallClock
-from minikafka_client import Admin, ConfigError, Consumer, Producer, Timeout, TopicPartition
+from minikafka.sim.cluster.topologies import rack_of
+from minikafka_client import (
+    Admin,
+    ConfigError,
+    Consumer,
+    NewTopic,
+    Producer,
+    ResourceType,
+    Timeout,
+    TopicPartition,
+)
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -106,6 +116,74 @@ async def test_a_read_ends_at_a_past_or_future_time(world):
         assert WallClock().now_ms() < end_ms
         assert await by_records(consumer) == []
         assert end_ms <= WallClock().now_ms() < end_ms + 3000
+
+
+async def compact_on_one_replica(world, broker_id, timestamp_type="CreateTime"):
+    """Write offsets 0 to 5 to brokers 1 and 2, of which one removes 2 and 3. Return a time.
+
+    With CreateTime, the first five records are one batch, and only the offsets 2 and 5 are at or
+    after that time. With LogAppendTime, all offsets from 2 on are.
+    """
+    configs = {"segment.ms": "5000", "message.timestamp.type": timestamp_type}
+    async with Admin(world.bootstrap) as admin:
+        policy = {"log.cleanup.policy": "compact", "log.cleaner.min.cleanable.ratio": "0"}
+        await admin.alter_configs(ResourceType.BROKER, str(broker_id), policy)
+        await admin.create_topic(NewTopic("t", assignments={0: [1, 2]}, configs=configs))
+    time_ms = WallClock().now_ms() + 2000
+    async with Producer(world.bootstrap, linger_ms=50, compression="gzip") as producer:
+        for offset, key in enumerate("abcccd"):
+            if offset == 5 or (offset == 2 and timestamp_type == "LogAppendTime"):
+                await asyncio.sleep(10 if offset == 5 else 3)
+            delta_ms = {2: 0, 5: 10_000}.get(offset, -1)
+            await producer.send("t", b"", key=key.encode(), timestamp_ms=time_ms + delta_ms)
+    await asyncio.sleep(20)
+    return datetime.fromtimestamp(time_ms / 1000, UTC)
+
+
+@pytest.mark.parametrize(
+    ("read", "timestamp_type"),
+    [(by_records, "CreateTime"), (by_batches, "CreateTime"), (by_lists, "LogAppendTime")],
+)
+@simulated("1+3", racks=True)
+async def test_a_time_ends_the_read_of_a_less_compacted_follower(world, read, timestamp_type):
+    until = await compact_on_one_replica(world, 1, timestamp_type)
+    async with reader(world, group="g", until=until, client_rack=rack_of(2)) as consumer:
+        assert await read(consumer) == ALL[:2]
+        consumer.seek(A, 1)
+        assert places(await consumer.poll(fill=True)) == ALL[1:2]
+        consumer.give_back()
+        assert await read(consumer) == ALL[1:2]
+    async with reader(world, group="g", client_rack=rack_of(2)) as consumer:
+        assert await consumer.committed([A]) == {A: 2}
+        assert await read(consumer) == ALL[2:6]
+
+
+@simulated("1+3", racks=True)
+async def test_a_start_after_a_compacted_late_record_reads_up_to_the_next_one(world):
+    until = await compact_on_one_replica(world, 1)
+    for start, expected in ((2, []), (3, ALL[3:5]), (6, [])):
+        options = {"until": until, "client_rack": rack_of(2)}
+        async with Consumer(world.bootstrap, **options) as consumer:
+            consumer.assign({A: start})
+            assert await by_records(consumer) == expected
+            assert await consumer.position(A) == start + len(expected)
+
+
+@pytest.mark.parametrize("compacting_id", [1, 2], ids=["less compacted", "more compacted"])
+@simulated("1+3")
+async def test_a_time_ends_the_read_of_a_new_leader(world, compacting_id):
+    until = await compact_on_one_replica(world, compacting_id)
+    async with Consumer(world.bootstrap, until=until, group="g") as consumer:
+        consumer.assign({A: 0})
+        consumer.pause()
+        await asyncio.sleep(2)
+        async with Admin(world.bootstrap) as admin:
+            await admin.alter_partition_reassignments({A: [2]})
+        await asyncio.sleep(5)
+        consumer.resume()
+        assert await by_records(consumer) == ALL[:2]
+        await consumer.commit()
+        assert await consumer.committed([A]) == {A: 2}
 
 
 @simulated("1+3")

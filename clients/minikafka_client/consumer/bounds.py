@@ -11,8 +11,10 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.fetch import PartitionData
 from minikafka.runtime.clock import WallClock
 from minikafka_client.cluster import Cluster
+from minikafka_client.consumer.completed_fetch import first_offset_at
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.partition_state import Bound, PartitionState
 from minikafka_client.consumer.settings import Until
@@ -29,7 +31,7 @@ _NOTHING: Final = Bound(0)
 
 
 class BoundResolver:
-    """Looks up the bound of each partition once, and keeps it through seeks and rebalances."""
+    """Finds the bound of each partition, and keeps it through seeks and rebalances."""
 
     def __init__(
         self,
@@ -71,9 +73,28 @@ class BoundResolver:
             firsts = await self._offsets_at(self._time_ms, ends, deadline)
         for topic_partition, first in firsts.items():
             bound = Bound(first) if first >= 0 else Bound(ends[topic_partition], is_past)
-            if (earlier := self._subscriptions.bound(topic_partition)).is_final:
-                bound = Bound(min(bound.offset, earlier.offset))
-            self._subscriptions.set_bound(topic_partition, bound)
+            self._update(topic_partition, bound)
+
+    async def look_in(
+        self, topic_partition: TopicPartition, offset: int, data: PartitionData
+    ) -> None:
+        """Lower a time bound to the first record from that time on in a fetch from `offset`.
+
+        Replicas are compacted independently. A follower or a new leader can therefore still have
+        such a record below the offset that the lookup has found.
+        """
+        if self._time_ms is not None and isinstance(data.records, memoryview):
+            settings = self._topics.settings.fetch
+            first = await first_offset_at(
+                self._time_ms, topic_partition, offset, data.records, settings
+            )
+            if first is not None:
+                self._update(topic_partition, Bound(first))
+
+    def _update(self, topic_partition: TopicPartition, bound: Bound) -> None:
+        if (earlier := self._subscriptions.bound(topic_partition)).is_final:
+            bound = Bound(min(bound.offset, earlier.offset))
+        self._subscriptions.set_bound(topic_partition, bound)
 
     def _wanted(self) -> list[TopicPartition]:
         # A group member also needs the bounds of partitions that it may be assigned later.

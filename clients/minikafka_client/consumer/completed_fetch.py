@@ -6,14 +6,18 @@ are records from the partition's bound on.
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from minikafka.protocol.messages.fetch import PartitionData
 from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import BatchLimits
+from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.aborted_transactions import AbortedTransactions
 from minikafka_client.consumer.partition_state import PartitionState
-from minikafka_client.errors import CorruptData
-from minikafka_client.fetched import FetchedBatch
+from minikafka_client.consumer.settings import FetchSettings
+from minikafka_client.errors import ClientError, CorruptData
+from minikafka_client.fetched import FetchedBatch, TopicPartition, decode_if_small, decode_in_thread
 
 
 def buffer_records(
@@ -70,3 +74,40 @@ def buffer_records(
         )
     state.buffered_count += count
     return count
+
+
+async def first_offset_at(
+    time_ms: int,
+    topic_partition: TopicPartition,
+    offset: int,
+    view: memoryview,
+    settings: FetchSettings,
+) -> int | None:
+    """Return the offset of the first record from `offset` on with a timestamp of `time_ms` or more.
+
+    As in ListOffsets, markers and aborted records count. Unreadable batches are skipped, because
+    their errors are raised when the application reaches them.
+    """
+    with suppress(CorruptRecordError):
+        for at, header in walk(view):
+            # Some producers omit the maximum timestamp, and minikafka 0.1.0 did not fill it in.
+            if 0 < header.max_timestamp < time_ms:
+                continue
+            raw = view[at : at + header.size_bytes]
+            if settings.check_crcs and not has_valid_crc(raw):
+                break
+            batch: FetchedBatch = FetchedBatch(
+                topic_partition,
+                raw,
+                header,
+                offset,
+                header.next_offset,
+                None,
+                settings.batch_limits,
+            )
+            await yield_to_loop()  # A response can have such a batch for each of many partitions.
+            with suppress(ClientError):
+                for record in (decode_if_small(batch) or await decode_in_thread(batch)).records:
+                    if record.timestamp_ms >= time_ms:
+                        return record.offset
+    return None

@@ -104,7 +104,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         max_decompressed_records: The most records that one batch may hold.
         max_decompressed_headers: The most headers that the records of one batch may have in total.
         client_rack: The consumer's rack. If the brokers are configured for it, the consumer reads
-            from a replica in this rack (KIP-392), unless `until` is a time.
+            from a replica in this rack (KIP-392).
         group: The id of the consumer group. Without a group, offsets cannot be committed.
         group_protocol: `"classic"`, or `"consumer"` for the protocol of KIP-848. The consumer falls
             back to `"classic"` if the cluster lacks the newer protocol.
@@ -199,8 +199,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
                     max_decompressed_bytes, max_decompressed_records, max_decompressed_headers
                 ),
                 reset_to=reset_policy(on_out_of_range, start),
-                # A follower can still have later records that the leader has compacted away.
-                rack="" if isinstance(until, datetime) else client_rack or "",
+                rack=client_rack or "",
             ),
             group_id=group,
             group=group_settings(

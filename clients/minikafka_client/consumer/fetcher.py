@@ -10,9 +10,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Iterator
 from functools import partial
 from math import inf
 from typing import Final, NamedTuple
+from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode, error_code
 from minikafka.protocol.messages.fetch import (
@@ -25,6 +27,7 @@ from minikafka.protocol.messages.fetch import (
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
+from minikafka_client.consumer.bounds import BoundResolver
 from minikafka_client.consumer.completed_fetch import buffer_records
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.nearest import NO_NODE, NearestReplicas
@@ -78,7 +81,9 @@ class Fetcher:
         subscriptions: SubscriptionState,
         settings: FetchSettings,
         errors: ErrorQueue,
+        bounds: BoundResolver | None,
     ) -> None:
+        self._bounds = bounds
         self._cluster = cluster
         self._subscriptions = subscriptions
         self._settings = settings
@@ -248,6 +253,11 @@ class Fetcher:
             )
             if response.error_code:
                 raise BrokerError(response.error_code, f"Fetch from broker {node_id}")
+            took_s, answers = self._now() - sent_at, list(_answers(asked, response, names))
+            if self._bounds is not None:
+                # The fetch still counts as in flight, so it is not sent again while this waits.
+                for each, data in answers:
+                    await self._bounds.look_in(each.state.topic_partition, each.offset, data)
         except ClientError as error:
             if not error.retriable:
                 self._errors.report(f"fetch from broker {node_id}", error)
@@ -259,15 +269,10 @@ class Fetcher:
             self._answered_at[node_id] = self._now()
             self._subscriptions.fetch_due.set()
         bytes_before = self._bytes.value
-        current: dict[tuple[str, int], _RequestedPartition] = {
-            each.state.topic_partition: each for each in asked if each.is_current
-        }
-        for topic in response.responses:
-            name = topic.topic or names.get(topic.topic_id, "")
-            for data in topic.partitions:
-                if (requested := current.get((name, data.partition_index))) is not None:
-                    self._receive(requested, data)
-        self._adapt_to_link(node_id, self._bytes.value - bytes_before, self._now() - sent_at)
+        for each, data in answers:
+            if each.is_current:
+                self._receive(each, data)
+        self._adapt_to_link(node_id, self._bytes.value - bytes_before, took_s)
 
     def _adapt_to_link(self, node_id: int, size_bytes: int, took_s: float) -> None:
         """Limit a broker's responses to what its link carries in a few seconds.
@@ -365,6 +370,20 @@ class Fetcher:
         state.retry_at, state.fetch_failure = self._now() + state.retry_delay_s, failure
         self._nearest.forget(state.topic_partition)
         self._cluster.refresh_soon()
+
+
+def _answers(
+    asked: list[_RequestedPartition], response: FetchResponse, names: dict[UUID, str]
+) -> Iterator[tuple[_RequestedPartition, PartitionData]]:
+    """Yield each requested partition whose position has not changed, with the broker's answer."""
+    current: dict[tuple[str, int], _RequestedPartition] = {
+        each.state.topic_partition: each for each in asked if each.is_current
+    }
+    for topic in response.responses:
+        name = topic.topic or names.get(topic.topic_id, "")
+        for data in topic.partitions:
+            if (requested := current.get((name, data.partition_index))) is not None:
+                yield requested, data
 
 
 def _in_version(request: FetchRequest, version: int) -> FetchRequest:

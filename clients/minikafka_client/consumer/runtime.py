@@ -123,7 +123,8 @@ class ConsumerRuntime:
     def _spawn_tasks(self) -> None:
         cluster, settings, scope = self.cluster, self._settings, self._scope
         subscriptions, errors, committer = self.subscriptions, self.errors, self._committer
-        self._spawn(Fetcher(cluster, subscriptions, settings.fetch, errors).run(scope), "fetcher")
+        fetcher = Fetcher(cluster, subscriptions, settings.fetch, errors, self._bounds)
+        self._spawn(fetcher.run(scope), "fetcher")
         self._spawn(self.positions.run(errors), "offset lookup")
         self._spawn(self._follow_metadata(), "topic tracking")
         self._spawn(self._review(), "review")

@@ -1,5 +1,6 @@
 """Buffering a Fetch response skips markers, aborted records and offsets before the position."""
 
+import asyncio
 import tracemalloc
 
 import pytest
@@ -11,7 +12,7 @@ from minikafka.records.builder import build_batch
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client import Consumer
-from minikafka_client.consumer.completed_fetch import buffer_records
+from minikafka_client.consumer.completed_fetch import buffer_records, first_offset_at
 from minikafka_client.consumer.decoder import Decoder
 from minikafka_client.consumer.partition_state import Bound, PartitionState
 from minikafka_client.consumer.subscription_state import SubscriptionState
@@ -146,3 +147,39 @@ def test_nothing_is_buffered_beyond_a_bound_in_a_batch_or_a_compacted_gap(bound,
     buffer_records(state, answer, read_committed=False, check_crcs=True, limits=CONSUMER_LIMITS)
     assert (state.buffered_count, taken(state)) == (len(values), values)
     assert (state.position, state.buffered_count, state.is_exhausted) == (bound, 0, True)
+
+
+def stamped(offset: int, *timestamps: int) -> bytes:
+    return build_batch([(each, None, b"", ()) for each in timestamps], base_offset=offset)
+
+
+def with_bytes(batch: bytes, at: int, replacement: bytes, *, valid_crc: bool = True) -> bytes:
+    changed = bytearray(batch)
+    changed[at : at + len(replacement)] = replacement
+    if valid_crc:
+        rewrite_crc(changed)
+    return bytes(changed)
+
+
+MAX_TIMESTAMP_AT = 35
+TIME_SEARCHES = {
+    "out of order": (stamped(0, 1, 4) + stamped(2, 3, 5, 2, 9), 0, 3),
+    "before the position": (stamped(0, 9, 1) + stamped(2, 3), 1, None),
+    "no maximum": (with_bytes(stamped(0, 1, 5), MAX_TIMESTAMP_AT, b"\xff" * 8), 0, 1),
+    "overstated maximum": (with_bytes(stamped(0, 1), MAX_TIMESTAMP_AT, b"\1"), 0, None),
+    "wrong CRC": (with_bytes(stamped(0, 9), MAX_TIMESTAMP_AT, b"\1", valid_crc=False), 0, None),
+    "malformed": (with_bytes(stamped(0, 9), HEADER_BYTES, b"\x7e") + stamped(1, 9), 0, 1),
+    "not a batch": (bytes(100), 0, None),
+    "too large for the event loop": (
+        build_batch([(1, None, bytes(9 << 20), ()), (5, None, b"", ())]),
+        0,
+        1,
+    ),
+}
+
+
+@pytest.mark.parametrize("case", TIME_SEARCHES)
+def test_the_first_fetched_record_from_a_time_on_is_found(case) -> None:
+    log, offset, expected = TIME_SEARCHES[case]
+    settings = Consumer("localhost:9092")._settings.fetch
+    assert asyncio.run(first_offset_at(5, PARTITION, offset, memoryview(log), settings)) == expected
