@@ -3,7 +3,8 @@
 Each figure is the longest event loop iteration in CPU time, so other load on the machine has little
 effect. The exit status is 1 if an iteration takes more than 100 ms. Operations that change all
 partitions of a large topic are exempt from that limit, because the broker applies them in a single
-step (ADR 41). The benchmark stores all its groups in one partition of `__consumer_offsets`.
+step (docs/design/requests.md#time-slices). The benchmark stores all its groups in one partition of
+`__consumer_offsets`.
 """
 
 import argparse

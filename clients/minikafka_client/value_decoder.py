@@ -1,8 +1,10 @@
-"""Decodes only the values of a batch, in a third of the time that whole records take (ADR 27).
+"""Decodes only the values of a batch, in a third of the time that whole records take.
 
 A record consists of its length, attributes, timestamp delta, offset delta, key length, key, value
 length, value and headers. Lengths and deltas are zigzag varints. This module reports no errors. An
 inconsistent batch is left to `minikafka.records.record`, which explains what is wrong.
+
+See docs/design/sdk.md#record-encoding.
 """
 
 from minikafka.records.record import FIRST_BYTE, ONE_BYTE, SECOND_BYTE, read_bytes

@@ -2,7 +2,7 @@
 
 Only the selected command's package is imported. Its `arguments` module is imported first, so that
 `--help` is fast. Its `command` module, which loads the SDK, is imported after the arguments have
-been parsed (ADR 16).
+been parsed (docs/design/platforms.md#late-imports).
 """
 
 from __future__ import annotations

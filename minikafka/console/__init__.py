@@ -1,6 +1,6 @@
 """The web console, which shows a live view of a cluster.
 
-See docs/getting-started/console.md and ADR 46.
+See docs/getting-started/console.md and docs/design/tools.md#the-console.
 
 The console is a Kafka client built on the SDK. The browser runs the code in `page`, which polls the
 HTTP API in `server`. The `views` package builds the responses from data that `watching` and

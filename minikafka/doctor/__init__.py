@@ -1,4 +1,4 @@
-"""Diagnoses problems in a cluster or a node and suggests fixes (ADR 44).
+"""Diagnoses problems in a cluster or a node and suggests fixes (docs/design/tools.md#the-doctor).
 
 The `observing` package collects data without changing anything, and stores it in the types of
 `observations`. The `judging` package turns that data into `findings` without performing I/O. The

@@ -146,9 +146,11 @@ def is_nearly_full(total_bytes: int, usable_bytes: int) -> bool:
 
 
 def is_full(directory: LogDirDescription) -> bool:
-    """Return whether a log directory has no space for records (ADR 77).
+    """Return whether a log directory has no space for records.
 
     For a file system without a size, Kafka always reports 0 of 0 bytes. minikafka's total is -1.
+
+    See docs/design/disks.md#the-disk-space-reserve.
     """
     return directory.total_bytes != 0 and directory.usable_bytes == 0
 
@@ -177,7 +179,10 @@ def lagging_voters(quorum: QuorumDescription) -> list[int]:
 
 
 def is_read_only(quorum: QuorumDescription) -> bool:
-    """Return whether the only voter reports that it cannot write the metadata log (ADR 78)."""
+    """Return whether the only voter reports that it cannot write the metadata log.
+
+    See docs/design/disks.md#a-full-metadata-log.
+    """
     voters = quorum.voters
     return len(voters) == 1 and _never_caught_up(voters[0])
 

@@ -2,7 +2,7 @@
 
 The goals and their order are those of the controller's placement of new partitions: different
 racks, even load, and varied followers, so that many brokers share the load of a failed one. The
-algorithm is deterministic and performs no I/O (ADR 43).
+algorithm is deterministic and performs no I/O (docs/design/tools.md#reassignment-plans).
 """
 
 from __future__ import annotations

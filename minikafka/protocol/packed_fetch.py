@@ -1,4 +1,4 @@
-"""Splits a Fetch request into the raw bytes of its partitions, without decoding them (ADR 49).
+"""Splits a Fetch request into the raw bytes of its partitions, without decoding them.
 
 A consumer without a fetch session lists all its partitions in every request, and most of them are
 unchanged since its previous request. Each partition is encoded as an *entry* of fixed size. The
@@ -6,6 +6,8 @@ broker can therefore use an entry's bytes as a cache key, and decode only the en
 not seen before.
 
 Any request that cannot be split is passed to the ordinary decoder instead of being rejected.
+
+See docs/design/requests.md#implicit-sessions.
 """
 
 from __future__ import annotations

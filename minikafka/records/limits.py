@@ -1,7 +1,9 @@
-"""The limits that a caller states when it decompresses or decodes a batch (ADR 4).
+"""The limits that a caller states when it decompresses or decodes a batch.
 
 A few kilobytes can decompress to gigabytes. A limit on bytes is not enough, because a decoded
 record or header needs up to 40 times as much memory as its encoded form.
+
+See docs/design/log.md#batch-validation.
 """
 
 from typing import Final, NamedTuple
@@ -24,7 +26,8 @@ The size equals the default of `socket.request.max.bytes`, which limits uncompre
 STORED_LIMITS: Final = PRODUCED_LIMITS._replace(records=1_000_000)
 """The limits for compaction, which works in steps, and for loading the internal logs.
 
-They depend on no setting, so that every pass on every replica can read the same batches (ADR 22).
+They depend on no setting, so that every pass on every replica can read the same batches
+(docs/design/log.md#oversized-batches).
 """
 
 CONSUMER_LIMITS: Final = BatchLimits(bytes=1 << 30, records=5_000_000, headers=5_000_000)

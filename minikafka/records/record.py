@@ -179,7 +179,8 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
         if not data[at]:
             headers, at = _NO_HEADERS, at + 1
         elif stop - at == size and data[at : (cut := at + lead_size)] == lead and spare >= count:
-            # The headers differ from the model's only in the last value (ADR 27).
+            # The headers differ from the model's only in the last value.
+            # See docs/design/sdk.md#record-encoding.
             headers = others + ((name, data[cut:stop]),)  # noqa: RUF005  # Unpacking is slower.
             spare, at = spare - count, stop
         else:

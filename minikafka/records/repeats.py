@@ -1,9 +1,11 @@
-"""A validation fast path for batches of equally sized values without keys or headers (ADR 26).
+"""A validation fast path for batches of equally sized values without keys or headers.
 
 Load generators send only such batches. Apart from the values and timestamps, the body of such a
 batch is identical to a template. One strided slice extracts the same byte from every record, so a
 few slices are enough to compare the whole body with the template. This module never rejects a
 batch. A body that differs from the template is checked by `boundaries.walk_records`.
+
+See docs/design/requests.md#fast-paths.
 """
 
 from collections.abc import Callable

@@ -76,7 +76,10 @@ from minikafka.records.varint import MalformedRecordError
 __all__ = ["InvalidRecordsError", "ProduceRules", "require_one_batch", "validate"]
 
 _TRUSTED_AGE_MS = 5_000
-"""The age up to which the maximum timestamp in a compressed batch's header is trusted (ADR 4)."""
+"""The age up to which the maximum timestamp in a compressed batch's header is trusted.
+
+See docs/design/log.md#batch-validation.
+"""
 
 _LEAST_BATCH_LENGTH = 14
 """The minimum length that Kafka requires of any batch.

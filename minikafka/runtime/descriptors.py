@@ -1,4 +1,7 @@
-"""Divides the process's file descriptor limit among log files and connections (ADR 42)."""
+"""Divides the process's file descriptor limit among log files and connections.
+
+See docs/design/requests.md#file-descriptors.
+"""
 
 import errno
 import os

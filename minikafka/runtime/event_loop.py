@@ -1,7 +1,8 @@
 """Chooses the event loop of a process.
 
 Every loop from this module supports `add_signal_handler`, and `add_reader` for sockets, on every
-operating system. asyncio's default loop on Windows supports neither (ADR 59).
+operating system. asyncio's default loop on Windows supports neither
+(docs/design/platforms.md#event-loop).
 """
 
 import asyncio

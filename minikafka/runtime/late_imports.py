@@ -1,10 +1,12 @@
-"""Protects lazy imports in a running process from a concurrent package upgrade (ADR 16).
+"""Protects lazy imports in a running process from a concurrent package upgrade.
 
 To start faster, the broker imports some modules only when a request first needs them. By then,
 `pip install -U` may have removed the files or replaced them with another version. After startup,
 the process therefore copies every module that it has not imported yet into an unlinked temporary
 file, and later imports the modules from there. Extension modules are kept open instead of being
 copied.
+
+See docs/design/platforms.md#upgrading-a-running-process.
 """
 
 import asyncio

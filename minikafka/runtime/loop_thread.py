@@ -1,6 +1,7 @@
 """Runs an event loop in a background thread, and lets other threads wait for calls on it.
 
-The SDK's blocking clients and the test kit are both built on this module (ADR 71).
+The SDK's blocking clients and the test kit are both built on this module
+(docs/design/sdk.md#blocking-clients).
 """
 
 from __future__ import annotations

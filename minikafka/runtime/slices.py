@@ -1,15 +1,18 @@
-"""Splits long-running work into time slices, so that it does not block other requests (ADR 41).
+"""Splits long-running work into time slices, so that it does not block other requests.
 
 Work that grows with the size of the cluster is written as a generator with a bare `yield` after
 each item. It runs for one time slice in each event loop iteration. Any state may change during
 a `yield`, so the generator must iterate over a copy and check that each item still exists.
 
 A generator that is about to read data outside the page cache yields a `Wait` instead, and continues
-when a thread has loaded the data (ADR 66). A writer that outruns the disk waits in the same way.
+when a thread has loaded the data (docs/design/disks.md#cold-reads). A writer that outruns the disk
+waits in the same way.
 
 Clients have the same budget: a connection that has used up its slice waits in `Turns`.
 
 This module runs such work to its end, and `jobs` starts, checks, shares and cancels it.
+
+See docs/design/requests.md#time-slices.
 """
 
 import asyncio

@@ -1,8 +1,10 @@
 """Decides from periodic samples whether a disk is slow or stalled, and whether the event loop is
-blocked (ADR 67). This module does no I/O and reads no clock.
+blocked. This module does no I/O and reads no clock.
 
 A disk call is *slow* if it takes a second. A directory is *stalled* if the node has been waiting
 for a longer, configured time during which the directory's disk made no progress at all.
+
+See docs/design/disks.md#stalled-disks.
 """
 
 from collections.abc import Collection, Sequence

@@ -1,8 +1,11 @@
-"""A thread that samples what a node's event loop and disk threads are waiting for (ADR 67).
+"""A thread that samples what a node's event loop and disk threads are waiting for.
 
 The thread must keep running when a disk hangs, so it never touches a disk and never logs. Each disk
 publishes its calls (see `disk.calls`). The loop's stack shows only whether the loop is idle, and
-which code to name in a warning. On PyPy, the thread does not read that stack (ADR 80).
+which code to name in a warning. On PyPy, the thread does not read that stack
+(docs/design/platforms.md#pypy).
+
+See docs/design/disks.md#stalled-disks.
 """
 
 import asyncio

@@ -1,4 +1,7 @@
-"""Decides which writes may use the last free bytes and inodes of a disk (ADR 77)."""
+"""Decides which writes may use the last free bytes and inodes of a disk.
+
+See docs/design/disks.md#the-disk-space-reserve.
+"""
 
 from __future__ import annotations
 

@@ -4,9 +4,9 @@
         with kafka.faults.kill(1):
             run_my_service(kafka.bootstrap)
 
-See docs/testing/README.md for usage and ADR 17 for the design. The modules of `node` run in each
-broker's process, and `processes.fork_server` runs in a separate process. All other modules run in
-the test's process.
+See docs/testing/README.md for usage and docs/design/testing.md#the-test-kit for the design. The
+modules of `node` run in each broker's process, and `processes.fork_server` runs in a separate
+process. All other modules run in the test's process.
 
 Every pytest run imports this package to load its plugin, so the public names are imported lazily.
 """

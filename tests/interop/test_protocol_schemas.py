@@ -25,7 +25,10 @@ from minikafka.protocol.types import ZERO_UUID, Message
 WITHOUT_CLASS = {"AbortedTxn"}
 """The transaction index reads its fixed-size entries with `struct`."""
 OWN_TAGS_FROM = 7900
-"""Tagged fields from this number on exist only in minikafka (ADR 79)."""
+"""Tagged fields from this number on exist only in minikafka.
+
+See docs/design/replication.md#stepping-aside.
+"""
 
 pytestmark = pytest.mark.skipif(
     apache.VERSION != apache.REFERENCE, reason="other releases of Kafka have other schemas"

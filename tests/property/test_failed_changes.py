@@ -1,4 +1,7 @@
-"""Fails every disk call of every change to a log, and checks the rule of ADR 72."""
+"""Fails every disk call of every change to a log, and checks that the change is atomic.
+
+See docs/design/log.md#atomic-changes.
+"""
 
 from collections.abc import Awaitable, Callable
 from errno import EIO, ENOSPC

@@ -1,4 +1,7 @@
-"""Fails every disk call while a broker moves, deletes and creates a log (ADR 72)."""
+"""Fails every disk call while a broker moves, deletes and creates a log.
+
+See docs/design/log.md#atomic-changes.
+"""
 
 import asyncio
 from contextlib import suppress

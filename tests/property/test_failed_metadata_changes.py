@@ -1,4 +1,4 @@
-"""Fails every disk call of the changes to a metadata log (ADR 72)."""
+"""Fails every disk call of the changes to a metadata log (docs/design/log.md#atomic-changes)."""
 
 from pathlib import Path
 

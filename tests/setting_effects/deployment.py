@@ -103,7 +103,8 @@ def fetchers(count, other_connections):
 
 
 fetchers_of_a_broker = fetchers(2, other_connections=0)
-# A minikafka controller keeps a connection to each broker (ADR 10).
+# A minikafka controller keeps a connection to each broker.
+# See docs/design/quorum.md#dead-broker-detection.
 fetchers_of_a_combined_node = fetchers(4, other_connections=1)
 
 

@@ -1,4 +1,7 @@
-"""A damaged replica repairs itself from the others, and never damages them (ADR 79)."""
+"""A damaged replica repairs itself from the others, and never damages them.
+
+See docs/design/replication.md#damage-and-repair.
+"""
 
 import asyncio
 import itertools

@@ -1,4 +1,7 @@
-"""A damaged replica that cannot be repaired steps aside only if that helps (ADR 79)."""
+"""A damaged replica that cannot be repaired steps aside only if that helps.
+
+See docs/design/replication.md#stepping-aside.
+"""
 
 import asyncio
 import errno

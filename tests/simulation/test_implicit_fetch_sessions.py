@@ -1,4 +1,7 @@
-"""A fetch with an implicit session gets the same response as a fetch without one (ADR 49)."""
+"""A fetch with an implicit session gets the same response as a fetch without one.
+
+See docs/design/requests.md#implicit-sessions.
+"""
 
 import asyncio
 from random import Random

@@ -1,4 +1,7 @@
-"""Nodes refuse the metadata of newer versions, and do not lock out older voters (ADR 63)."""
+"""Nodes refuse the metadata of newer versions, and do not lock out older voters.
+
+See docs/design/quorum.md#version-compatibility.
+"""
 
 import asyncio
 import json

@@ -1,4 +1,7 @@
-"""What happens to open transactions when an only replica loses its end (ADR 79)."""
+"""What happens to open transactions when an only replica loses its end.
+
+See docs/design/replication.md#partitions-with-one-replica.
+"""
 
 import asyncio
 

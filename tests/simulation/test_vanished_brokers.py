@@ -1,4 +1,7 @@
-"""Early fencing in whole clusters with the default timeouts (ADR 10)."""
+"""Early fencing in whole clusters with the default timeouts.
+
+See docs/design/quorum.md#vanished-brokers.
+"""
 
 import asyncio
 

@@ -97,7 +97,10 @@ def test_a_cut_between_nodes_stops_replication_but_not_clients(three, clients):
     ("how", "options"), [("cut", {}), ("slow", {"latency": 60}), ("pause", {})]
 )
 def test_silent_broker_keeps_its_whole_session(launcher, how, options):
-    """These faults close no connection, so the controller fences nobody early (ADR 10)."""
+    """These faults close no connection, so the controller fences nobody early.
+
+    See docs/design/quorum.md#dead-broker-detection.
+    """
     with Cluster(3, config={"minikafka.log.level": "INFO"}, launcher=launcher) as cluster:
         node = max({1, 2, 3} - {cluster.controller()})
         with getattr(cluster.faults, how)(node, **options):

@@ -1,8 +1,10 @@
-"""Finds out that a broker has been cut off from the rest of its cluster (ADR 69).
+"""Finds out that a broker has been cut off from the rest of its cluster.
 
 Such a broker still answers its clients, and still believes that it is a leader or a coordinator.
 Only the other brokers know that it has been fenced. A client therefore asks several brokers in turn
 for the list of brokers, and disconnects from any broker that is no longer listed.
+
+See docs/design/sdk.md#isolated-brokers.
 """
 
 import asyncio

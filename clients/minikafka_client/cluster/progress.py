@@ -1,4 +1,4 @@
-"""Distinguishes a slow connection from a dead one (ADR 69)."""
+"""Distinguishes a slow connection from a dead one (docs/design/sdk.md#timeouts)."""
 
 import asyncio
 

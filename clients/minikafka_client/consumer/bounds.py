@@ -1,4 +1,4 @@
-"""Ends a read at the bounds that the option `until` describes (ADR 18).
+"""Ends a read at the bounds that the option `until` describes (docs/design/sdk.md#bounded-reads).
 
 A partition's *bound* is the first offset that is not read. No record at or beyond it enters the
 fetch buffer, so no way to read or to commit needs to know about bounds.

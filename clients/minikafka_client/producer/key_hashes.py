@@ -2,7 +2,7 @@
 
 Hashing is the most expensive step of `send`. Python's arithmetic costs little more for a long
 integer than for a short one, so this module packs many 32-bit words into one integer and operates
-on all of them at once. ADR 27 has the measurements.
+on all of them at once. The measurements are in docs/design/sdk.md#record-encoding.
 """
 
 from collections.abc import Iterable

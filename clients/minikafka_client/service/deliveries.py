@@ -1,10 +1,12 @@
-"""Keeps a `ShareService` from wasting the delivery attempts of its records (ADR 52).
+"""Keeps a `ShareService` from wasting the delivery attempts of its records.
 
 A share group delivers each record only a limited number of times. If the process crashes, every
 record that it holds loses one delivery. If the handler fails for every record, for example because
 its database is down, each failure uses up a delivery too.
 
 This module does no I/O, and times are in seconds.
+
+See docs/design/sdk.md#delivery-attempts.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The outage policy of `Service` and `ShareService` (ADR 70).
+"""The outage policy of `Service` and `ShareService` (docs/design/sdk.md#outages).
 
 During an outage of the handler's database, a service at full speed would use up the attempts of
 every record that it can read, and move them all to the dead-letter topic. `Slowdown` limits how

@@ -1,6 +1,8 @@
-"""Keeps acquired records in encoded form if a share consumer has no room for them (ADR 70).
+"""Keeps acquired records in encoded form if a share consumer has no room for them.
 
 Releasing such records would use up their delivery attempts.
+
+See docs/design/sdk.md#memory-limits.
 """
 
 import asyncio

@@ -1,7 +1,9 @@
-"""Reads the key stores, trust stores and other TLS settings that only the Java client has (ADR 54).
+"""Reads the key stores, trust stores and other TLS settings that only the Java client has.
 
 The SDK itself reads only PEM files. This module loads stores in other formats with the broker's
 code, and passes the result to the SDK as certificates or as a configured `SSLContext`.
+
+See docs/design/security.md#key-stores.
 """
 
 from __future__ import annotations

@@ -67,7 +67,7 @@ class TextSearch:
         the search text.
 
         This check speeds up a search, because it avoids decoding the key and the headers of most
-        records. ADR 55 has the measurements.
+        records. The measurements are in docs/design/tools.md#searching-and-sorting.
         """
         if decoder.formats["key"] or decoder.formats["headers"]:
             return False

@@ -16,7 +16,7 @@ from minikafka_client import LogMark, PartitionInfo, TopicPartition
 _TIMEOUT_MS: Final = 3000
 _REPLICAS_A_SECOND: Final = 150
 """The number of replicas per second whose log size the console queries. The same rate applies to
-queries for end offsets. See ADR 46.
+queries for end offsets. See docs/design/tools.md#polling.
 """
 
 

@@ -39,7 +39,8 @@ class BrokerHeartbeatRequest(Message, api_key=63, versions=(0, 2), flexible=0):
     # RECOVERY state.
     cordoned_log_dirs: Annotated[list[Uuid] | None, tag(1, 2)] = None
     # Only minikafka has this field. It lists the partitions whose preferred replica is on this
-    # broker, but is damaged and would hand the leadership over again (ADR 79).
+    # broker, but is damaged and would hand the leadership over again.
+    # See docs/design/replication.md#stepping-aside.
     damaged_partitions: Annotated[list[DamagedPartition], tag(7904, 2), ignorable] = FRESH
 
 

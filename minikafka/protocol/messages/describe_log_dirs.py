@@ -63,7 +63,8 @@ class DescribeLogDirsPartition(Struct):
     # True if this log is created by AlterReplicaLogDirsRequest and will replace the current log of
     # the replica in the future.
     is_future_key: Bool = False
-    # Only minikafka has these fields, and sends them only for a replica with a fault (ADR 79).
+    # Only minikafka has these fields, and sends them only for a replica with a fault.
+    # See docs/design/replication.md#stepping-aside.
     repair_state: Annotated[String, tag(7900, 2), ignorable] = ""
     compaction_error: Annotated[String, tag(7901, 2), ignorable] = ""
     lost_offsets: Annotated[String, tag(7902, 2), ignorable] = ""

@@ -3,7 +3,7 @@
 All registry instances write with the same producer id, as if they were one idempotent producer.
 Each instance derives the next sequence number from the last batch that it has read, and the
 partition leader appends a batch only if it has the next sequence number (KIP-98). An instance that
-has not read all earlier batches therefore cannot append (ADR 51).
+has not read all earlier batches therefore cannot append (docs/design/tools.md#concurrent-writers).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Starts, pauses and kills the processes of the test kit (ADR 17).
+"""Starts, pauses and kills the processes of the test kit (docs/design/testing.md#node-processes).
 
 A test process starts one helper process, which starts all further children. Each process gets one
 end of a socket pair. `posix` forks the children, and `windows` starts a new interpreter for each.

@@ -2,9 +2,9 @@
 
 Reads and writes are synchronous. In the page cache they take a few microseconds, whereas a handoff
 to a thread would take fifty. A reader of data that may be old asks `is_cached` first, and otherwise
-waits for `prefetch` (ADR 66). Flushing to the storage device is always asynchronous.
-`LocalDisk` implements the interface on a real file system. The simulation implements it with
-latencies, torn writes and crashes.
+waits for `prefetch` (docs/design/disks.md#cold-reads). Flushing to the storage device is always
+asynchronous. `LocalDisk` implements the interface on a real file system. The simulation implements
+it with latencies, torn writes and crashes.
 
 A `FileRegion` is a byte range of a file that can be sent to a socket without being read into
 memory. A region pins its file: it stays readable until it is released, even if the file is closed
@@ -122,9 +122,11 @@ class DataFile(Pinnable, Protocol):
 
     def write_delay(self, writer: object, size: int) -> Wait | None:
         """Return what a writer that has just appended `size` bytes should wait for before it
-        appends more, or None unless it is outrunning the storage device (ADR 68).
+        appends more, or None unless it is outrunning the storage device.
 
         `writer` is any object that identifies the source of the data, such as a connection.
+
+        See docs/design/disks.md#write-backpressure.
         """
         ...
 

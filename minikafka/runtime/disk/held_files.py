@@ -1,4 +1,4 @@
-"""Lets a `Disk` rename, replace and remove files that are still being flushed or sent (ADR 62).
+"""Lets a `Disk` rename, replace and remove files that are still being flushed or sent.
 
 The log closes a segment before it renames or removes the segment's files. A file's descriptor can
 stay open even so, because a flush may be running or a response may still refer to the file. POSIX
@@ -9,6 +9,8 @@ The disk therefore tries the change first. If it is refused, the disk waits for 
 the descriptors of the affected files, and tries again. A file that is still being sent is reopened
 under its new name. The real disk and the simulated disk share this code, so the simulation tests
 it.
+
+See docs/design/platforms.md#open-files.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence

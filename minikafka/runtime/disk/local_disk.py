@@ -7,7 +7,7 @@ queue behind others should use a separate `LocalDisk`.
 
 When the process runs out of file descriptors, the disk closes the descriptor of one of its open
 files. If that is impossible, a call on the event loop fails with EMFILE or ENFILE, and a call in a
-worker thread waits and retries (ADR 42).
+worker thread waits and retries (docs/design/requests.md#file-descriptors).
 """
 
 import asyncio

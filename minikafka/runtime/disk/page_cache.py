@@ -1,10 +1,12 @@
-"""Finds out whether file data is in the page cache, and loads it in threads if it is not (ADR 66).
+"""Finds out whether file data is in the page cache, and loads it in threads if it is not.
 
 A prefetch only fills the cache and returns no data. The event loop then reads the file as usual, so
 a file that changes in the meantime needs no locking.
 
 This works only on Linux. Elsewhere, and if a system call is refused, all data counts as cached and
 the event loop reads it directly.
+
+See docs/design/disks.md#cold-reads.
 """
 
 import asyncio

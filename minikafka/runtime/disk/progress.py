@@ -1,8 +1,10 @@
-"""Tells a disk that is working through a backlog from one that has stopped (ADR 67).
+"""Tells a disk that is working through a backlog from one that has stopped.
 
 A system call does not report its progress, so two other signs are used. One is that a small write
 to the same directory can be flushed. That write may itself be queued behind the backlog, so on
 Linux it also counts if the block device is constantly busy and keeps completing writes.
+
+See docs/design/disks.md#stalled-disks.
 """
 
 # ruff: noqa: PTH108, PTH123  # Importing pathlib would slow down the start of a node.

@@ -2,7 +2,7 @@
 
 An append only fills the page cache. When too much of that data is unwritten, the kernel blocks
 every writing thread, which for a node means all of its clients. The backlog stays far below that
-limit by delaying just the writers that cause it (ADR 68).
+limit by delaying just the writers that cause it (docs/design/disks.md#write-backpressure).
 
 The appended data is divided into *chunks* of a few megabytes, each of which can span many files.
 The newest chunks are left to the kernel. The others are *overdue*, and are written one by one.

@@ -1,7 +1,9 @@
-"""Writes a device's overdue data in a thread, and lets heavy writers wait for that (ADR 68).
+"""Writes a device's overdue data in a thread, and lets heavy writers wait for that.
 
 `write_backlog` makes the decisions. This module needs Linux. On other systems, only the kernel
 slows writers down.
+
+See docs/design/disks.md#write-backpressure.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""What a node needs in order to run on PyPy (ADR 80)."""
+"""What a node needs in order to run on PyPy (docs/design/platforms.md#pypy)."""
 
 import sys
 from typing import Final

@@ -1,4 +1,4 @@
-"""The system calls that differ between operating systems (ADR 59).
+"""The system calls that differ between operating systems (docs/design/platforms.md#windows).
 
 The modules `posix` and `windows` implement the same interface, which is documented in `posix`.
 Import the functions from this package, which selects the right module. mypy checks every use

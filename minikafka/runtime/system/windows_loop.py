@@ -1,7 +1,9 @@
-"""An event loop for Windows that behaves like asyncio's loop on Linux (ADR 59).
+"""An event loop for Windows that behaves like asyncio's loop on Linux.
 
 asyncio's selector loop on Windows takes at most 512 sockets, has no signal handlers, and before
 Python 3.13 has a clock that advances in steps of 16 ms. This module removes the three limits.
+
+See docs/design/platforms.md#event-loop.
 """
 
 import asyncio

@@ -23,7 +23,8 @@ _TOKENS = dict.fromkeys(
 # listeners. A listener advertises exactly the APIs in its table. One module handles all controller
 # commands, except those that the broker must validate first. A handler module and its message
 # classes are imported on the first request, because a client uses only about fifteen APIs and
-# importing all of them would take a third of the broker's startup time (ADR 16).
+# importing all of them would add a tenth to the broker's startup time.
+# See docs/design/platforms.md#late-imports.
 SERVED: dict[ApiKey, str] = {
     **{key: module for key, module in _COMMANDS.items() if key in ADVERTISED_BROKER},
     **_TOKENS,

@@ -1,10 +1,12 @@
-"""Keeps a stopped broker in Metadata responses for about as long as Kafka would (ADR 10).
+"""Keeps a stopped broker in Metadata responses for about as long as Kafka would.
 
 Since librdkafka 2.10, a transactional producer hangs if its group coordinator disappears from
 Metadata before the producer has looked up the new coordinator. Kafka takes seconds to fence a
 broker, which is enough time, but minikafka takes a fraction of a second. The grace period affects
 only the list of brokers, and only in clusters that use transactions. Leaders and coordinators still
 move immediately.
+
+See docs/design/quorum.md#departed-brokers.
 """
 
 from __future__ import annotations

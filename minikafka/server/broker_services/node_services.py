@@ -199,8 +199,9 @@ class BrokerServices(NodeServices):
 
     @cached_property
     def share(self) -> ShareManagers:
-        """The components that serve share groups. Their modules are imported on first use (ADR
-        16).
+        """The components that serve share groups. Their modules are imported on first use.
+
+        See docs/design/platforms.md#late-imports.
         """
         from minikafka.server.broker_services.share.dead_letters.parts import DeadLetterParts
         from minikafka.server.broker_services.share.managers import ShareManagers

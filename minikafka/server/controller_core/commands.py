@@ -40,7 +40,8 @@ if TYPE_CHECKING:
 def _decide_after_startup(
     state: ControllerState, request: Any, context: ControllerRequestContext
 ) -> Decision[Any]:
-    # Imported on first use, because these commands would add a twentieth to startup (ADR 16).
+    # Imported on first use, because these commands would add a twentieth to startup.
+    # See docs/design/platforms.md#late-imports.
     from minikafka.server.controller_core.deciders import DECIDERS
 
     return DECIDERS[request.api_key](state, request, context)

@@ -109,7 +109,8 @@ def _more_partitions(state: ControllerState, wanted: CreatePartitionsTopic) -> l
             f"{wanted.count} would not be an increase."
         )
     if topic.name in INTERNAL_TOPICS:
-        # Internal topics cannot grow (ADR 15).
+        # Internal topics cannot grow.
+        # See docs/design/coordinators.md#partitions-of-the-internal-topics.
         raise _invalid_count(
             f"Cannot add partitions to {topic.name}: its {present} partition(s) determine where "
             "each group or transaction is stored, so existing data would no longer be found. "

@@ -1,4 +1,4 @@
-"""Detects dead brokers by their closed connections, long before their sessions expire (ADR 10).
+"""Detects dead brokers by their closed connections, long before their sessions expire.
 
 Every controller, including standbys, keeps a connection to each registered broker and reconnects
 immediately if it breaks. A broker counts as dead if the controller has reached the same incarnation
@@ -18,6 +18,8 @@ the same incarnation becomes reachable again.
 A broker accepts no connections until it is unfenced, so every metadata change for a broker triggers
 an immediate reconnect. Until a broker has been reached once, only the expiry of its session shows
 that it has died.
+
+See docs/design/quorum.md#dead-broker-detection.
 """
 
 from __future__ import annotations

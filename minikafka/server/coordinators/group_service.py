@@ -27,7 +27,8 @@ def group_coordinators(
     running_patterns: set[Pattern] = set()
 
     def make_shard() -> GroupCoordinatorShard:
-        # Imported on first use, because it would add a tenth to the startup time (ADR 16).
+        # Imported on first use, because it would add a tenth to the startup time.
+        # See docs/design/platforms.md#late-imports.
         from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 
         return GroupCoordinatorShard(settings, random, broker.image, running_patterns)

@@ -32,7 +32,8 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
 
     def __init__(self, settings: BrokerSettings, broker: BrokerParts) -> None:
         def make_shard() -> ShareCoordinatorShard:
-            # Imported on first use, because most brokers never serve a share group (ADR 16).
+            # Imported on first use, because most brokers never serve a share group.
+            # See docs/design/platforms.md#late-imports.
             from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
 
             return ShareCoordinatorShard(settings, broker.image)

@@ -41,7 +41,8 @@ def transaction_coordinators(
         return broker.image.features.get(TRANSACTION_VERSION, 0)
 
     def make_shard() -> TransactionCoordinatorShard:
-        # Imported on first use, because most nodes start without transactions (ADR 16).
+        # Imported on first use, because most nodes start without transactions.
+        # See docs/design/platforms.md#late-imports.
         from minikafka.server.coordinators.transaction import coordinator_shard, state
 
         rules = state.TransactionRules(

@@ -3,8 +3,8 @@
 A handler takes a context and a request. It returns the response, an awaitable of the response, or
 None if it responds by other means (Produce with acks=0, a delayed Fetch). A handler whose work
 grows with the size of the cluster is a generator that yields after each item and returns the
-response (ADR 41). A handler need not guard against requests with very many elements, because the
-dispatcher splits or refuses them as `request_limits` prescribes.
+response (docs/design/requests.md#time-slices). A handler need not guard against requests with very
+many elements, because the dispatcher splits or refuses them as `request_limits` prescribes.
 
 A `KafkaError` becomes an error code in the response, either in the dispatcher for the whole request
 or in `per_item` for one topic, partition or group. Any other exception is a bug in the broker.
@@ -12,7 +12,8 @@ or in `per_item` for one topic, partition or group. Any other exception is a bug
 applies to failures in a task, in a delayed operation or while encoding the response. Only a
 `ProtocolError` for a malformed request closes the connection.
 
-Every handler must declare the permissions that its API requires (ADR 32).
+Every handler must declare the permissions that its API requires
+(docs/design/security.md#authorization).
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""Builds and encodes large responses in small steps, so that other requests can run in between (ADR
-41).
+"""Builds and encodes large responses in small steps, so that other requests can run in between.
+
+See docs/design/requests.md#time-slices.
 """
 
 from __future__ import annotations

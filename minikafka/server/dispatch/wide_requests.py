@@ -1,4 +1,4 @@
-"""Serves requests that have too many elements to be decoded and handled in one step (ADR 41).
+"""Serves requests that have too many elements to be decoded and handled in one step.
 
 Such a *wide* request is decoded in time slices. It is then split into parts, which the API's
 ordinary handler serves one after another, and the responses are combined. Other clients are served
@@ -6,6 +6,8 @@ between the parts. `request_limits` says which requests must not be split.
 
 A decoded request needs many times more memory than its encoded form, so each principal's wide
 requests are served one at a time. Requests from other nodes wait in a separate queue.
+
+See docs/design/requests.md#large-requests.
 """
 
 from __future__ import annotations

@@ -52,7 +52,8 @@ Writes go to the page cache at once, reads pause for cold data, and fsync runs i
 disk failure raises `OSError`, and the caller then takes the directory offline, unless it is only a
 lack of space or file descriptors (see `pending_operations`).
 
-Damage to flushed data is a separate subject, which a first reading can skip (ADR 79). Opening a log
-notices it in `recovery.loss_detection`, and reads do so in `reading.batch_verifier` and
-`segments.gaps`. They all call `Segment.mark_damaged`, and the broker then replaces the log.
+Damage to flushed data is a separate subject, which a first reading can skip
+(docs/design/replication.md#damage-and-repair). Opening a log notices it in
+`recovery.loss_detection`, and reads do so in `reading.batch_verifier` and `segments.gaps`. They all
+call `Segment.mark_damaged`, and the broker then replaces the log.
 """

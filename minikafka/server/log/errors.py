@@ -24,7 +24,10 @@ class CorruptLogError(KafkaError):
 
 
 class DamagedSegmentError(CorruptLogError):
-    """The corruption is in a segment that is marked as damaged (ADR 79)."""
+    """The corruption is in a segment that is marked as damaged.
+
+    See docs/design/replication.md#damage-and-repair.
+    """
 
 
 class LogDirectoryError(Exception):

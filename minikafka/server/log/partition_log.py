@@ -446,7 +446,9 @@ class PartitionLog:
 
     def write_delay(self, writer: object, size: int) -> Wait | None:
         """Return what `writer`, which has just appended `size` bytes, should wait for before it
-        appends more, or None unless it is outrunning the storage device (ADR 68).
+        appends more, or None unless it is outrunning the storage device.
+
+        See docs/design/disks.md#write-backpressure.
         """
         active = self.segments.active
         return (active.file or active.open_file()).write_delay(writer, size)
@@ -508,12 +510,14 @@ class PartitionLog:
         in_memory_max_bytes: int,
         with_aborted: bool = False,
     ) -> bytes | FileRegion | None:
-        """Read the newest batches without an index lookup, for clients at the log end (ADR 26).
+        """Read the newest batches without an index lookup, for clients at the log end.
 
         Return None unless `offset` is the base offset of a recent batch and all data up to
         `max_offset` is cached and fits into `max_bytes`. Data larger than `in_memory_max_bytes` is
         returned as a region. A caller that sets `with_aborted` needs the aborted transactions too,
         so it gets the batches only if there are none.
+
+        See docs/design/requests.md#reads-at-the-log-end.
         """
         segments = self.segments
         positions, active = segments.recent_positions, segments.active

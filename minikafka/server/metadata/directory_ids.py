@@ -19,12 +19,17 @@ as `LOST`. Kafka's controller leaves the replica electable, and the broker then 
 LOST = UUID(int=2)
 """The directory id of a replica whose log is in none of its broker's directories."""
 NO_SPACE = UUID(bytes=b"no space on disk")
-"""The directory id of a replica that stays out of the ISR because its disk is full (ADR 78).
+"""The directory id of a replica that stays out of the ISR because its disk is full.
 
 It is not a reserved id, so Apache Kafka and earlier versions treat it as an offline directory.
+
+See docs/design/disks.md#full-brokers.
 """
 DAMAGED = UUID(bytes=b"damaged replica.")
-"""The directory id of a replica that stays out of the ISR until it is repaired (ADR 79)."""
+"""The directory id of a replica that stays out of the ISR until it is repaired.
+
+See docs/design/replication.md#stepping-aside.
+"""
 
 RESERVED_COUNT = 100
 

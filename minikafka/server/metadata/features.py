@@ -54,7 +54,9 @@ PROVISIONAL_LEVELS: Final[Mapping[str, int]] = dict(BOOTSTRAP_LEVELS) | {
     SHARE_VERSION: 1,
 }
 """The levels of Kafka's previous release. A cluster whose voters have formatted themselves uses
-them until all voters are known to support `BOOTSTRAP_LEVELS` (ADR 63).
+them until all voters are known to support `BOOTSTRAP_LEVELS`.
+
+See docs/design/quorum.md#initial-feature-levels.
 """
 PROVISIONAL_BOOTSTRAP: Final = "Bootstrap records with provisional feature levels"
 """The name of the metadata transaction that starts such a cluster."""

@@ -54,8 +54,8 @@ class MetadataImage:
 
     Only `MetadataLoader` modifies the image. `features` holds the finalized feature levels,
     including kraft.version, and omits features at level 0. If `has_provisional_levels` is true, the
-    controller will raise those levels automatically once all voters have registered (ADR 63). That
-    flag is not stored in snapshots.
+    controller will raise those levels automatically once all voters have registered
+    (docs/design/quorum.md#initial-feature-levels). That flag is not stored in snapshots.
     """
 
     __slots__ = (

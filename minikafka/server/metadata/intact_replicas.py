@@ -1,4 +1,7 @@
-"""Decides whether a partition can do without a damaged replica (ADR 79)."""
+"""Decides whether a partition can do without a damaged replica.
+
+See docs/design/replication.md#stepping-aside.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Writes metrics in the Prometheus text format, version 0.0.4 (ADR 45)."""
+"""Writes metrics in the Prometheus text format, version 0.0.4 (docs/design/tools.md#metrics)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,9 @@
-"""Keeps a server's connections within their budget of file descriptors (ADR 42).
+"""Keeps a server's connections within their budget of file descriptors.
 
 When the budget is used up, a new connection replaces an idle one or waits until a connection
 closes.
+
+See docs/design/requests.md#file-descriptors.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
-"""Binds a listener's port and accepts connections from the kernel's queue (ADR 42).
+"""Binds a listener's port and accepts connections from the kernel's queue.
 
 The event loops' own servers are unsuitable for accepting. uvloop accepts one connection per
 iteration, which starves new clients on a busy broker. asyncio accepts thousands, which can use up
 the last file descriptors.
+
+See docs/design/requests.md#file-descriptors.
 """
 
 from __future__ import annotations

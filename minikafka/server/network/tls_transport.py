@@ -1,9 +1,11 @@
-"""The TLS layer between a socket and its `Connection` (Kafka: SslTransportLayer, see ADR 28).
+"""The TLS layer between a socket and its `Connection` (Kafka: SslTransportLayer).
 
 The event loops' built-in TLS is unsuitable. It closes a failed handshake without sending the alert,
 cannot change a listener's context, and performs the handshake before the connection limits are
 checked. This module therefore drives OpenSSL through memory buffers. The connection receives no
 data until the handshake is complete.
+
+See docs/design/security.md#tls.
 """
 
 from __future__ import annotations

@@ -7,8 +7,9 @@ controller needs to know the right directories to elect new leaders when a direc
 controller also cannot elect a replica whose recorded directory no longer exists.
 
 A broker with a full disk uses the same request to give up its roles. It assigns each replica that
-its partition can spare to `NO_SPACE`, and assigns it back when that no longer applies (ADR 78). In
-the same way, it assigns a damaged replica to `DAMAGED` until that is repaired (ADR 79).
+its partition can spare to `NO_SPACE`, and assigns it back when that no longer applies
+(docs/design/disks.md#full-brokers). In the same way, it assigns a damaged replica to `DAMAGED`
+until that is repaired (docs/design/replication.md#stepping-aside).
 """
 
 from __future__ import annotations

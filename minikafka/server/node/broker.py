@@ -114,10 +114,11 @@ class Broker:
 
         `metadata_disk` gives the metadata log a separate fsync executor. The test kit passes an
         `age_clock` that it can advance, and `intercept`, which is called once with the broker's
-        dispatcher and returns the request interceptor (ADR 17). `check_volumes` runs before the
-        directories are opened, and raises `StorageError` if they must not be used. Without a
-        `watchdog`, the node does not notice a stalled disk or a blocked event loop. Without
-        `keeps_ballast`, it writes no ballast files (ADR 77).
+        dispatcher and returns the request interceptor (docs/design/testing.md#hooks-in-the-broker).
+        `check_volumes` runs before the directories are opened, and raises `StorageError` if they
+        must not be used. Without a `watchdog`, the node does not notice a stalled disk or a blocked
+        event loop. Without `keeps_ballast`, it writes no ballast files
+        (docs/design/disks.md#ballast).
         """
         self._settings = settings
         self._given_cluster_id = cluster_id

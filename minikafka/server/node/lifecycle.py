@@ -287,7 +287,7 @@ class BrokerLifecycleManager:
 
         The controller's error alone is not enough, because that controller may have an unrelated
         metadata log. If the broker registered there, the unrelated log would look like a
-        continuation of this broker's metadata (ADR 39).
+        continuation of this broker's metadata (docs/design/quorum.md#history-check).
         """
         known = self._image.brokers.get(self._settings.node_id)
         is_registered = known is not None and known.epoch == self.broker_epoch

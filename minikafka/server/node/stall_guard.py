@@ -1,10 +1,12 @@
-"""Reacts to a stalled disk, and logs slow disk calls and a blocked event loop (ADR 67).
+"""Reacts to a stalled disk, and logs slow disk calls and a blocked event loop.
 
 A node with a stalled disk withdraws from its cluster: it disconnects its clients, refuses new ones
 and asks the controller to fence it. To the other nodes it then looks like a node that has crashed,
 so the usual failover follows. When the disk responds again, the node undoes all three.
 
 Except where noted, this code runs in the watchdog's thread, because the event loop may be blocked.
+
+See docs/design/disks.md#stalled-disks.
 """
 
 from __future__ import annotations

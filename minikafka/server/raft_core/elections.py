@@ -99,8 +99,9 @@ class Elections:
 
     def leader_refused_connection(self) -> None:
         """Record that the Raft leader has refused a connection, which means that its process has
-        exited. If this node is a follower that may become a candidate, schedule an early pre-vote
-        (ADR 8).
+        exited. If this node is a follower that may become a candidate, schedule an early pre-vote.
+
+        See docs/design/quorum.md#elections.
         """
         quorum = self._quorum
         state = quorum.state
@@ -114,8 +115,8 @@ class Elections:
         """Record that another node knows of no Raft leader.
 
         Once a majority of the voters reports this, waiting for a leader is pointless, so this node
-        schedules an early pre-vote (ADR 8). Nothing happens unless this node is unattached and may
-        become a candidate.
+        schedules an early pre-vote (docs/design/quorum.md#elections). Nothing happens unless this
+        node is unattached and may become a candidate.
         """
         quorum = self._quorum
         state = quorum.state

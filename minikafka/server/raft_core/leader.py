@@ -42,7 +42,8 @@ if TYPE_CHECKING:
 MAX_REPLAYED_RECORDS = 20_000
 """A replica that is further behind the latest snapshot receives the snapshot instead of records.
 
-An idle cluster writes this many no-op records in about three hours (ADR 65).
+An idle cluster writes this many no-op records in about three hours
+(docs/design/quorum.md#startup-and-failover-time).
 """
 
 

@@ -1,7 +1,7 @@
 """The quorum's timeouts in milliseconds (`controller.quorum.*`) and its fetch size limits.
 
 The two pre-vote delays do not exist in Kafka, which always waits for a timeout. They let a cluster
-elect a new leader within a fraction of a second (ADR 8).
+elect a new leader within a fraction of a second (docs/design/quorum.md#elections).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Remembers across restarts how much of the metadata log a node has seen committed (ADR 39).
+"""Remembers across restarts how much of the metadata log a node has seen committed.
 
 Raft keeps the high watermark only in memory, because it assumes that every leader has all committed
 records. That is false for a leader elected by voters with empty disks. The node therefore keeps two
@@ -6,6 +6,8 @@ extra files next to the log, which Apache Kafka ignores:
 
     committed-offset     `END_OFFSET EPOCH` of the last committed batch that changed the metadata
     metadata-conflict    the reason why this node left its quorum, removed when it rejoins
+
+See docs/design/quorum.md#history-check.
 """
 
 from __future__ import annotations

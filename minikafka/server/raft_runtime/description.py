@@ -47,7 +47,7 @@ def describe_quorum(
     and event loop times, which are needed to convert fetch times to timestamps.
 
     The only voter remains the leader when it cannot append. It then reports no time at which it
-    was caught up, so that it does not look healthy (ADR 78).
+    was caught up, so that it does not look healthy (docs/design/disks.md#a-full-metadata-log).
     """
     requested = [(t.topic_name, p.partition_index) for t in request.topics for p in t.partitions]
     if requested != [(METADATA_TOPIC, _METADATA_PARTITION)]:

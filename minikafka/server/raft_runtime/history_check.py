@@ -1,4 +1,4 @@
-"""Verifies that the quorum leader has the metadata that this node has seen committed (ADR 39).
+"""Verifies that the quorum leader has the metadata that this node has seen committed.
 
 Raft assumes that a majority keeps its committed records. If a majority of the voters has empty
 disks, they can elect a leader and start a different history under the same cluster id. This module
@@ -15,6 +15,8 @@ detects that in four ways:
 This node therefore never appends a leader's records to a log that it has not compared with the
 leader's log. The check sits between the Raft state machine and the network, so the state machine
 never sees a conflicting response.
+
+See docs/design/quorum.md#history-check.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Passes stored or fetched metadata to a `CompatibilityCheck`, without changing any file.
 
 Opening the metadata log recovers it, which rewrites files. A node must know before then whether a
-newer version has written the log (ADR 63), so this module reads the segment files directly.
+newer version has written the log (docs/design/quorum.md#metadata-from-newer-versions), so this
+module reads the segment files directly.
 """
 
 from __future__ import annotations

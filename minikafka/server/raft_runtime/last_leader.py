@@ -1,4 +1,7 @@
-"""Remembers when this node last heard from the node that most recently led the quorum (ADR 10)."""
+"""Remembers when this node last heard from the node that most recently led the quorum.
+
+See docs/design/quorum.md#vanished-brokers.
+"""
 
 from __future__ import annotations
 

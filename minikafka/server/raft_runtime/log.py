@@ -3,7 +3,7 @@
 The Raft state machine reads the log directly and changes it through effects. Only `flush` and
 `install_snapshot` wait for the disk asynchronously. The quorum state is written with blocking I/O,
 because nothing else may happen until it is durable. That happens once or twice per election on each
-node (ADR 12).
+node (docs/design/quorum.md#the-raft-driver).
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
-"""Keeps a node's metadata current while a full disk prevents it from storing any (ADR 78).
+"""Keeps a node's metadata current while a full disk prevents it from storing any.
 
 The node reads the leader's log as a consumer would, so the leader counts none of its requests as an
 acknowledgement. It applies the committed batches to its image and then drops them, so memory does
 not grow. The Raft state machine knows nothing of this. When there is space again, it fetches the
 same batches and stores them, and `replay` skips them.
+
+See docs/design/disks.md#a-full-metadata-log.
 """
 
 from __future__ import annotations
@@ -183,7 +185,10 @@ class ReadAhead:
         return BatchIdentity.last_of_snapshot(image.offset + 1, image.epoch, image.wall_ms)
 
     async def _compare(self, leader: _Leader, ours: BatchIdentity) -> None:
-        """Check that the leader has our last committed batch (ADR 39), and apply up to it."""
+        """Check that the leader has our last committed batch, and apply up to it.
+
+        See docs/design/quorum.md#history-check.
+        """
         data = await leader.fetch(ours.offset, -1, HEADER_BYTES)
         if await self._load_offered_snapshot(leader, data):
             return

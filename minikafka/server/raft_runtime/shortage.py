@@ -1,8 +1,10 @@
-"""Keeps a node running while its metadata log lacks disk space or file descriptors (ADR 78).
+"""Keeps a node running while its metadata log lacks disk space or file descriptors.
 
 During a shortage, the node neither leads, votes nor stores records. It still tracks the leader, so
 that its broker can reach the active controller. The epochs that it learns need not be durable yet,
 because it promises nothing in them. `read_ahead` keeps its metadata current meanwhile.
+
+See docs/design/disks.md#a-full-metadata-log.
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
-"""Estimates whether a leader's snapshot derives from this node's metadata (ADR 39).
+"""Estimates whether a leader's snapshot derives from this node's metadata.
 
 A snapshot does not say which log it was built from. If this node's log does not reach the
 snapshot's last batch, there are only two kinds of indirect evidence. A broker's epoch is the offset
 of its registration, so this node's log must have the same registration at that offset. Topic,
 directory and incarnation ids are random, so an id that both sides have shows a common history.
+
+See docs/design/quorum.md#history-check.
 """
 
 from __future__ import annotations

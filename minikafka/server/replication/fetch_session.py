@@ -105,11 +105,13 @@ class FetchSession(FetchedPartitions):
 
 class FetchSessionCache:
     """A broker's fetch sessions, limited by `max.incremental.fetch.session.cache.slots` and by
-    their total number of partitions, which is `partition_count` (ADR 49).
+    their total number of partitions, which is `partition_count`.
 
     `implicit` is a separate cache of the same size, for the sessions that the broker keeps on
     behalf of consumers that do not use fetch sessions. These never evict a session that a client
     has requested.
+
+    See docs/design/requests.md#session-limits.
     """
 
     __slots__ = ("_by_id", "_random", "_slots", "implicit", "partition_count")

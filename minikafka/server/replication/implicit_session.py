@@ -1,4 +1,4 @@
-"""Implicit fetch sessions, for consumers that name all their partitions in every Fetch (ADR 49).
+"""Implicit fetch sessions, for consumers that name all their partitions in every Fetch.
 
 librdkafka, aiokafka and sarama do not use fetch sessions (KIP-227). The broker therefore keeps the
 partitions of such a connection's last request, and watches them as a fetch session would. It
@@ -7,6 +7,8 @@ repeats the previous response.
 
 A session is only a cache. It does not affect which records a client may read, and the broker can
 drop it between any two requests.
+
+See docs/design/requests.md#implicit-sessions.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ if TYPE_CHECKING:
 
 MAX_TOTAL_WEIGHT: Final = 80_000
 """The limit on the total weight of a broker's implicit sessions. A partition weighs 1 and a topic
-weighs 2. ADR 49 gives the memory that this amounts to.
+weighs 2. For the memory that this amounts to, see docs/design/requests.md#session-limits.
 """
 IDLE_EVICTION_MS: Final = 10_000
 """The time after which an unused session can be evicted for a new one."""

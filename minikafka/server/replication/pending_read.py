@@ -1,8 +1,8 @@
 """Lets a fetch wait for a read that cannot finish at once, because its data is cold or unverified.
 
-Such a read runs in the background (ADR 66). The fetch then runs again with all of its checks, and
-uses the read's result if the log has not changed. Repeating the read instead might never succeed,
-because its pages or its index may be evicted again.
+Such a read runs in the background (docs/design/disks.md#cold-reads). The fetch then runs again with
+all of its checks, and uses the read's result if the log has not changed. Repeating the read instead
+might never succeed, because its pages or its index may be evicted again.
 """
 
 from collections.abc import Callable

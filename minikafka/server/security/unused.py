@@ -1,7 +1,9 @@
-"""Finds the security options that none of a node's listeners or connections uses (ADR 48).
+"""Finds the security options that none of a node's listeners or connections uses.
 
 Nodes with different roles often share a configuration, so such an option is not an error. The node
 warns about it, because the option may have a misspelled listener name or lack a prefix.
+
+See docs/design/security.md#unsupported-options.
 """
 
 from __future__ import annotations

@@ -134,7 +134,8 @@ class LostDisksScenario:
         One side consists of the old nodes, which have the original metadata log, and the other of
         the nodes that started with empty disks. Usually the old nodes stop. If an old node wins the
         election, the new nodes stop instead. If none of them is a broker, their log has no topics
-        to lose, and they may also replace it with the original metadata (ADR 39).
+        to lose, and they may also replace it with the original metadata
+        (docs/design/quorum.md#history-check).
         """
         stopped = self._conflicts()
         new_side = set(self._affected)

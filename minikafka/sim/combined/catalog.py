@@ -200,7 +200,8 @@ PARTS: Final = {
         },
     ),
     "log snapshots": PartSpec(0.4),
-    # Only a session of more than two seconds leaves time for early fencing (ADR 10).
+    # Only a session of more than two seconds leaves time for early fencing.
+    # See docs/design/quorum.md#vanished-brokers.
     "long sessions": PartSpec(0.4, settings={"broker.session.timeout.ms": 3_500}, needs=(PEERS,)),
     "dynamic voters": PartSpec(0.6),
     "two listeners": PartSpec(0.15, redeployments.TwoListeners),

@@ -1,7 +1,9 @@
-"""Damages the segments and checkpoints of stopped brokers, and checks the repairs (ADR 79).
+"""Damages the segments and checkpoints of stopped brokers, and checks the repairs.
 
 One good copy always remains: some broker's records are never harmed, and a partition is damaged
 only while such a broker is in its ISR.
+
+See docs/design/replication.md#damage-and-repair.
 """
 
 import asyncio

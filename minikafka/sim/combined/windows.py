@@ -1,7 +1,8 @@
 """Disks that behave as under Windows, and a client that keeps old segments open.
 
 Windows refuses to rename or delete an open file, and Apache Kafka then takes the log directory
-offline. minikafka's disk layer must handle every such refusal (ADR 62).
+offline. minikafka's disk layer must handle every such refusal
+(docs/design/platforms.md#open-files).
 """
 
 import asyncio

@@ -382,7 +382,8 @@ class QueueChecker:
         if value.start_offset in partition.alterations and not is_epoch_reused:
             self._findings.reach("offsets altered")
             # The pass is not checked if a duplicate of the request arrives after deliveries. That
-            # moves the stored state back to where the pass began, so it skips no record (ADR 38).
+            # moves the stored state back to where the pass began, so it skips no record.
+            # See docs/design/coordinators.md#initializing-share-state.
             is_checked = before is None or (before.is_checked and not before.deliveries)
             partition.current = _Pass(value.start_offset, is_checked)
         partition.passes[value.state_epoch] = partition.current

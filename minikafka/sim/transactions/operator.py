@@ -98,7 +98,7 @@ class Operator:
         """Try to add partitions to an internal topic, and then restart every node.
 
         The controller must reject the request, because coordinator keys would then hash to
-        different partitions (ADR 15).
+        different partitions (docs/design/coordinators.md#partitions-of-the-internal-topics).
         """
         topic = CONSUMER_OFFSETS_TOPIC if random() < 0.5 else TRANSACTION_STATE_TOPIC
         if await self._add_partitions(topic, random) is ErrorCode.INVALID_PARTITIONS:

@@ -1,10 +1,11 @@
-"""Network fault injection for a test node. As in the simulation, it hooks into the event loop (ADR
-1).
+"""Network fault injection for a test node. As in the simulation, it hooks into the event loop.
 
 Faults are applied by a `Relay`. Each connection has one relay, in the node that can identify both
 parties. For a client connection, that is the node that accepted the connection. For a connection
 between nodes, it is the node that opened the connection. Clients use separate listeners, which
 distinguish them from nodes.
+
+See docs/design/testing.md#the-simulation-and-the-test-kit.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Tests that a broker closes its files and sockets itself, as PyPy requires (ADR 80)."""
+"""Tests that a broker closes its files and sockets itself, as PyPy requires.
+
+See docs/design/platforms.md#releasing-resources.
+"""
 
 import sys
 

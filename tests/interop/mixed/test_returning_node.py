@@ -19,7 +19,7 @@ TRIMMING = {
 
 
 def test_node_rejoins_when_the_leaders_oldest_snapshot_has_a_later_epoch(tmp_path: Path) -> None:
-    """In this case Apache Kafka offers a snapshot, although its log is complete (ADR 39)."""
+    """In this case Apache Kafka offers a snapshot, although its log is complete."""
     cluster = RunningCluster(tmp_path, software=[Software.APACHE, target()], first_id=1)
     leader, returning = cluster.nodes
     quorum = {"controller.quorum.voters": leader.as_voter}

@@ -1,4 +1,7 @@
-"""Formatting and first feature levels with Apache Kafka's tool and voters (ADR 63)."""
+"""Formatting and first feature levels with Apache Kafka's tool and voters.
+
+See docs/design/quorum.md#initial-feature-levels.
+"""
 
 from pathlib import Path
 

@@ -1,4 +1,7 @@
-"""Tests how many batches a follower gets per fetch while it catches up (ADR 25)."""
+"""Tests how many batches a follower gets per fetch while it catches up.
+
+See docs/design/replication.md#fetch-sizes.
+"""
 
 import asyncio
 

@@ -1,4 +1,7 @@
-"""A log tells lost records from a torn tail and from the gaps that compaction leaves (ADR 79)."""
+"""A log tells lost records from a torn tail and from the gaps that compaction leaves.
+
+See docs/design/replication.md#detecting-damage.
+"""
 
 import uuid
 from errno import ENOSPC

@@ -1,4 +1,7 @@
-"""A partition's only replica serves what it has after losing its start or its end (ADR 79)."""
+"""A partition's only replica serves what it has after losing its start or its end.
+
+See docs/design/replication.md#partitions-with-one-replica.
+"""
 
 from errno import ENOSPC
 from itertools import count

@@ -1,4 +1,7 @@
-"""Segments that compaction has replaced are set aside if a restored backup has them (ADR 79)."""
+"""Segments that compaction has replaced are set aside if a restored backup has them.
+
+See docs/design/replication.md#restored-backups.
+"""
 
 from itertools import count
 

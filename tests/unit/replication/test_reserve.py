@@ -1,4 +1,7 @@
-"""Tests who may use the last free space of a disk, and how a node frees space (ADR 77)."""
+"""Tests who may use the last free space of a disk, and how a node frees space.
+
+See docs/design/disks.md#the-disk-space-reserve.
+"""
 
 import asyncio
 import errno

@@ -1,3 +1,5 @@
 """`minikafka start-container`, with which the container image starts the program that its
-environment variables were written for (ADR 57). Only the script `minikafka-start` calls it.
+environment variables were written for. Only the script `minikafka-start` calls it.
+
+See docs/design/platforms.md#container-images.
 """

@@ -100,9 +100,10 @@ def _delete(
     """Advance the log start offset of one partition and append the partition to `deleted`.
 
     Raises INVALID_TOPIC_EXCEPTION for an internal topic and POLICY_VIOLATION if the cleanup policy
-    is only `compact`, unless the records are already lost (ADR 79). May also raise
-    OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER,
-    TOPIC_AUTHORIZATION_FAILED or KAFKA_STORAGE_ERROR.
+    is only `compact`, unless the records are already lost
+    (docs/design/replication.md#copying-the-log). May also raise OFFSET_OUT_OF_RANGE,
+    UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, TOPIC_AUTHORIZATION_FAILED or
+    KAFKA_STORAGE_ERROR.
     """
     context.caller.require(Permission.DELETE_TOPIC, topic)
     services = context.services

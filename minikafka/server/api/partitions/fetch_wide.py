@@ -1,9 +1,11 @@
 """Reduces a very large Fetch request to the number of partitions that the broker can read in one
-event loop iteration (ADR 41).
+event loop iteration.
 
 The partitions of such a *wide* request are examined a few at a time. At most `MAX_PARTITIONS` of
 them are then fetched as usual, and partitions with records or errors are preferred. The remaining
 partitions get results without records, which are encoded in advance.
+
+See docs/design/requests.md#large-requests.
 """
 
 from __future__ import annotations

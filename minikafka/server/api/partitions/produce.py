@@ -11,8 +11,9 @@ own partition instead of the whole request.
 A request with acks=0 gets no response. If it fails, the broker closes the connection so that the
 client notices.
 
-A request that uses up its time slice continues after other clients have been served (ADR 41). A
-producer that outruns the disk waits after each batch (ADR 68).
+A request that uses up its time slice continues after other clients have been served
+(docs/design/requests.md#time-slices). A producer that outruns the disk waits after each batch
+(docs/design/disks.md#write-backpressure).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Each change is first announced in `__consumer_offsets`, then applied through the `Persister`, and
 finally confirmed. See `coordinators/group/share/partition_states.py`. Changes to the same group run
-one at a time (ADR 38).
+one at a time (docs/design/coordinators.md#initializing-share-state).
 """
 
 from __future__ import annotations

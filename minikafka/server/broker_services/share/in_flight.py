@@ -1,6 +1,8 @@
-"""Tracks the in-flight records of a share partition as ranges of offsets (ADR 35).
+"""Tracks the in-flight records of a share partition as ranges of offsets.
 
 Records that are acquired and acknowledged together stay in a single range, however many there are.
+
+See docs/design/coordinators.md#in-flight-records.
 """
 
 from __future__ import annotations

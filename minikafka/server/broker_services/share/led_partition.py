@@ -3,7 +3,8 @@
 The leader loads the share partition's state, stores changes to that state and expires acquisition
 locks. Each share partition has at most one request in flight to the share coordinator. Writes
 therefore arrive in order, and changes made during one write go into the next write. A failed write
-is retried instead of rolled back (ADR 36). Dead letters are written in the background (ADR 61).
+is retried instead of rolled back (docs/design/coordinators.md#writing-share-state). Dead letters
+are written in the background (docs/design/coordinators.md#dead-letters).
 """
 
 from __future__ import annotations

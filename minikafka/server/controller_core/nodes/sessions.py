@@ -8,8 +8,8 @@ The broker in the controller's own process lives exactly as long as the controll
 therefore never expires, and never prevents another process from registering.
 
 A broker that has closed its connection and stays away is fenced before its session expires
-(ADR 10). It is then *awaited* for the rest of the session: it may still return, so no unclean
-election replaces it yet.
+(docs/design/quorum.md#vanished-brokers). It is then *awaited* for the rest of the session: it may
+still return, so no unclean election replaces it yet.
 """
 
 from __future__ import annotations
@@ -121,7 +121,10 @@ class BrokerSessions:
             self.awaited[broker_id] = now_ms + self._timeout_ms
 
     def set_damaged(self, broker_id: int, partitions: Iterable[tuple[UUID, int]]) -> None:
-        """Remember the damaged preferred replicas that a broker's heartbeat has listed (ADR 79)."""
+        """Remember the damaged preferred replicas that a broker's heartbeat has listed.
+
+        See docs/design/replication.md#stepping-aside.
+        """
         self._sessions[broker_id].damaged = frozenset(partitions)
 
     def is_damaged(self, broker_id: int, topic_id: UUID, index: int) -> bool:

@@ -29,7 +29,8 @@ def group_type(record_type: int) -> type[ModernGroup[Any]]:
     """Return the class of the consumer, share or streams group to which a `__consumer_offsets`
     record type belongs.
 
-    The modules of share and streams groups are imported only on first use (ADR 16).
+    The modules of share and streams groups are imported only on first use
+    (docs/design/platforms.md#late-imports).
     """
     if record_type in _SHARE_RECORDS:
         from minikafka.server.coordinators.group.share.group import ShareGroup

@@ -21,7 +21,7 @@ minikafka also retains the last batch of each new segment, because it marks the 
 offset. A marker that is retained is never emptied (see `empty_markers`).
 
 A batch that exceeds `STORED_LIMITS` is retained unread. It may hold an older value of any key, so
-no tombstone after it expires (ADR 22).
+no tombstone after it expires (docs/design/log.md#oversized-batches).
 """
 
 import struct

@@ -43,10 +43,12 @@ _unpack_head = Struct("7B").unpack_from  # Every record has at least 7 bytes.
 
 
 class PackedOffsets:
-    """Maps about `capacity` keys to offsets, without a Python object for each key (ADR 65).
+    """Maps about `capacity` keys to offsets, without a Python object for each key.
 
     Each bucket is a byte string of (digest, offset) entries. As in Kafka, keys with the same digest
     are taken to be equal. A digest is as unlikely to match across two entries as it is to collide.
+
+    See docs/design/quorum.md#startup-and-failover-time.
     """
 
     def __init__(self, capacity: int) -> None:

@@ -1,4 +1,7 @@
-"""Remembers the batches of a log that expand too far for compaction to read them (ADR 22)."""
+"""Remembers the batches of a log that expand too far for compaction to read them.
+
+See docs/design/log.md#oversized-batches.
+"""
 
 import logging
 

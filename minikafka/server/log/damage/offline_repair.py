@@ -1,8 +1,10 @@
-"""Repairs the log of an offline partition by skipping its corrupt or missing data (ADR 40).
+"""Repairs the log of an offline partition by skipping its corrupt or missing data.
 
 Each damaged range is replaced by an empty batch that spans the same offsets, like the empty batches
 that compaction leaves. No offset changes or is reused, so consumers, followers, recovery and Apache
 Kafka can all read the repaired log without special handling.
+
+See docs/design/replication.md#offline-repair.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,9 @@
-"""Files that hold disk space for the day when another program fills the disk (ADR 77).
+"""Files that hold disk space for the day when another program fills the disk.
 
 There are several, because each also holds an inode, and because the other program may take
 whatever is released. Kafka ignores unknown files in a log directory, but not subdirectories.
+
+See docs/design/disks.md#ballast.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""Keeps the offsets that a log directory stores for each of its logs correct (ADR 73).
+"""Keeps the offsets that a log directory stores for each of its logs correct.
 
 recovery-point-offset-checkpoint    the offset up to which each log has been flushed
 log-start-offset-checkpoint         the start offset of each log that does not start at 0
@@ -13,7 +13,9 @@ The files identify a log only by its name. Three rules tie each entry to the rig
 
 All but the high watermarks have a checksum. Kafka and earlier releases drop it when they write a
 file. If the checksums show that neither has used the directory since, a log that contradicts these
-files is damaged (ADR 79).
+files is damaged (docs/design/replication.md#checkpoint-checksums).
+
+See docs/design/log.md#checkpoints.
 """
 
 import logging

@@ -1,4 +1,7 @@
-"""Measures the free space of a node's directories, and enforces their reserves (ADR 77)."""
+"""Measures the free space of a node's directories, and enforces their reserves.
+
+See docs/design/disks.md#the-disk-space-reserve.
+"""
 
 import asyncio
 import logging

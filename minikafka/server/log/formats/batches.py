@@ -189,8 +189,8 @@ def with_max_timestamp(header: BatchHeader) -> BatchHeader:
     timestamp.
 
     minikafka 0.1.0 stored such headers when the producer omitted the maximum. Leaders now fill it
-    in (ADR 4). The header is unchanged if its base timestamp is also missing or holds a delete
-    horizon.
+    in (docs/design/log.md#batch-validation). The header is unchanged if its base timestamp is also
+    missing or holds a delete horizon.
     """
     if header.max_timestamp > 0 or header.base_timestamp <= 0 or header.has_delete_horizon:
         return header

@@ -1,4 +1,7 @@
-"""Builds the batches that take the place of lost records (ADR 40)."""
+"""Builds the batches that take the place of lost records.
+
+See docs/design/replication.md#offline-repair.
+"""
 
 from minikafka.records.batch import (
     MAGIC,

@@ -9,7 +9,8 @@ that overlaps its fetch. It then drops that producer's records up to the marker 
 
 The format has no checksum, so minikafka keeps one in a `.txncrc` file, which Kafka ignores. It has
 the uint32 CRC-32C of the entries, and the int64 size of the `.log` file that they describe. A
-segment that has neither file has no aborted transactions (ADR 66).
+segment that has neither file has no aborted transactions
+(docs/design/log.md#verifying-stored-data).
 
 The `.txncrc` file is written with the other indexes, and after a rebuild. Appends and truncations
 update the checksum only in memory. An outdated file is harmless, because it causes a rebuild.

@@ -116,7 +116,10 @@ def _entry(
 
 
 def is_resumable(segment: Segment) -> bool:
-    """Return whether recovery may resume at a snapshot inside `segment` (ADR 64)."""
+    """Return whether recovery may resume at a snapshot inside `segment`.
+
+    See docs/design/log.md#snapshots.
+    """
     return segment.size >= MIN_SEGMENT_BYTES
 
 

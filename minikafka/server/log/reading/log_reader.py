@@ -1,8 +1,8 @@
 """Reads from a log: batches by offset, records by timestamp, and aborted transactions.
 
-Each read is written once, as a generator that pauses for cold data and during long checks (ADR 66).
-A read of cached, verified data does not pause. The methods that do not return `Steps` run such a
-generator to completion, so they may block.
+Each read is written once, as a generator that pauses for cold data and during long checks
+(docs/design/disks.md#cold-reads). A read of cached, verified data does not pause. The methods that
+do not return `Steps` run such a generator to completion, so they may block.
 """
 
 import weakref
@@ -175,10 +175,12 @@ class LogReader:
 
     def _skip_empty_batches(self, offset: int, max_offset: int) -> Steps[int]:
         """Return the offset that follows the empty batches at `offset`, because some consumers
-        cannot get past a response without records (ADR 40).
+        cannot get past a response without records.
 
         If no other batch precedes `max_offset`, return the last offset of the last empty batch, so
         that a consumer's position still reaches the end.
+
+        See docs/design/replication.md#offline-repair.
         """
         last_offset = offset
         while offset < max_offset:

@@ -139,7 +139,7 @@ def _search_batch(
     except CorruptRecordError:
         if not header.codec:
             raise
-        # The leader did not check this batch (ADR 4).
+        # The leader did not check this batch (docs/design/log.md#batch-validation).
         return RecordPosition(max(header.base_offset, start_offset), header.max_timestamp, epoch)
     return None
 

@@ -1,4 +1,4 @@
-"""Saves the data that recovery, repair or a truncation of committed records removes (ADR 40).
+"""Saves the data that recovery, repair or a truncation of committed records removes.
 
 The data is stored in the partition directory. The file name contains the offset of the data and the
 time of its removal in milliseconds:
@@ -7,6 +7,8 @@ time of its removal in milliseconds:
 
 Both minikafka and Apache Kafka ignore these files, and retention does not count them. The files of
 the last five removals are kept. `minikafka dump-log` can read them.
+
+See docs/design/replication.md#offline-repair.
 """
 
 from collections.abc import Callable

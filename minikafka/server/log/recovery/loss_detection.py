@@ -1,9 +1,11 @@
-"""Notices at startup that a log has lost flushed records, and keeps their offsets (ADR 79).
+"""Notices at startup that a log has lost flushed records, and keeps their offsets.
 
 A log that merely ended earlier would reuse those offsets, and as a leader it would make the other
 replicas truncate the records that they still have. So the lost range stays in the log as a damaged
 segment, and reads of it fail. Only data beyond the recovery point can be a torn tail.
 `only_copy` has the exceptions for a partition without other replicas.
+
+See docs/design/replication.md#damage-and-repair.
 """
 
 from math import inf

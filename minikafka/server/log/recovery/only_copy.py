@@ -1,10 +1,12 @@
-"""Lets a partition's only replica serve what it has after it has lost its start or end (ADR 79).
+"""Lets a partition's only replica serve what it has after it has lost its start or end.
 
 No other replica has those records, so an error would only keep consumers from the remaining ones.
 Corrupt bytes and a hole in the middle still count as damage.
 
 Each loss is noted before the files change, and a start that is interrupted finds the same loss
 again. Only the batches that fill a lost end need free space.
+
+See docs/design/replication.md#partitions-with-one-replica.
 """
 
 import logging

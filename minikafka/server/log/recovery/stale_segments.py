@@ -1,9 +1,11 @@
-"""Finds the segments that compaction has replaced, but that a restored backup still has (ADR 79).
+"""Finds the segments that compaction has replaced, but that a restored backup still has.
 
 A backup that is copied over an older one keeps such segments beside their replacement, which
 reaches past their base offsets. A segment also seems to do that if the base offset of its last
 batch is wrong, which the CRC does not show. So that one offset alone never makes a segment stale.
 If the later segment neither confirms nor contradicts the offset, only the operator can decide.
+
+See docs/design/replication.md#restored-backups.
 """
 
 import logging

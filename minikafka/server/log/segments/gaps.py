@@ -1,4 +1,4 @@
-"""Tells the offsets that compaction has removed from those that a log has lost (ADR 79).
+"""Tells the offsets that compaction has removed from those that a log has lost.
 
 Each segment ends at the offset where the next one begins, because compaction keeps a segment's last
 batch. The exceptions come from Kafka, from earlier releases, and from following a compacted leader.
@@ -7,6 +7,8 @@ Each of them has an empty file that is named after the first missing offset:
     00000000000000000123.gap
 
 Any other gap after a segment means that a file has been shortened, emptied or removed.
+
+See docs/design/replication.md#detecting-damage.
 """
 
 from collections.abc import Iterable, Sequence

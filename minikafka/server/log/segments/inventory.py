@@ -1,9 +1,11 @@
-"""Records which segments a log has, so that the next start notices a missing one (ADR 79).
+"""Records which segments a log has, so that the next start notices a missing one.
 
     .segments-1200-7    the first segment starts at offset 1200, and there are 7 segments
 
 The file is empty, and is renamed before the segments change. It is therefore as durable as their
 names, and needs no space and no flush. Without it, the start relies on the checkpoints.
+
+See docs/design/replication.md#detecting-damage.
 """
 
 import re

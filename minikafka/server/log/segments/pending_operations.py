@@ -1,4 +1,4 @@
-"""Keeps a log consistent when the disk refuses a part of a change (ADR 72).
+"""Keeps a log consistent when the disk refuses a part of a change.
 
 A change that involves several files has three phases:
 
@@ -8,6 +8,8 @@ A change that involves several files has three phases:
 
 An operation that fails stays in the queue. Readers already see the complete change, and the log
 accepts no other change and no flush until the queue is empty.
+
+See docs/design/log.md#atomic-changes.
 """
 
 from collections.abc import Callable

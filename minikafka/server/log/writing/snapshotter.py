@@ -1,7 +1,9 @@
-"""Snapshots a log in the middle of its active segment, so that recovery can resume there (ADR 64).
+"""Snapshots a log in the middle of its active segment, so that recovery can resume there.
 
 A snapshot leaves the same files as a clean shutdown: the active segment's indexes, a producer
 snapshot at the log end offset, and flushed data. `resumption` reads them after a crash.
+
+See docs/design/log.md#snapshots.
 """
 
 import weakref

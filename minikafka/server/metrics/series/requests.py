@@ -1,7 +1,8 @@
 """Latency metrics for Produce and Fetch, based on a sample of the requests.
 
 Timing a request costs a few microseconds. A dispatcher interceptor therefore times a short run of
-requests and then removes itself for a while, so all other requests have no overhead (ADR 45).
+requests and then removes itself for a while, so all other requests have no overhead
+(docs/design/tools.md#metrics).
 """
 
 from __future__ import annotations

@@ -123,7 +123,8 @@ class ReplicaFetcherManager:
         key = (partition.leader, number)
         found = self._fetchers.get(key)
         if found is None:
-            # Imported on first use, because a single node follows no partitions (ADR 16).
+            # Imported on first use, because a single node follows no partitions.
+            # See docs/design/platforms.md#late-imports.
             from minikafka.server.replication.follower.fetcher import ReplicaFetcher
 
             found = self._fetchers[key] = ReplicaFetcher(partition.leader, number, context)

@@ -85,9 +85,11 @@ class PartitionFetchState:
 
     def expect_batches_of(self, size_bytes: int) -> None:
         """Raise the partition's fetch size limit so that four batches of `size_bytes` fit into a
-        response, up to 4 MiB (ADR 25).
+        response, up to 4 MiB.
 
         If replication of the partition is throttled, the configured fetch size applies instead.
+
+        See docs/design/replication.md#fetch-sizes.
         """
         partition = self.partition
         leaders = partition.log.settings.leader_replication_throttled_replicas

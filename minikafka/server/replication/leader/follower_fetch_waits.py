@@ -1,10 +1,12 @@
-"""Shortens the wait of follower fetches while a follower has new partitions to add (ADR 11).
+"""Shortens the wait of follower fetches while a follower has new partitions to add.
 
 A follower has one fetch in flight per fetcher, and the leader holds that fetch until there is new
 data. The follower can add a new partition only in its next fetch. The leader therefore marks a
 follower as *expected* until the follower has fetched each of its partitions in the current leader
 epoch. The pending fetches of an expected follower are completed immediately, and its new fetches
 wait only briefly.
+
+See docs/design/replication.md#new-partitions.
 """
 
 from __future__ import annotations

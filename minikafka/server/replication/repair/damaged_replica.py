@@ -1,4 +1,7 @@
-"""Decides what a damaged replica does: wait, copy from its leader, or keep serving (ADR 79)."""
+"""Decides what a damaged replica does: wait, copy from its leader, or keep serving.
+
+See docs/design/replication.md#stepping-aside.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,9 @@
-"""Asks other brokers whether their replicas of the damaged partitions are damaged too (ADR 79).
+"""Asks other brokers whether their replicas of the damaged partitions are damaged too.
 
 The metadata shows damage only while a replica stays out of the ISR. DescribeLogDirs always shows
 it, so a replica can find out whether a repair is possible without giving up its role.
+
+See docs/design/replication.md#stepping-aside.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Takes damaged replicas out of service, and repairs them one at a time (ADR 79).
+"""Takes damaged replicas out of service, and repairs them one at a time.
 
 1. The broker assigns the damaged replica to the directory `DAMAGED`. The controller then removes it
    from the ISR and moves its leadership.
@@ -7,6 +7,8 @@
 
 Without an intact replica, the damaged one keeps its role and serves the records that it still has.
 Without room for a copy, it stays in the ISR as a follower if `min.insync.replicas` needs it.
+
+See docs/design/replication.md#damage-and-repair.
 """
 
 from __future__ import annotations
@@ -157,7 +159,8 @@ class ReplicaRepairs:
         damaged.metadata_changed()
         self._replicas.on_misplaced(damaged.partition.topic, damaged.partition.index)
         if self._context is not None and damaged.active_peers():
-            # Imported on first use, because a single node follows no partitions (ADR 16).
+            # Imported on first use, because a single node follows no partitions.
+            # See docs/design/platforms.md#late-imports.
             from minikafka.server.replication.repair.peer_reports import PeerReports
 
             self._peers = self._peers or PeerReports(self._context, self, self._peer_reported)
@@ -237,7 +240,8 @@ class ReplicaRepairs:
     async def _copy(
         self, damaged: DamagedReplica, directory: LogDirectory, context: FetcherContext
     ) -> None:
-        # Imported on first use, because a single node follows no partitions (ADR 16).
+        # Imported on first use, because a single node follows no partitions.
+        # See docs/design/platforms.md#late-imports.
         from minikafka.server.replication.repair.leader_copy import LeaderCopy
 
         partition, clock = damaged.partition, context.wall_clock

@@ -1,4 +1,7 @@
-"""Limits how much event loop time and disk bandwidth the log cleaner uses (ADR 22)."""
+"""Limits how much event loop time and disk bandwidth the log cleaner uses.
+
+See docs/design/log.md#pacing-the-cleaner.
+"""
 
 from __future__ import annotations
 

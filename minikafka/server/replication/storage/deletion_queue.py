@@ -1,7 +1,9 @@
-"""Spreads the deletion of many logs over several event loop iterations (ADR 41).
+"""Spreads the deletion of many logs over several event loop iterations.
 
 The broker has already stopped serving these replicas. Only closing and renaming their files is
 deferred.
+
+See docs/design/requests.md#time-slices.
 """
 
 from collections.abc import Callable

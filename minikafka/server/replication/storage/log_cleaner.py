@@ -2,7 +2,8 @@
 
 Every `log.cleaner.backoff.ms` on the `AgeClock`, the cleaner finds the logs that are due and
 compacts them one at a time (see `minikafka.server.log.compaction`). It shares the event loop with
-requests and runs for a fraction of a millisecond at a time (see `cleaner_pace` and ADR 22).
+requests and runs for a fraction of a millisecond at a time (see `cleaner_pace` and
+docs/design/log.md#pacing-the-cleaner).
 
 Examining all logs and writing their checkpoint each take time for every partition, so the cleaner
 does neither for each log that it compacts.
@@ -56,7 +57,8 @@ EARLY_ROLL_BYTES = 1 << 20
 """The size from which the cleaner seals the active segment of an internal topic to compact it.
 
 A new coordinator must read its whole log before it serves requests, so the cleaner does not wait
-for `segment.bytes` (ADR 65). On a disk that is low on space, this applies to all topics.
+for `segment.bytes` (docs/design/quorum.md#startup-and-failover-time). On a disk that is low on
+space, this applies to all topics.
 """
 
 
@@ -237,7 +239,8 @@ class LogCleaner:
 
     async def _clean(self, due: LogToClean, pace: CleanerPace) -> None:
         """Run one compaction pass over a log."""
-        # Imported on first use, because no log is compacted during startup (ADR 16).
+        # Imported on first use, because no log is compacted during startup.
+        # See docs/design/platforms.md#late-imports.
         from minikafka.server.log.compaction.compaction_pass import compact
         from minikafka.server.log.compaction.offset_map import OffsetMap
         from minikafka.server.log.compaction.oversized_batches import OversizedBatches

@@ -36,7 +36,9 @@ SEGMENTS_PER_STEP = 50
 
 MAX_BACKLOG_BATCHES = 100_000
 """If recovery would replay more batches than this in one log directory, the directory's logs are
-snapshotted without waiting for `log.flush.offset.checkpoint.interval.ms` (ADR 64).
+snapshotted without waiting for `log.flush.offset.checkpoint.interval.ms`.
+
+See docs/design/log.md#snapshots.
 """
 
 

@@ -64,8 +64,8 @@ class Audit(Protocol):
 class StandardAuthorizer:
     """Authorizes operations against the current ACLs in `image`.
 
-    Results are cached until an ACL changes (ADR 32). `is_loaded` returns whether the image has
-    caught up with the metadata log.
+    Results are cached until an ACL changes (docs/design/security.md#caching-of-decisions).
+    `is_loaded` returns whether the image has caught up with the metadata log.
     """
 
     __slots__ = (

@@ -1,7 +1,9 @@
-"""Finds the TLS options of Kafka and the JVM that minikafka cannot honor (ADR 48).
+"""Finds the TLS options of Kafka and the JVM that minikafka cannot honor.
 
 Such an option is an error if a listener or connection depends on it, because ignoring it could let
 in clients that Kafka refuses. Otherwise, `security.unused` only warns about it.
+
+See docs/design/security.md#unsupported-options.
 """
 
 from __future__ import annotations

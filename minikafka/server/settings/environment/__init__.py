@@ -1,7 +1,9 @@
-"""Translates the environment variables of Kafka's container images into plain settings (ADR 57).
+"""Translates the environment variables of Kafka's container images into plain settings.
 
 `translation.translate` is the entry point. A node imports it only if `has_variables` is true, so
 that a node without such variables starts as fast as possible.
+
+See docs/design/platforms.md#container-images.
 """
 
 from collections.abc import Iterable

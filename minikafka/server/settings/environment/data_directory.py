@@ -1,4 +1,4 @@
-"""Chooses the data directory of a node in a container (ADR 57).
+"""Chooses the data directory of a node in a container (docs/design/platforms.md#data-directory).
 
 Kafka's images keep their data in different directories, and compose files mix the variables of
 several images. The variables therefore say less about the right directory than the mounts do.

@@ -16,7 +16,10 @@ from long_runs.wide_requests.products.stage import MAX_TURN_S, Stage
 from long_runs.wide_requests.run import running
 
 _ONE_STEP_S = 0.5
-"""The bound for work that is never split, such as a controller's decision (ADR 41)."""
+"""The bound for work that is never split, such as a controller's decision.
+
+See docs/design/requests.md#time-slices.
+"""
 _SETTINGS = {
     "offsets.topic.num.partitions": "1",
     "offsets.retention.check.interval.ms": str(coordinators.EXPIRY_INTERVAL_S * 1000),

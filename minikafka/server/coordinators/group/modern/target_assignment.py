@@ -1,7 +1,9 @@
-"""Computes and records the target assignment of a consumer, share or streams group (ADR 37).
+"""Computes and records the target assignment of a consumer, share or streams group.
 
 A heartbeat starts the work on a snapshot of the group, and finishes it if the group is small.
 Otherwise a timer continues it in short steps, while the members follow the previous assignment.
+
+See docs/design/coordinators.md#large-assignments.
 """
 
 from __future__ import annotations
