@@ -9,6 +9,7 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+from harness.project_files import text_files
 from harness.tour_links import DEFINITION, TOUR, refreshed
 from operating.test_earlier_releases import RELEASES
 
@@ -20,6 +21,7 @@ FOLDERS = ("bench", "clients", "docs", "minikafka", "tests")
 SOURCE_PATH = re.compile(r"`((?:\w+/)+\w+\.py)`")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 PAGE_IN_CODE = re.compile(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?")
+DECISION_RECORD = re.compile(r"(?i)\bADRs?\b")
 
 
 def files(pattern: str) -> list[Path]:
@@ -56,6 +58,16 @@ def exists(target: Path, anchor: str) -> bool:
     return target.exists() and (not anchor or anchor in anchors(target))
 
 
+def bad_citations(text: str) -> Iterator[str]:
+    """Yield a message for each page or section that `text` does not cite properly."""
+    for citation in PAGE_IN_CODE.findall(text):
+        page, _, anchor = citation.partition("#")
+        if not exists(ROOT / page, anchor):
+            yield f"{citation} does not exist"
+        elif page.startswith("docs/design/") and not anchor:
+            yield f"{citation} names no section"
+
+
 def test_links_between_pages_are_not_broken() -> None:
     broken = [
         f"{page.relative_to(ROOT)}: {target.name}#{anchor}"
@@ -76,14 +88,33 @@ def test_every_table_has_a_delimiter_row() -> None:
     assert not broken, "\n".join(broken)
 
 
-def test_pages_named_in_the_code_exist() -> None:
+def test_pages_and_sections_named_in_the_code_exist() -> None:
     broken = [
-        f"{source.relative_to(ROOT)}: {link}"
-        for source in (*files("*.py"), *files("*.js"), *files("*.yml"))
-        for link in PAGE_IN_CODE.findall(source.read_text(encoding="utf-8"))
-        if not exists(ROOT / link.partition("#")[0], link.partition("#")[2])
+        f"{name}: {fault}"
+        for name, text in text_files()
+        if not name.endswith(".md")
+        for fault in bad_citations(text)
     ]
     assert not broken, "\n".join(broken)
+
+
+@pytest.mark.parametrize(
+    ("citation", "faults"),
+    [
+        ("log.md#recovery", 0),
+        ("log.md#recover", 1),
+        ("logs.md#recovery", 1),
+        ("log.md", 1),
+        ("log.md#\nrecovery", 1),
+    ],
+)
+def test_a_bad_citation_is_noticed(citation: str, faults: int) -> None:
+    assert len(list(bad_citations(f"See docs/design/{citation}."))) == faults
+
+
+def test_nothing_cites_a_numbered_decision_record() -> None:
+    citing = [name for name, text in text_files() if DECISION_RECORD.search(text)]
+    assert not citing, "cite a section of a page in docs/design instead"
 
 
 def test_source_files_named_in_the_docs_exist() -> None:

@@ -1,16 +1,15 @@
 """The shape of the code is checked like any other property; a rule that cannot fail is no rule."""
 
-import os
 from fnmatch import fnmatch
 from pathlib import Path
 
 import pytest
 from harness import tidy_rules as rules
 from harness.areas import AREAS, patterns_matching
+from harness.project_files import text_files
 from harness.tidy_rules import Module, Offence, Project, Rule
 
 ROOT = Path(__file__).parents[1]
-NOT_OURS = {".git", ".venv", "data", "dist", "build", "results", "__pycache__"}
 
 EVERYWHERE: tuple[Rule, ...] = (rules.sizes, rules.names)
 PRODUCT: tuple[Rule, ...] = (
@@ -232,23 +231,6 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
 )
 
 
-def source_files() -> list[str]:
-    return [name for name in text_files() if name.endswith(".py")]
-
-
-def text_files() -> list[str]:
-    found: list[str] = []
-    for folder, folders, files in os.walk(ROOT):
-        folders[:] = sorted(
-            name
-            for name in folders
-            if name not in NOT_OURS and (name == ".ci" or not name.startswith("."))
-        )
-        place = Path(folder).relative_to(ROOT)
-        found += [(place / name).as_posix() for name in sorted(set(files) - NOT_OURS)]
-    return found
-
-
 def rules_for(path: str) -> tuple[Rule, ...]:
     return next(applied for pattern, applied in RULES if fnmatch(path, pattern))
 
@@ -276,7 +258,7 @@ def offences(module: Module) -> list[str]:
 @pytest.fixture(scope="module")
 def found() -> dict[str, list[tuple[Rule, Offence]]]:
     """What the rules find in every file, each parsed once."""
-    sources = {path: (ROOT / path).read_text(encoding="utf-8") for path in source_files()}
+    sources = {path: text for path, text in text_files() if path.endswith(".py")}
     project = Project(sources)
     return {path: found_in(project.module(path)) for path in sources}
 
@@ -288,12 +270,11 @@ def test_the_code_keeps_its_rules(found: dict[str, list[tuple[Rule, Offence]]]) 
 
 
 def test_nothing_names_a_private_place() -> None:
-    found = []
-    for name in text_files():
-        content = (ROOT / name).read_bytes()
-        if b"\0" not in content:
-            text = content.decode(errors="replace")
-            found += [f"{name}:{line}: {what}" for line, what in rules.private_names(text)]
+    found = [
+        f"{name}:{line}: {what}"
+        for name, text in text_files()
+        for line, what in rules.private_names(text)
+    ]
     assert found == []
 
 
