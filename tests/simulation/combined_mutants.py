@@ -45,6 +45,7 @@ from minikafka.sim.combined.readers import BOUNDED
 from minikafka.sim.combined.workload import run_combined
 from minikafka.sim.combined.world import NO_FALSE_ALARM
 from minikafka_client.consumer.committer import OffsetCommitter
+from minikafka_client.consumer.fetcher import Fetcher
 from minikafka_client.consumer.leases import Leases
 from minikafka_client.consumer.partition_state import Bound, PartitionState
 from minikafka_client.consumer.subscription_state import SubscriptionState
@@ -80,6 +81,13 @@ def include_the_bound(patch: pytest.MonkeyPatch) -> None:
         set_bound(self, where, bound._replace(offset=bound.offset + 1))
 
     patch.setattr(SubscriptionState, "set_bound", set_next)
+
+
+def ignore_the_time(patch: pytest.MonkeyPatch) -> None:
+    async def find_nothing(*_: Any) -> dict[Any, int]:
+        return {}
+
+    patch.setattr(Fetcher, "_late_offsets", find_nothing)
 
 
 def end_with_buffered_records(patch: pytest.MonkeyPatch) -> None:
@@ -320,6 +328,7 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "list not given back": mutant(finish_instead_of_giving_back, "sink", "did not get"),
     "bound is inclusive": mutant(include_the_bound, "backfill", BOUNDED),
+    "late records are read": mutant(ignore_the_time, "backfill", BOUNDED),
     "read ends when fetched": mutant(end_with_buffered_records, "backfill", NONE_SKIPPED),
     "offsets outlive their topic": mutant(
         ignore_topic_id_of_offsets,

@@ -158,20 +158,9 @@ async def test_a_time_ends_the_read_of_a_less_compacted_follower(world, read, ti
         assert await read(consumer) == ALL[2:6]
 
 
-@simulated("1+3", racks=True)
-async def test_a_start_after_a_compacted_late_record_reads_up_to_the_next_one(world):
-    until = await compact_on_one_replica(world, 1)
-    for start, expected in ((2, []), (3, ALL[3:5]), (6, [])):
-        options = {"until": until, "client_rack": rack_of(2)}
-        async with Consumer(world.bootstrap, **options) as consumer:
-            consumer.assign({A: start})
-            assert await by_records(consumer) == expected
-            assert await consumer.position(A) == start + len(expected)
-
-
-@pytest.mark.parametrize("compacting_id", [1, 2], ids=["less compacted", "more compacted"])
+@pytest.mark.parametrize(("compacting_id", "offsets", "end"), [(1, [0, 1], 2), (2, [0, 1, 4], 5)])
 @simulated("1+3")
-async def test_a_time_ends_the_read_of_a_new_leader(world, compacting_id):
+async def test_a_time_ends_the_read_of_a_new_leader(world, compacting_id, offsets, end):
     until = await compact_on_one_replica(world, compacting_id)
     async with Consumer(world.bootstrap, until=until, group="g") as consumer:
         consumer.assign({A: 0})
@@ -181,9 +170,9 @@ async def test_a_time_ends_the_read_of_a_new_leader(world, compacting_id):
             await admin.alter_partition_reassignments({A: [2]})
         await asyncio.sleep(5)
         consumer.resume()
-        assert await by_records(consumer) == ALL[:2]
+        assert [record.offset async for record in consumer] == offsets
         await consumer.commit()
-        assert await consumer.committed([A]) == {A: 2}
+        assert await consumer.committed([A]) == {A: end}
 
 
 @simulated("1+3")
@@ -216,6 +205,39 @@ async def test_markers_and_open_transactions_do_not_delay_the_end(world, level, 
             await producer.flush()
             async with asyncio.timeout(5), reader(world, isolation_level=level) as consumer:
                 assert len(await by_lists(consumer)) == count
+
+
+@pytest.mark.parametrize(
+    ("level", "offsets", "end"), [("read_committed", [0, 4], 6), ("read_uncommitted", [0], 2)]
+)
+@simulated(1)
+async def test_only_a_visible_record_ends_a_read_at_a_time(world, level, offsets, end):
+    """Markers have the broker's time, which is later than that of all these records."""
+    await world.create([1])
+    async with Producer(world.bootstrap, transactional_id="x") as producer:
+        for second, commits in ((1, True), (9, False), (2, True), (5, True)):
+            await producer.begin_transaction()
+            await producer.send("t", b"", timestamp_ms=1000 * second)
+            await (producer.commit_transaction() if commits else producer.abort_transaction())
+    await asyncio.sleep(1)
+    until = datetime.fromtimestamp(5, UTC)
+    async with reader(world, until=until, isolation_level=level) as consumer:
+        assert [record.offset async for record in consumer] == offsets
+        assert await consumer.position(A) == end
+
+
+@simulated(1)
+async def test_a_late_record_before_the_position_does_not_end_the_read(world):
+    await world.create([1])
+    async with Producer(world.bootstrap) as producer:
+        for second in (1, 9, 2, 3, 5, 4):
+            producer.post("t", b"", timestamp_ms=1000 * second)
+    async with reader(world, until=datetime.fromtimestamp(5, UTC)) as consumer:
+        assert await by_records(consumer) == ALL[:1]
+        for start, end in ((2, 4), (0, 1), (5, 6), (4, 4)):
+            consumer.seek(A, start)
+            assert await by_records(consumer) == ALL[start:end]
+            assert await consumer.position(A) == end
 
 
 @simulated("1+3")

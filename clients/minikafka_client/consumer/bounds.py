@@ -2,6 +2,10 @@
 
 A partition's *bound* is the first offset that is not read. No record at or beyond it enters the
 fetch buffer, so no way to read or to commit needs to know about bounds.
+
+For a time, the bound is the end of the log at that time or later, and the fetcher stops earlier if
+it meets a record from that time on. A lookup by time would not do. It can find a transaction
+marker, or miss a record that only the replica which answers has removed by compaction.
 """
 
 from __future__ import annotations
@@ -11,10 +15,8 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.messages.fetch import PartitionData
 from minikafka.runtime.clock import WallClock
 from minikafka_client.cluster import Cluster
-from minikafka_client.consumer.completed_fetch import first_offset_at
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.partition_state import Bound, PartitionState
 from minikafka_client.consumer.settings import Until
@@ -31,7 +33,7 @@ _NOTHING: Final = Bound(0)
 
 
 class BoundResolver:
-    """Finds the bound of each partition, and keeps it through seeks and rebalances."""
+    """Looks up the bound of each partition once, and keeps it through seeks and rebalances."""
 
     def __init__(
         self,
@@ -64,37 +66,13 @@ class BoundResolver:
         """Set the bounds that can be found by `deadline`. The others remain unknown."""
         if not (wanted := self._wanted()):
             return
-        # The order of these steps ensures that no record between two of them is missed.
+        # The clock is read first, so that no record written before the time is missed.
         is_past = self._time_ms is None or self._time_ms <= WallClock().now_ms()
-        ends = await self._offsets_at(LATEST, wanted, deadline)
-        if self._time_ms is None:
-            firsts = ends
-        else:
-            firsts = await self._offsets_at(self._time_ms, ends, deadline)
-        for topic_partition, first in firsts.items():
-            bound = Bound(first) if first >= 0 else Bound(ends[topic_partition], is_past)
-            self._update(topic_partition, bound)
-
-    async def look_in(
-        self, topic_partition: TopicPartition, offset: int, data: PartitionData
-    ) -> None:
-        """Lower a time bound to the first record from that time on in a fetch from `offset`.
-
-        Replicas are compacted independently. A follower or a new leader can therefore still have
-        such a record below the offset that the lookup has found.
-        """
-        if self._time_ms is not None and isinstance(data.records, memoryview):
-            settings = self._topics.settings.fetch
-            first = await first_offset_at(
-                self._time_ms, topic_partition, offset, data.records, settings
-            )
-            if first is not None:
-                self._update(topic_partition, Bound(first))
-
-    def _update(self, topic_partition: TopicPartition, bound: Bound) -> None:
-        if (earlier := self._subscriptions.bound(topic_partition)).is_final:
-            bound = Bound(min(bound.offset, earlier.offset))
-        self._subscriptions.set_bound(topic_partition, bound)
+        for topic_partition, end in (await self._end_offsets(wanted, deadline)).items():
+            bound = Bound(end, is_past)
+            if (earlier := self._subscriptions.bound(topic_partition)).is_final:
+                bound = Bound(min(end, earlier.offset))
+            self._subscriptions.set_bound(topic_partition, bound)
 
     def _wanted(self) -> list[TopicPartition]:
         # A group member also needs the bounds of partitions that it may be assigned later.
@@ -113,13 +91,11 @@ class BoundResolver:
             return False
         return 0 <= state.end_offset <= state.fetch_offset < state.bound.offset
 
-    async def _offsets_at(
-        self, time_ms: int, partitions: Collection[TopicPartition], deadline: float
+    async def _end_offsets(
+        self, partitions: Collection[TopicPartition], deadline: float
     ) -> Mapping[TopicPartition, int]:
-        asked, level = (
-            dict.fromkeys(partitions, time_ms),
-            self._topics.settings.fetch.isolation_level,
-        )
+        asked = dict.fromkeys(partitions, LATEST)
+        level = self._topics.settings.fetch.isolation_level
         offsets = {}
         for each, found in (await try_list_offsets(self._cluster, asked, deadline, level)).items():
             if isinstance(found, FoundOffset):

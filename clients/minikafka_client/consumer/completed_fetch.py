@@ -1,7 +1,7 @@
 """Adds fetched record batches to a partition's buffer.
 
 Transaction markers, aborted records and records before the consumer's position are skipped, and so
-are records from the partition's bound on.
+are records from the partition's bound on, or from the first one that is too late.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import BatchLimits
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.aborted_transactions import AbortedTransactions
-from minikafka_client.consumer.partition_state import PartitionState
-from minikafka_client.consumer.settings import FetchSettings
+from minikafka_client.consumer.partition_state import NEVER, PartitionState
+from minikafka_client.consumer.settings import READ_COMMITTED, FetchSettings
 from minikafka_client.errors import ClientError, CorruptData
 from minikafka_client.fetched import FetchedBatch, TopicPartition, decode_if_small, decode_in_thread
 
@@ -44,7 +44,7 @@ def buffer_records(
     aborted = None
     if read_committed and data.aborted_transactions:
         aborted = AbortedTransactions(data.aborted_transactions)
-    count, bound, state.shares_response = 0, state.bound.offset, True
+    count, bound, state.shares_response = 0, min(state.bound.offset, state.late_offset), True
     try:
         for at, header in walk(view):
             if state.fetch_offset >= bound:
@@ -76,38 +76,38 @@ def buffer_records(
     return count
 
 
-async def first_offset_at(
-    time_ms: int,
+async def find_late_offset(
+    until_ms: int,
     topic_partition: TopicPartition,
     offset: int,
-    view: memoryview,
+    data: PartitionData,
     settings: FetchSettings,
-) -> int | None:
-    """Return the offset of the first record from `offset` on with a timestamp of `time_ms` or more.
+) -> int:
+    """Return the offset of the first visible record whose timestamp is at least `until_ms`.
 
-    As in ListOffsets, markers and aborted records count. Unreadable batches are skipped, because
-    their errors are raised when the application reaches them.
+    The search begins at `offset`, and returns NEVER if it finds nothing. It ignores unreadable
+    batches, because their errors are raised when the application reaches them.
     """
+    view, limits = data.records, settings.batch_limits
+    if not isinstance(view, memoryview):
+        return NEVER
+    is_read_committed = settings.isolation_level == READ_COMMITTED
+    aborted = AbortedTransactions((data.aborted_transactions or ()) if is_read_committed else ())
     with suppress(CorruptRecordError):
         for at, header in walk(view):
-            # Some producers omit the maximum timestamp, and minikafka 0.1.0 did not fill it in.
-            if 0 < header.max_timestamp < time_ms:
-                continue
             raw = view[at : at + header.size_bytes]
+            # Some producers omit the maximum timestamp, and minikafka 0.1.0 did not fill it in.
+            is_early = 0 < header.max_timestamp < until_ms
+            if aborted.covers(header, raw) or header.is_control or is_early:
+                continue
             if settings.check_crcs and not has_valid_crc(raw):
                 break
             batch: FetchedBatch = FetchedBatch(
-                topic_partition,
-                raw,
-                header,
-                offset,
-                header.next_offset,
-                None,
-                settings.batch_limits,
+                topic_partition, raw, header, offset, header.next_offset, None, limits
             )
             await yield_to_loop()  # A response can have such a batch for each of many partitions.
             with suppress(ClientError):
                 for record in (decode_if_small(batch) or await decode_in_thread(batch)).records:
-                    if record.timestamp_ms >= time_ms:
+                    if record.timestamp_ms >= until_ms:
                         return record.offset
-    return None
+    return NEVER

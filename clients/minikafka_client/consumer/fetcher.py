@@ -27,11 +27,10 @@ from minikafka.protocol.messages.fetch import (
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
-from minikafka_client.consumer.bounds import BoundResolver
-from minikafka_client.consumer.completed_fetch import buffer_records
+from minikafka_client.consumer.completed_fetch import buffer_records, find_late_offset
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.nearest import NO_NODE, NearestReplicas
-from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
+from minikafka_client.consumer.partition_state import NEVER, UNKNOWN, PartitionState
 from minikafka_client.consumer.paused import PausedPartitions
 from minikafka_client.consumer.settings import READ_COMMITTED, FetchSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState
@@ -81,13 +80,13 @@ class Fetcher:
         subscriptions: SubscriptionState,
         settings: FetchSettings,
         errors: ErrorQueue,
-        bounds: BoundResolver | None,
+        until_ms: int | None,
     ) -> None:
-        self._bounds = bounds
         self._cluster = cluster
         self._subscriptions = subscriptions
         self._settings = settings
         self._errors = errors
+        self._until_ms = until_ms
         self._now = asyncio.get_running_loop().time
         self._nearest = NearestReplicas(cluster.config.metadata_max_age_ms / 1000, self._now)
         self._paused = PausedPartitions(settings)
@@ -254,10 +253,8 @@ class Fetcher:
             if response.error_code:
                 raise BrokerError(response.error_code, f"Fetch from broker {node_id}")
             took_s, answers = self._now() - sent_at, list(_answers(asked, response, names))
-            if self._bounds is not None:
-                # The fetch still counts as in flight, so it is not sent again while this waits.
-                for each, data in answers:
-                    await self._bounds.look_in(each.state.topic_partition, each.offset, data)
+            # The fetch still counts as in flight, so it is not sent again while this waits.
+            late_offsets = await self._late_offsets(answers)
         except ClientError as error:
             if not error.retriable:
                 self._errors.report(f"fetch from broker {node_id}", error)
@@ -271,8 +268,22 @@ class Fetcher:
         bytes_before = self._bytes.value
         for each, data in answers:
             if each.is_current:
+                each.state.late_offset = late_offsets.get(each.state, NEVER)
                 self._receive(each, data)
         self._adapt_to_link(node_id, self._bytes.value - bytes_before, took_s)
+
+    async def _late_offsets(
+        self, answers: list[tuple[_RequestedPartition, PartitionData]]
+    ) -> dict[PartitionState, int]:
+        """Return where each partition's fetched records reach the time at which the read ends."""
+        if self._until_ms is None:
+            return {}
+        return {
+            each.state: await find_late_offset(
+                self._until_ms, each.state.topic_partition, each.offset, data, self._settings
+            )
+            for each, data in answers
+        }
 
     def _adapt_to_link(self, node_id: int, size_bytes: int, took_s: float) -> None:
         """Limit a broker's responses to what its link carries in a few seconds.

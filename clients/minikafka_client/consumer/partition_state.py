@@ -41,7 +41,9 @@ class Bound(NamedTuple):
     is_final: bool = True
 
 
-UNBOUNDED: Final = Bound(sys.maxsize, is_final=False)
+NEVER: Final = sys.maxsize
+"""An offset that no log reaches."""
+UNBOUNDED: Final = Bound(NEVER, is_final=False)
 
 
 @dataclass(slots=True, eq=False)
@@ -70,6 +72,10 @@ class PartitionState:
 
     fetch_offset: int = UNKNOWN
     bound: Bound = UNBOUNDED
+    late_offset: int = NEVER
+    """The offset of the first record in the latest Fetch response that is too late for a read that
+    ends at a time. Unlike `bound`, it depends on the position, so a seek discards it.
+    """
     epochs: list[tuple[int, int]] = field(default_factory=list)
     """The first known offset of each leader epoch up to the fetch offset, and that epoch."""
     validated_epoch: int = UNKNOWN
@@ -162,12 +168,15 @@ class PartitionState:
         A position beyond the bound is fetched once too, because it may be out of range.
         """
         offset, bound = self.fetch_offset, self.bound.offset
+        if offset >= self.late_offset:
+            return False
         return 0 <= offset < bound or (bound > 0 and offset > max(bound, self.high_watermark))
 
     @property
     def is_fully_fetched(self) -> bool:
         """Whether a bounded read will fetch nothing more from this partition."""
-        return self.bound.is_final and self.fetch_offset >= 0 and not self.needs_fetch
+        is_final = self.bound.is_final or self.fetch_offset >= self.late_offset
+        return is_final and self.fetch_offset >= 0 and not self.needs_fetch
 
     @property
     def is_exhausted(self) -> bool:
@@ -206,7 +215,7 @@ class PartitionState:
         self.version += 1
         self.awaits_committed = False
         self.current = self.start_time_ms = None
-        self.commit_floor = UNKNOWN
+        self.commit_floor, self.late_offset = UNKNOWN, NEVER
         self.refetch_from(offset)
         self.begin_at(offset)
 

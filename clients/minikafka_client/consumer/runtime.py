@@ -123,7 +123,8 @@ class ConsumerRuntime:
     def _spawn_tasks(self) -> None:
         cluster, settings, scope = self.cluster, self._settings, self._scope
         subscriptions, errors, committer = self.subscriptions, self.errors, self._committer
-        fetcher = Fetcher(cluster, subscriptions, settings.fetch, errors, self._bounds)
+        until_ms = None if settings.until is None else settings.until.time_ms
+        fetcher = Fetcher(cluster, subscriptions, settings.fetch, errors, until_ms)
         self._spawn(fetcher.run(scope), "fetcher")
         self._spawn(self.positions.run(errors), "offset lookup")
         self._spawn(self._follow_metadata(), "topic tracking")

@@ -132,7 +132,7 @@ def read_bounds(given: object) -> Until | None:
         case "end":
             return Until()
         case datetime():
-            # A negative time would have a special meaning in ListOffsets.
+            # A record without a timestamp has the value -1, which must not end the read.
             return Until(time_ms=max(0, ceil(round(1000 * given.timestamp(), 3))))
         case Mapping():
             for key, offset in given.items():

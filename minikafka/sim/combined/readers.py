@@ -200,13 +200,17 @@ async def backfill(world: World, name: str, random: Random) -> None:
         if not log.entries:
             continue
         target = pick(random, list(log.entries.values()))
-        until: Any
+        # With several brokers, a deposed leader may still report an older end.
+        at_least = log.stable_end if len(world.brokers) == 1 else 0
+        until: Any = "end"
         if kind == "offset":
             until, at_least = {where: target.offset}, target.offset
         elif kind == "time":
-            until, at_least = datetime.fromtimestamp(target.record.timestamp / 1000, UTC), 0
-        else:  # With several brokers, a deposed leader may still report an older end.
-            until, at_least = "end", log.stable_end if len(world.brokers) == 1 else 0
+            time_ms = target.record.timestamp
+            late = (
+                each.offset for each in log.entries.values() if each.record.timestamp >= time_ms
+            )
+            until, at_least = datetime.fromtimestamp(time_ms / 1000, UTC), min(at_least, *late)
         options, positions = consumer_options(world, random, until=until), {log: 0}
         async with Consumer(world.cluster.bootstrap, **options) as consumer:
             consumer.assign([where])

@@ -12,9 +12,9 @@ from minikafka.records.builder import build_batch
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client import Consumer
-from minikafka_client.consumer.completed_fetch import buffer_records, first_offset_at
+from minikafka_client.consumer.completed_fetch import buffer_records, find_late_offset
 from minikafka_client.consumer.decoder import Decoder
-from minikafka_client.consumer.partition_state import Bound, PartitionState
+from minikafka_client.consumer.partition_state import NEVER, Bound, PartitionState
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import CorruptData
 from minikafka_client.fetched import TopicPartition
@@ -164,12 +164,12 @@ def with_bytes(batch: bytes, at: int, replacement: bytes, *, valid_crc: bool = T
 MAX_TIMESTAMP_AT = 35
 TIME_SEARCHES = {
     "out of order": (stamped(0, 1, 4) + stamped(2, 3, 5, 2, 9), 0, 3),
-    "before the position": (stamped(0, 9, 1) + stamped(2, 3), 1, None),
+    "before the position": (stamped(0, 9, 1) + stamped(2, 3), 1, NEVER),
     "no maximum": (with_bytes(stamped(0, 1, 5), MAX_TIMESTAMP_AT, b"\xff" * 8), 0, 1),
-    "overstated maximum": (with_bytes(stamped(0, 1), MAX_TIMESTAMP_AT, b"\1"), 0, None),
-    "wrong CRC": (with_bytes(stamped(0, 9), MAX_TIMESTAMP_AT, b"\1", valid_crc=False), 0, None),
+    "overstated maximum": (with_bytes(stamped(0, 1), MAX_TIMESTAMP_AT, b"\1"), 0, NEVER),
+    "wrong CRC": (with_bytes(stamped(0, 9), MAX_TIMESTAMP_AT, b"\1", valid_crc=False), 0, NEVER),
     "malformed": (with_bytes(stamped(0, 9), HEADER_BYTES, b"\x7e") + stamped(1, 9), 0, 1),
-    "not a batch": (bytes(100), 0, None),
+    "not a batch": (bytes(100), 0, NEVER),
     "too large for the event loop": (
         build_batch([(1, None, bytes(9 << 20), ()), (5, None, b"", ())]),
         0,
@@ -182,4 +182,5 @@ TIME_SEARCHES = {
 def test_the_first_fetched_record_from_a_time_on_is_found(case) -> None:
     log, offset, expected = TIME_SEARCHES[case]
     settings = Consumer("localhost:9092")._settings.fetch
-    assert asyncio.run(first_offset_at(5, PARTITION, offset, memoryview(log), settings)) == expected
+    answer = PartitionData(records=memoryview(log))
+    assert asyncio.run(find_late_offset(5, PARTITION, offset, answer, settings)) == expected
