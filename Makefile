@@ -33,7 +33,7 @@ unexport PYTHONDONTWRITEBYTECODE
 unexport PYTEST_ADDOPTS PYTHONOPTIMIZE PYTHONPATH PYTHONWARNINGS
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format constraints search sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills network-outages exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format docs constraints search sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills network-outages exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -70,13 +70,18 @@ format: $(VENV)/.check  ## format the code and apply safe lint fixes
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks --write
 	PYTHONPATH=tests $(BIN)/python -m harness.tour_links
 
+# Every build starts from nothing, because Sphinx does not check unchanged pages again.
+docs: $(VENV)/.docs  ## build the manual as a site, build/site/index.html; a broken link is a failure
+	rm -rf build/site build/doctrees
+	$(BIN)/sphinx-build --quiet --fail-on-warning --conf-dir docs/site --doctree-dir build/doctrees . build/site
+
 # The overrides keep the upper bounds for old versions of PyPy from applying to CPython.
 constraints: $(VENV)/.made  ## record the newest versions of the tools and the test dependencies
 	$(INSTALL) uv
 	printf '%s\n' cramjam cryptography > $(VENV)/overrides.txt
 	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --no-annotate \
 		--custom-compile-command 'make constraints' --overrides $(VENV)/overrides.txt pyproject.toml \
-		--all-extras --group dev --group browser --group coverage --no-emit-package pip -o $(CONSTRAINTS)
+		--all-extras --group dev --group browser --group coverage --group docs --no-emit-package pip -o $(CONSTRAINTS)
 
 clean:  ## remove everything that was built, but keep ./data
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
@@ -99,7 +104,7 @@ interop: foreign  ## test with third-party clients and Apache Kafka's tools; a m
 		--timeout=600 tests/interop $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/sdk/test_sdk_*.py
 
-browser: $(VENV)/.browser  ## test every page of the console and four scenes in Chromium
+browser: $(VENV)/.browser build/site/index.html  ## test every page of the console, four scenes and the site in Chromium
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.chromium
 	$(PYTEST) --timeout=600 tests/browser $(PYTEST_ARGS)
 
@@ -206,6 +211,9 @@ answers: $(VENV)/.bench  ## regenerate docs/answers; needs a quiet machine and 6
 	$(BIN)/minikafka bench run $(or $(ANSWERS),all) --full --results docs/answers/runs
 	$(BIN)/minikafka bench report --results docs/answers/runs --markdown docs/answers --strict
 
+build/site/index.html:
+	$(MAKE) docs
+
 $(VENV)/.made:
 	@test -n "$(PYTHON)" || { echo "minikafka needs Python 3.11 or newer"; exit 1; }
 	$(PYTHON) -m venv $(VENV)
@@ -228,6 +236,12 @@ $(VENV)/.bench: $(REQUIREMENTS) | $(VENV)/.made
 $(VENV)/.check: $(VENV)/.test
 	$(INSTALL) 'pip>=25.1'
 	$(INSTALL) --group dev
+	@touch $@
+
+# The API reference imports the optional modules and the pytest plugin.
+$(VENV)/.docs: $(VENV)/.test
+	$(INSTALL) 'pip>=25.1'
+	$(INSTALL) --group docs
 	@touch $@
 
 $(VENV)/.browser: $(VENV)/.test

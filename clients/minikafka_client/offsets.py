@@ -20,8 +20,11 @@ from minikafka_client.errors import BrokerError, ClientError
 from minikafka_client.fetched import TopicPartition, describe
 
 LATEST: Final = -1
+"""In place of a timestamp, selects the end offset of a partition."""
 EARLIEST: Final = -2
+"""In place of a timestamp, selects the first offset of a partition."""
 MAX_TIMESTAMP: Final = -3
+"""In place of a timestamp, selects the record with the largest timestamp."""
 _AT_MOST: Final = 8
 _SINCE: Final = {MAX_TIMESTAMP: (7, "MAX_TIMESTAMP"), -4: (8, "the earliest local offset")}
 """The minimum ListOffsets version for each special timestamp value. In an earlier version, the

@@ -28,6 +28,7 @@ from minikafka.records.crc import crc32c
 from minikafka.records.varint import NULL_LENGTH, TABLE, read_varint, varint
 
 Headers = Sequence[tuple[str, bytes | None]]
+"""The headers of a record, as (name, value) pairs."""
 RecordFields = tuple[int, bytes | None, bytes | None, Headers]
 """The fields of a record: (timestamp in ms, key, value, headers)."""
 

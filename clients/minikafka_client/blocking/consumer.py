@@ -159,6 +159,20 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         driver = self._driver
         return poll(driver, driver.client._settings.poll_size(max_records), timeout_ms, fill=fill)
 
+    @explains_arguments
+    def commit(
+        self,
+        offsets: Mapping[TopicPartition, int] | None = None,
+        *,
+        timeout_ms: float | None = None,
+    ) -> None:
+        """Commit offsets for the group, and wait until the broker has stored them.
+
+        The arguments and errors are those of `minikafka_client.Consumer.commit`.
+        """
+        driver = self._driver
+        driver.call(partial(driver.client.commit, offsets, timeout_ms=timeout_ms))
+
     def unsubscribe(self, timeout_ms: float | None = None) -> None:
         """Give up all topics and partitions, like the asyncio consumer's method."""
         self._driver.call_with_hooks(partial(self._driver.client.unsubscribe, timeout_ms))
@@ -174,7 +188,6 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     seek_to_committed = forward_plain(AsyncConsumer.seek_to_committed)
     pause = forward_plain(AsyncConsumer.pause)
     resume = forward_plain(AsyncConsumer.resume)
-    commit = forward(AsyncConsumer.commit)
     committed = forward(AsyncConsumer.committed)
     group_metadata = forward_plain(AsyncConsumer.group_metadata)
     consumed_offsets = forward_plain(AsyncConsumer.consumed_offsets)

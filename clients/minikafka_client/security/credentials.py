@@ -23,6 +23,7 @@ class OAuthToken(NamedTuple):
 
 
 TokenProvider: TypeAlias = Callable[[], str | OAuthToken | Awaitable[str | OAuthToken]]
+"""The type of `sasl_token_provider`: a plain or async function that returns a token."""
 
 
 class SaslCredentials(NamedTuple):

@@ -1,0 +1,156 @@
+"""Generates the API reference from docstrings.
+
+In a page, a block that starts with ```{api} MODULE lists the names to describe. An empty block
+describes all public names of the module. After MODULE, `no-constructor` marks classes that users
+never create, and `no-members` those that only mirror another class. The build fails if no page
+describes a public name.
+"""
+
+import inspect
+import re
+import sys
+import textwrap
+from enum import Enum
+from importlib import import_module
+from typing import Any
+
+from docutils import nodes
+from sphinx.addnodes import pending_xref
+from sphinx.application import Sphinx
+from sphinx.environment import BuildEnvironment
+from sphinx.pycode import ModuleAnalyzer
+from sphinx.util import logging
+from sphinx.util.typing import stringify_annotation
+
+PACKAGES = ("minikafka_client", "minikafka.testing")
+BLOCK = re.compile(r"(?ms)^```\{api\} (\S+)([^\n]*)\n(.*?)^```$")
+MEMBERS = [":members:", ":inherited-members: object, tuple, dict, int, BaseException, OSError"]
+EXAMPLE = re.compile(r"(?m)^(\S.*\n\n)(?=    )")
+CODE = re.compile(r"`([^`]+)`")
+PAGE = re.compile(r"(?<!`)\bdocs/[\w/-]+\.md(#[\w-]+)?")
+INTERNAL = re.compile(r"internal\s+use")
+CALLABLE_REPR = re.compile(r"<(?:function |class ')(?:[\w.]+\.)?(\w+)'?>")
+ARGUMENTS = re.compile(r"(?ms)^Args:\n.*?(?=^\S|\Z)")
+
+
+def public_names(module: str) -> list[str]:
+    """Return the module's `__all__`, or else its pytest fixtures."""
+    members = vars(import_module(module))
+    fixtures = (name for name, member in members.items() if is_fixture(member))
+    return members.get("__all__") or [name for name in fixtures if not name.startswith("_")]
+
+
+def is_fixture(member: object) -> bool:
+    return type(member).__name__ == "FixtureFunctionDefinition"
+
+
+def directive(module: str, name: str, flags: list[str]) -> str:
+    """Return the reStructuredText that describes one name."""
+    member = getattr(import_module(module), name)
+    if is_fixture(member):
+        # A fixture's parameters are other fixtures, which a test does not pass.
+        result = inspect.unwrap(member).__annotations__["return"]
+        provided = re.sub(r"^Iterator\[(.*)\]$", r"\1", result)
+        return block(f"py:data:: {name}", [f":type: {provided}"], inspect.getdoc(member) or "")
+    if inspect.isfunction(member):
+        return block(f"autofunction:: {name}", [])
+    if not inspect.isclass(member):
+        value = member if isinstance(member, int) else stringify_annotation(member, "smart")
+        value = re.sub(r"~[\w.]+\.", "", str(value))
+        return block(f"py:data:: {name}", [f":value: {value}"], variable_docstring(name, member))
+    options = [] if "no-members" in flags else MEMBERS
+    if issubclass(member, BaseException):
+        return block(f"autoexception:: {name}()", [*options, ":show-inheritance:"])
+    if issubclass(member, Enum):
+        return block(f"autoclass:: {name}()", [*options, ":undoc-members:"])
+    return block(f"autoclass:: {name}{'()' if 'no-constructor' in flags else ''}", options)
+
+
+def block(head: str, options: list[str], docstring: str = "") -> str:
+    return f".. {head}\n" + textwrap.indent("\n".join([*options, "", to_rst(docstring), ""]), "   ")
+
+
+def variable_docstring(name: str, value: object) -> str:
+    """Return the docstring of a constant or a type alias from the module that defines it."""
+    for module_name, module in list(sys.modules.items()):
+        if module_name.startswith("minikafka") and vars(module).get(name) is value:
+            docstrings = ModuleAnalyzer.for_module(module_name).find_attr_docs()
+            if ("", name) in docstrings:
+                return "\n".join(docstrings["", name])
+    return ""
+
+
+def expand_blocks(app: Sphinx, page: str, source: list[str]) -> None:
+    def expand(match: re.Match[str]) -> str:
+        module, flags = match[1], match[2].split()
+        names = match[3].split() or public_names(module)
+        notes = app.env.metadata[page]
+        notes.setdefault("modules", []).append(module)
+        notes.update({f"{module}.{name}": flags for name in names})
+        described = [directive(module, name, flags) for name in names]
+        return "\n".join(["```{eval-rst}", f".. currentmodule:: {module}\n", *described, "```"])
+
+    source[0] = BLOCK.sub(expand, source[0])
+
+
+def to_rst(docstring: str) -> str:
+    """Translate a docstring's indented examples, `code` and paths of pages."""
+
+    def role(code: re.Match[str]) -> str:
+        is_name = re.fullmatch(r"([A-Z]\w+|minikafka\w*)(\.\w+)*", code[1])
+        end = "\\ " if code.string[code.end() : code.end() + 1].isalnum() else ""
+        return (f":py:obj:`{code[1]}`" if is_name else f"``{code[1]}``") + end
+
+    text = PAGE.sub(r"`\g<0> </\g<0>>`__", CODE.sub(role, docstring))
+    return EXAMPLE.sub(r"\1.. code-block:: python\n\n", text)
+
+
+def translate_docstring(app: Sphinx, kind: str, name: str, *details: Any) -> None:
+    lines = details[-1]
+    text = "\n".join(lines)
+    if "no-constructor" in app.env.metadata[app.env.docname].get(name, ()):
+        text = ARGUMENTS.sub("", text)
+    lines[:] = [*to_rst(text).splitlines(), ""]
+
+
+def name_defaults(app: Sphinx, *details: Any) -> tuple[str, str] | None:
+    """Show a default that is a function or a class by its name. Sphinx cannot parse its repr."""
+    *_, parameters, result = details
+    return (CALLABLE_REPR.sub(r"\1", parameters), result) if parameters else None
+
+
+def skip_member(app: Sphinx, kind: str, name: str, member: object, *details: Any) -> bool | None:
+    """Skip internal methods, and the fields of a named tuple, which their class describes."""
+    is_internal = inspect.isfunction(member) and INTERNAL.search(member.__doc__ or "")
+    return True if is_internal or type(member).__name__ == "_tuplegetter" else None
+
+
+def find_elsewhere(
+    app: Sphinx, env: BuildEnvironment, link: pending_xref, text: nodes.Element
+) -> nodes.reference | None:
+    """Resolve a name that another public module exports, such as `Timeout` in a blocking client."""
+    python = env.domains.python_domain
+    for package in PACKAGES:
+        name = f"{package}.{link['reftarget']}"
+        if name in python.objects:
+            return python.resolve_xref(env, link["refdoc"], app.builder, "obj", name, link, text)
+    return None
+
+
+def check_completeness(app: Sphinx, env: BuildEnvironment) -> None:
+    modules = {module for page in env.metadata.values() for module in page.get("modules", ())}
+    for module in sorted({*PACKAGES, *modules}):
+        for name in public_names(module):
+            if f"{module}.{name}" not in env.domains.python_domain.objects:
+                message = "add %s.%s to a page in docs/reference/api"
+                logging.getLogger(__name__).warning(message, module, name)
+
+
+def setup(app: Sphinx) -> None:
+    app.connect("source-read", expand_blocks)
+    # Napoleon translates sections such as `Args:` at priority 500.
+    app.connect("autodoc-process-docstring", translate_docstring, priority=400)
+    app.connect("autodoc-process-signature", name_defaults)
+    app.connect("autodoc-skip-member", skip_member)
+    app.connect("missing-reference", find_elsewhere)
+    app.connect("env-check-consistency", check_completeness)
