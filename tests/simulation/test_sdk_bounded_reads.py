@@ -13,6 +13,7 @@ from minikafka_client import (
     Admin,
     ConfigError,
     Consumer,
+    CorruptData,
     NewTopic,
     Producer,
     ResourceType,
@@ -238,6 +239,43 @@ async def test_a_late_record_before_the_position_does_not_end_the_read(world):
             consumer.seek(A, start)
             assert await by_records(consumer) == ALL[start:end]
             assert await consumer.position(A) == end
+
+
+@pytest.mark.parametrize("read", [by_records, by_batches])
+@simulated(1)
+async def test_a_refused_batch_fails_only_a_read_that_may_need_its_records(world, read):
+    await world.create([1])
+    async with Producer(world.bootstrap, compression="gzip") as producer:
+        for seconds in ([1], [5, 5, 7]):
+            for second in seconds:
+                producer.post("t", bytes(100), timestamp_ms=1000 * second)
+            await producer.flush()
+    options = {"max_decompressed_records": 2}
+    async with reader(world, until=datetime.fromtimestamp(5, UTC), **options) as consumer:
+        assert await read(consumer) == ALL[:1]
+    async with reader(world, until=datetime.fromtimestamp(6, UTC), **options) as consumer:
+        with pytest.raises(CorruptData, match="max_decompressed_records"):
+            await read(consumer)
+
+
+@simulated("1+3")
+async def test_a_time_ends_the_read_after_a_rebalance_and_discarded_buffers(world):
+    await prepare(world)
+    options = {"group": "g", "until": datetime.fromtimestamp(4, UTC), "assignors": ["range"]}
+    async with reader(world, max_buffered_bytes=1, **options) as first:
+        seen = places(await first.poll(max_records=1))
+        await first.commit()
+        await asyncio.sleep(2)
+        first.pause()
+        await asyncio.sleep(2)
+        first.resume()
+        async with reader(world, **options) as second:
+            for share in await asyncio.gather(by_lists(first), by_batches(second)):
+                seen += share
+    assert sorted(seen) == [each for each in ALL if each[1] < 3]
+    async with reader(world, **options) as consumer:
+        assert await by_records(consumer) == []
+        assert await consumer.committed([A, B, C]) == {A: 3, B: 3, C: 3}
 
 
 @simulated("1+3")

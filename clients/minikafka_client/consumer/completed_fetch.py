@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from minikafka.protocol.messages.fetch import PartitionData
-from minikafka.records.batch import has_valid_crc, walk
+from minikafka.records.batch import LOG_APPEND_TIME, BatchHeader, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import BatchLimits
 from minikafka.runtime.tasks import yield_to_loop
@@ -85,8 +85,9 @@ async def find_late_offset(
 ) -> int:
     """Return the offset of the first visible record whose timestamp is at least `until_ms`.
 
-    The search begins at `offset`, and returns NEVER if it finds nothing. It ignores unreadable
-    batches, because their errors are raised when the application reaches them.
+    The search begins at `offset`, and returns NEVER if it finds nothing. Of a batch that cannot be
+    decoded, only the first record counts. If that is not late, the batch is buffered, and its error
+    is raised when the application reaches it.
     """
     view, limits = data.records, settings.batch_limits
     if not isinstance(view, memoryview):
@@ -106,8 +107,18 @@ async def find_late_offset(
                 topic_partition, raw, header, offset, header.next_offset, None, limits
             )
             await yield_to_loop()  # A response can have such a batch for each of many partitions.
-            with suppress(ClientError):
+            try:
                 for record in (decode_if_small(batch) or await decode_in_thread(batch)).records:
                     if record.timestamp_ms >= until_ms:
                         return record.offset
+            except ClientError:
+                if offset <= header.base_offset and _begins_late(header, until_ms):
+                    return header.base_offset
     return NEVER
+
+
+def _begins_late(header: BatchHeader, until_ms: int) -> bool:
+    """Return whether the header shows that the batch's first timestamp is at least `until_ms`."""
+    if header.timestamp_type == LOG_APPEND_TIME:
+        return header.max_timestamp >= until_ms
+    return header.base_timestamp >= until_ms and not header.has_delete_horizon

@@ -73,9 +73,11 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         until: Where reading ends, after which iterations exit and `stopped` is true. `"end"` means
             the `end_offsets` at `start`, or when a later partition is first seen. A mapping gives
             each partition's first offset not to read, and other partitions are not read. A
-            `datetime` ends each partition before the next record from that time on. The read waits
-            for paused partitions, and for an offset or a time that lies in the future. A group
-            member ends when it has read its own partitions and all others have settled owners.
+            `datetime` ends each partition before the first record from its position on whose
+            timestamp is that time or later, even if older records follow. At the latest, it ends
+            the partition as `"end"` would, once the time has come. The read waits for paused
+            partitions, and for an offset or a time that lies in the future. A group member ends
+            when it has read its own partitions and all others have settled owners.
         on_out_of_range: What to do if the log does not contain the position. `"earliest"` and
             `"latest"` jump to that end of the log, and `"error"` raises OffsetOutOfRange. Defaults
             to the value of `start`, or to `"error"` if that is `"none"`.

@@ -5,6 +5,7 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from datetime import UTC, datetime
 from itertools import count, islice
 from random import Random
 
@@ -14,7 +15,7 @@ from harness.waiting import wait_until
 
 from minikafka.runtime.threads import Waiter
 from minikafka_client import BrokerError, DeserializationError
-from minikafka_client.blocking import Admin, Consumer, consumer_driver, offers, relay
+from minikafka_client.blocking import Admin, Consumer, Producer, consumer_driver, offers, relay
 
 
 @pytest.fixture
@@ -362,3 +363,15 @@ def test_a_bounded_read_that_gives_records_back_handles_each_once(stage, size):
         assert consumer.committed([stage.partition]) == {stage.partition: 390}
         consumer.stop()
         assert consumer.stopped
+
+
+def test_a_time_ends_a_read_inside_a_compressed_batch_and_not_at_a_marker(stage):
+    end_s = int(datetime.now(UTC).timestamp()) - 60
+    with Producer(stage.bootstrap, transactional_id=stage.topic, compression="gzip") as producer:
+        for deltas_ms in ([-9], [-8, -1, 0, -7]):
+            with producer.transaction():
+                for delta_ms in deltas_ms:
+                    producer.post(stage.topic, bytes(100), timestamp_ms=1000 * end_s + delta_ms)
+    with stage.member(until=datetime.fromtimestamp(end_s, UTC)) as consumer:
+        assert [record.offset for record in consumer] == [0, 2, 3]
+    assert stage.committed() == 4

@@ -161,14 +161,26 @@ def with_bytes(batch: bytes, at: int, replacement: bytes, *, valid_crc: bool = T
     return bytes(changed)
 
 
-MAX_TIMESTAMP_AT = 35
+def malformed(batch: bytes) -> bytes:
+    return with_bytes(batch, HEADER_BYTES, b"\x7e")
+
+
+ATTRIBUTES_AT, MAX_TIMESTAMP_AT = 21, 35
 TIME_SEARCHES = {
     "out of order": (stamped(0, 1, 4) + stamped(2, 3, 5, 2, 9), 0, 3),
     "before the position": (stamped(0, 9, 1) + stamped(2, 3), 1, NEVER),
     "no maximum": (with_bytes(stamped(0, 1, 5), MAX_TIMESTAMP_AT, b"\xff" * 8), 0, 1),
     "overstated maximum": (with_bytes(stamped(0, 1), MAX_TIMESTAMP_AT, b"\1"), 0, NEVER),
     "wrong CRC": (with_bytes(stamped(0, 9), MAX_TIMESTAMP_AT, b"\1", valid_crc=False), 0, NEVER),
-    "malformed": (with_bytes(stamped(0, 9), HEADER_BYTES, b"\x7e") + stamped(1, 9), 0, 1),
+    "no timestamps": (stamped(0, -1, -1), 0, NEVER),
+    "malformed": (malformed(stamped(0, 1, 9)) + stamped(2, 9), 0, 2),
+    "malformed and late": (malformed(stamped(0, 9, 1)), 0, 0),
+    "malformed, from the middle": (malformed(stamped(0, 9, 1)), 1, NEVER),
+    "malformed, delete horizon": (
+        malformed(with_bytes(stamped(0, 9), ATTRIBUTES_AT, b"\0\x40")),
+        0,
+        NEVER,
+    ),
     "not a batch": (bytes(100), 0, NEVER),
     "too large for the event loop": (
         build_batch([(1, None, bytes(9 << 20), ()), (5, None, b"", ())]),
