@@ -22,7 +22,6 @@ from sphinx.pycode import ModuleAnalyzer
 from sphinx.util import logging
 from sphinx.util.typing import stringify_annotation
 
-PACKAGES = ("minikafka_client", "minikafka.testing")
 BLOCK = re.compile(r"(?ms)^```\{api\} (\S+)([^\n]*)\n(.*?)^```$")
 MEMBERS = [":members:", ":inherited-members: object, tuple, dict, int, BaseException, OSError"]
 EXAMPLE = re.compile(r"(?m)^(\S.*\n\n)(?=    )")
@@ -58,6 +57,7 @@ def directive(module: str, name: str, flags: list[str]) -> str:
         value = member if isinstance(member, int) else stringify_annotation(member, "smart")
         value = re.sub(r"~[\w.]+\.", "", str(value))
         return block(f"py:data:: {name}", [f":value: {value}"], variable_docstring(name, member))
+    member.__name__ = name  # Otherwise autodoc omits the members of a class with an alias.
     options = [] if "no-members" in flags else MEMBERS
     if issubclass(member, BaseException):
         return block(f"autoexception:: {name}()", [*options, ":show-inheritance:"])
@@ -128,18 +128,18 @@ def skip_member(app: Sphinx, kind: str, name: str, member: object, *details: Any
 def find_elsewhere(
     app: Sphinx, env: BuildEnvironment, link: pending_xref, text: nodes.Element
 ) -> nodes.reference | None:
-    """Resolve a name that another public module exports, such as `Timeout` in a blocking client."""
-    python = env.domains.python_domain
-    for package in PACKAGES:
-        name = f"{package}.{link['reftarget']}"
-        if name in python.objects:
-            return python.resolve_xref(env, link["refdoc"], app.builder, "obj", name, link, text)
-    return None
+    """Resolve a name from another module, such as `Timeout`, to the shortest name that matches."""
+    python, target = env.domains.python_domain, link["reftarget"]
+    matches = [name for name in python.objects if name.endswith(f".{target}")]
+    if not (matches and target[0].isupper()):
+        return None
+    name = min(matches, key=len)
+    return python.resolve_xref(env, link["refdoc"], app.builder, "obj", name, link, text)
 
 
 def check_completeness(app: Sphinx, env: BuildEnvironment) -> None:
     modules = {module for page in env.metadata.values() for module in page.get("modules", ())}
-    for module in sorted({*PACKAGES, *modules}):
+    for module in sorted(modules):
         for name in public_names(module):
             if f"{module}.{name}" not in env.domains.python_domain.objects:
                 message = "add %s.%s to a page in docs/reference/api"
