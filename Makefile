@@ -26,6 +26,8 @@ SYSTEM_IMPORTS := -e '^ *(import|from) (ctypes|errno|fcntl|grp|mmap|os|pwd|resou
 	-e 'minikafka\.runtime\.(children|fast_loop|system|unpatched)'
 MYPY_FOR = $(BIN)/mypy --platform $(1) --cache-dir .mypy_cache/$(1) --follow-imports silent \
 	$$(grep -rlE --include='*.py' $(SYSTEM_IMPORTS) minikafka clients)
+# Sphinx uses the syntax of the Python that installed it, so our setting of version 3.11 must not apply.
+MYPY_FOR_SITE := $(BIN)/mypy --config-file= --strict --cache-dir .mypy_cache/site docs/site
 
 # The tests start many processes, which are much faster with cached bytecode.
 unexport PYTHONDONTWRITEBYTECODE
@@ -51,7 +53,7 @@ quick: $(VENV)/.test  ## run the fast unit tests, for the edit loop; under a min
 test: $(VENV)/.test  ## run the tests, except for the slowest; about ten minutes; AREA=log selects a subject
 	$(PARALLEL_PYTEST) -m 'not slow' $(IN_AREA) $(PYTEST_ARGS)
 
-check: $(VENV)/.check  ## check formatting, lint, types, import layers, style rules and links
+check: $(VENV)/.check $(VENV)/.docs  ## check formatting, lint, types, import layers, style rules and links
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
@@ -59,6 +61,7 @@ check: $(VENV)/.check  ## check formatting, lint, types, import layers, style ru
 	$(call MYPY_FOR,win32)
 	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
 		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison property_search metrics upstream pypy)
+	$(MYPY_FOR_SITE)
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks
 	$(BIN)/lint-imports
@@ -104,7 +107,7 @@ interop: foreign  ## test with third-party clients and Apache Kafka's tools; a m
 		--timeout=600 tests/interop $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/sdk/test_sdk_*.py
 
-browser: $(VENV)/.browser build/site/index.html  ## test every page of the console, four scenes and the site in Chromium
+browser: $(VENV)/.browser docs  ## test every page of the console, four scenes and the site in Chromium
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.chromium
 	$(PYTEST) --timeout=600 tests/browser $(PYTEST_ARGS)
 
@@ -210,9 +213,6 @@ bench: $(VENV)/.bench  ## benchmark against Apache Kafka and write an HTML repor
 answers: $(VENV)/.bench  ## regenerate docs/answers; needs a quiet machine and 6 to 14 minutes
 	$(BIN)/minikafka bench run $(or $(ANSWERS),all) --full --results docs/answers/runs
 	$(BIN)/minikafka bench report --results docs/answers/runs --markdown docs/answers --strict
-
-build/site/index.html:
-	$(MAKE) docs
 
 $(VENV)/.made:
 	@test -n "$(PYTHON)" || { echo "minikafka needs Python 3.11 or newer"; exit 1; }
