@@ -22,6 +22,18 @@ SOURCE_PATH = re.compile(r"`((?:\w+/)+\w+\.py)`")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 PAGE_IN_CODE = re.compile(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?")
 DECISION_RECORD = re.compile(r"(?i)\bADRs?\b")
+API_MODULE = r"(?:minikafka_client|minikafka\.testing)[\w.]*"
+# These modules have an `__all__`, but users import nothing from them.
+INTERNAL_MODULES = {
+    "minikafka_client.admin",
+    "minikafka_client.admin.acls",
+    "minikafka_client.cluster",
+    "minikafka_client.consumer",
+    "minikafka_client.options",
+    "minikafka_client.producer",
+    "minikafka_client.service",
+    "minikafka_client.share",
+}
 
 
 def files(pattern: str) -> list[Path]:
@@ -137,6 +149,20 @@ def test_every_page_is_reachable_from_the_readme() -> None:
             pending += (target for target, _ in links(page))
     unreachable = [page.name for page in (ROOT / "docs").rglob("*.md") if page not in reached]
     assert unreachable == []
+
+
+def test_the_api_reference_has_every_public_module() -> None:
+    """A module is public if it has an `__all__` or a page imports it. `make docs` checks names."""
+    pages = "".join(page.read_text(encoding="utf-8") for page in files("*.md"))
+    exporting = (
+        re.sub(r"^clients/|(/__init__)?\.py$", "", name).replace("/", ".")
+        for name, text in text_files()
+        if name.endswith(".py") and re.search(r"(?m)^__all__", text)
+    )
+    public = {module for module in exporting if re.fullmatch(API_MODULE, module)}
+    public.update(re.findall(rf"(?m)^ *(?:from|import) ({API_MODULE})", pages))
+    described = set(re.findall(r"(?m)^```\{api\} (\S+)", pages))
+    assert public - described == INTERNAL_MODULES, "add the module to a page in docs/reference/api"
 
 
 def released_commits() -> dict[str, list[str]]:
