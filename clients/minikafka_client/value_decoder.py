@@ -1,4 +1,4 @@
-"""Decodes only the values of a batch, in a third of the time that whole records take.
+"""Decodes only the values of a batch, which is faster than decoding whole records.
 
 A record consists of its length, attributes, timestamp delta, offset delta, key length, key, value
 length, value and headers. Lengths and deltas are zigzag varints. This module reports no errors. An

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 def _decide_after_startup(
     state: ControllerState, request: Any, context: ControllerRequestContext
 ) -> Decision[Any]:
-    # Imported on first use, because these commands would add a twentieth to startup.
+    # Imported on first use, like the other code that a node does not need at startup.
     # See docs/design/platforms.md#late-imports.
     from minikafka.server.controller_core.deciders import DECIDERS
 
