@@ -29,6 +29,7 @@ CODE = re.compile(r"`([^`]+)`")
 PAGE = re.compile(r"(?<!`)\bdocs/[\w/-]+\.md(#[\w-]+)?")
 INTERNAL = re.compile(r"internal\s+use")
 CALLABLE_REPR = re.compile(r"<(?:function |class ')(?:[\w.]+\.)?(\w+)'?>")
+TYPE_VARIABLE = re.compile(r"^minikafka[\w.]+\.([A-Z])$")
 ARGUMENTS = re.compile(r"(?ms)^Args:\n.*?(?=^\S|\Z)")
 
 
@@ -125,6 +126,14 @@ def skip_member(app: Sphinx, kind: str, name: str, member: object, *details: Any
     return True if is_internal or type(member).__name__ == "_tuplegetter" else None
 
 
+def tidy_fields(app: Sphinx, tree: nodes.document) -> None:
+    """Shorten the names of type variables, and use a real dash before a parameter's description."""
+    for text in list(tree.findall(nodes.Text)):
+        tidied = " – " if text == " -- " else TYPE_VARIABLE.sub(r"\1", text)
+        if tidied != text:
+            text.parent.replace(text, nodes.Text(tidied))
+
+
 def find_elsewhere(
     app: Sphinx, env: BuildEnvironment, link: pending_xref, text: nodes.Element
 ) -> nodes.reference | None:
@@ -152,5 +161,6 @@ def setup(app: Sphinx) -> None:
     app.connect("autodoc-process-docstring", translate_docstring, priority=400)
     app.connect("autodoc-process-signature", name_defaults)
     app.connect("autodoc-skip-member", skip_member)
+    app.connect("doctree-read", tidy_fields)
     app.connect("missing-reference", find_elsewhere)
     app.connect("env-check-consistency", check_completeness)

@@ -21,6 +21,7 @@ extensions = [
     "api_reference",
     "links",
     "navigation",
+    "number_search",
     "setting_lists",
 ]
 

@@ -40,6 +40,7 @@ def test_a_page_does_not_scroll_sideways(page: Page, name: str) -> None:
         ("kafka_cluster", "#minikafka.testing.plugin.kafka_cluster"),
         ("min.insync.replicas", "configuration.html#min.insync.replicas"),
         ("zero-copy", "answers/zero-copy.html"),
+        ("9092", "getting-started/README.html"),
     ],
 )
 def test_search_works_offline(page: Page, query: str, found: str) -> None:

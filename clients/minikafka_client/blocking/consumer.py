@@ -134,7 +134,7 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
                 `consumer_timeout_ms`.
 
         Raises:
-            ClientError: The errors of the asyncio consumer's `records`.
+            ClientError: The errors of `minikafka_client.Consumer.records`.
         """
         driver = self._driver
         if timeout_ms is None:
@@ -155,7 +155,10 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     def poll(
         self, *, max_records: int | None = None, timeout_ms: float | None = None, fill: bool = False
     ) -> list[ConsumerRecord[K, V]]:
-        """Wait for a record, and return those that have arrived, like the asyncio method."""
+        """Wait for a record, and return those that have arrived.
+
+        The arguments and errors are those of `minikafka_client.Consumer.poll`.
+        """
         driver = self._driver
         return poll(driver, driver.client._settings.poll_size(max_records), timeout_ms, fill=fill)
 
@@ -174,7 +177,7 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         driver.call(partial(driver.client.commit, offsets, timeout_ms=timeout_ms))
 
     def unsubscribe(self, timeout_ms: float | None = None) -> None:
-        """Give up all topics and partitions, like the asyncio consumer's method."""
+        """Give up all topics and partitions, like `minikafka_client.Consumer.unsubscribe`."""
         self._driver.call_with_hooks(partial(self._driver.client.unsubscribe, timeout_ms))
 
     give_back = forward_plain(AsyncConsumer.give_back)

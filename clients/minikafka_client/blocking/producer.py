@@ -172,7 +172,10 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         partition: int | None = None,
         timeout_ms: float | None = None,
     ) -> list[SentBatch]:
-        """Send many records and wait for all of them, like the asyncio producer's method."""
+        """Send many records and wait for all of them.
+
+        See `minikafka_client.Producer.send_many` for the details and the errors.
+        """
         outbox = self._driver
         if isinstance(values, str | bytes):
             raise TypeError("values must be a sequence of values: use send() for one record")
@@ -190,7 +193,10 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
 
     @warns_of_seconds
     def flush(self, timeout_ms: float | None = None) -> None:
-        """Wait until all records are acknowledged or have failed, like the asyncio method."""
+        """Wait until all records are acknowledged or have failed.
+
+        See `minikafka_client.Producer.flush` for the details and the errors.
+        """
         outbox = self._driver
         then_report(outbox, partial(outbox.call, partial(outbox.client.flush, timeout_ms)))
 
@@ -222,21 +228,33 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         *,
         timeout_ms: float | None = None,
     ) -> None:
-        """Add a consumer's offsets to the open transaction, like the asyncio producer's method."""
+        """Add a consumer's offsets to the open transaction.
+
+        See `minikafka_client.Producer.send_offsets` for the details and the errors.
+        """
         self._driver.transactions.send_offsets(_blocking(consumer), offsets, timeout_ms)
 
     def begin_transaction(self, timeout_ms: float | None = None) -> None:
-        """Begin a transaction for the calling thread, like the asyncio producer's method."""
+        """Begin a transaction for the calling thread.
+
+        See `minikafka_client.Producer.begin_transaction` for the details and the errors.
+        """
         self._driver.transactions.begin(timeout_ms)
 
     @warns_of_seconds
     def commit_transaction(self, timeout_ms: float | None = None) -> None:
-        """Flush and commit the open transaction, like the asyncio producer's method."""
+        """Flush and commit the open transaction.
+
+        See `minikafka_client.Producer.commit_transaction` for the details and the errors.
+        """
         self._driver.transactions.commit(timeout_ms)
 
     @warns_of_seconds
     def abort_transaction(self, timeout_ms: float | None = None) -> None:
-        """Abort the open transaction, if any, like the asyncio producer's method."""
+        """Abort the open transaction, if any.
+
+        See `minikafka_client.Producer.abort_transaction` for the details and the errors.
+        """
         self._driver.transactions.abort(timeout_ms)
 
 

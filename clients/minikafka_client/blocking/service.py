@@ -65,7 +65,7 @@ class Service(Generic[K, V]):
         Rebalance hooks run in the calling thread.
 
         Raises:
-            ClientError: The errors of the asyncio service's `run`.
+            ClientError: The errors of `minikafka_client.Service.run`.
         """
         service, relay, thread = self._service, self._relay, Process.current().thread
         workers, waiter = _Workers(partial(_abort, service)), thread.new_waiter()

@@ -108,7 +108,10 @@ class ShareConsumer(BlockingClient[_ShareDriver], Generic[K, V]):
     def next_batch(
         self, timeout_ms: float | None = None, *, max_records: int | None = None
     ) -> list[ShareRecord[K, V]]:
-        """Wait for records and return those that are available, like the asyncio method."""
+        """Wait for records and return those that are available.
+
+        See `minikafka_client.ShareConsumer.next_batch` for the details and the errors.
+        """
         read = partial(self._driver.client.next_batch, timeout_ms, max_records=max_records)
         return list(self._driver.call(read))
 

@@ -549,7 +549,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
     def seek_to_end(self, *partitions: tuple[str, int]) -> None:
         """Move the position of partitions to the end of the log.
 
-        The end offset is looked up in the background. Await `position` to wait for that lookup.
+        The end offset is looked up in the background. `position` waits for that lookup.
 
         Args:
             *partitions: Assigned `(topic, partition)` pairs. Defaults to all assigned partitions.

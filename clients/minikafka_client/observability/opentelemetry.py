@@ -42,7 +42,7 @@ class OpenTelemetryTracer:
         client_id: str | None = None,
         group: str | None = None,
         server: tuple[str, int] | None = None,
-    ) -> "_ClientTracer":
+    ) -> "ClientTracer":
         """Return a view of this tracer that adds a client's identity to its spans.
 
         Producers and services call this method themselves.
@@ -59,7 +59,7 @@ class OpenTelemetryTracer:
             "server.address": host,
             "server.port": port,
         }
-        return _ClientTracer(self, {name: value for name, value in named.items() if value})
+        return ClientTracer(self, {name: value for name, value in named.items() if value})
 
     def inject(self, topic: str, /) -> Mapping[str, str]:
         """Return the trace headers for a record.
@@ -166,10 +166,10 @@ class OpenTelemetryTracer:
         }
 
 
-class _ClientTracer:
-    """A wrapper that adds the identity of one client to the spans of a shared tracer.
+class ClientTracer:
+    """A view of an `OpenTelemetryTracer`, with the same methods, whose spans name one client.
 
-    The wrapper calls the original tracer instead of a copy, because a subclass of the tracer may
+    The view calls the original tracer instead of a copy, because a subclass of the tracer may
     keep state.
     """
 

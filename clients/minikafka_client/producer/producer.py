@@ -295,7 +295,7 @@ class Producer(AsyncContext, Generic[K, V]):
     async def ready(self, timeout_ms: float | None = None) -> None:
         """Wait until the producer can take more records.
 
-        Await this method in a loop that calls `send` without awaiting the results. It is cheap
+        Use this method in a loop that sends records without waiting for the results. It is cheap
         enough to call for every record. It waits until half of the buffer is free, and yields to
         the event loop if the caller has occupied it for a while.
 
