@@ -48,7 +48,7 @@ class PackedOffsets:
     Each bucket is a byte string of (digest, offset) entries. As in Kafka, keys with the same digest
     are taken to be equal. A digest is as unlikely to match across two entries as it is to collide.
 
-    See docs/design/quorum.md#startup-and-failover-time.
+    See docs/design/log.md#compaction.
     """
 
     def __init__(self, capacity: int) -> None:
