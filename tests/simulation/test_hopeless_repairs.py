@@ -7,7 +7,7 @@ import asyncio
 import errno
 
 import pytest
-from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
+from simulation.damage_world import CONFIGS, COUNT, NO_CHECK, VALUES, run
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.replication.loop_time import loop_time_ms
@@ -19,11 +19,14 @@ from minikafka.server.replication.repair.damaged_replica import (
 from minikafka.server.replication.repair.peer_reports import pause_after_report_s
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, leave_free
 from minikafka.sim.device import Fault
-from minikafka_client import Admin, ResourceType, TopicPartition
+from minikafka_client import Admin, NewTopic, Producer, ResourceType, TopicPartition
 from minikafka_client.errors import BrokerError
 
 RESERVE_BYTES = 10 << 20
 SETTINGS = NO_CHECK | {"minikafka.disk.reserve.bytes": str(RESERVE_BYTES)}
+THROTTLED = "follower.replication.throttled.replicas"
+SLOW_COPIES = SETTINGS | {"replication.quota.window.size.seconds": "3"}
+"""A throttled copy pauses after each fetch for up to 11 of these windows."""
 
 
 async def delete_oldest_segments(world, node_id, count, topic="t"):
@@ -42,6 +45,25 @@ async def delete_oldest_segments(world, node_id, count, topic="t"):
 
 def damaged(world, node_id):
     return list(world.replicas(node_id).repairs)
+
+
+async def begin_slow_copy(world, node_id):
+    """Make a node repair the topic `slow`, of which it is the preferred leader, with a throttle."""
+    configs = CONFIGS | {THROTTLED: "*"}
+    rate = {"follower.replication.throttled.rate": "1"}
+    async with Admin(world.cluster.bootstrap) as admin:
+        assignments = {0: world.partition.replicas}
+        await admin.create_topic(NewTopic("slow", assignments=assignments, configs=configs))
+        async with Producer(world.cluster.bootstrap) as producer:
+            for value in VALUES:
+                await producer.send("slow", value)
+        await admin.alter_configs(ResourceType.BROKER, str(node_id), rate)
+    await delete_oldest_segments(world, node_id, 1, "slow")
+    leave_free(world.nodes[node_id], PLENTY_BYTES)
+    await world.until(lambda: damaged(world, node_id)[0].is_copying)
+    async with Admin(world.cluster.bootstrap) as admin:
+        await admin.elect_leaders([("t", 0)])
+    await world.until(lambda: world.partition.leader == node_id)
 
 
 async def assert_steady(world, isr, seconds=7):
@@ -122,6 +144,30 @@ def test_damaged_preferred_leader_that_the_isr_needs_is_elected_only_after_its_r
         await world.until(lambda: world.partition.leader == first and not damaged(world, first))
 
     run(scenario, SETTINGS | {"leader.imbalance.check.interval.seconds": "2"})
+
+
+def test_preferred_leader_without_room_is_skipped_while_another_partition_is_copied():
+    async def scenario(world, first, second, third):
+        await begin_slow_copy(world, first)
+        await world.stop(third)
+        leave_free(world.nodes[first], RESERVE_BYTES * 6 // 5)
+        await asyncio.sleep(3)
+        world.flip(first, 1)
+        assert await world.read() == VALUES
+        await asyncio.sleep(3)
+        await assert_steady(world, [first, second])
+        assert [each.is_copying for each in damaged(world, first)] == [True, False]
+        # Neither the replica that is being copied nor one that only awaits its turn is listed.
+        repairs, topic = world.replicas(first).repairs, world.cluster.metadata.image.topics["t"]
+        assert list(repairs.unfit_leaders()) == [(topic.topic_id, 0)]
+        leave_free(world.nodes[first], PLENTY_BYTES)
+        await world.until(lambda: not list(repairs.unfit_leaders()), 5)
+        assert repairs.repaired_count == 0
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.alter_configs(ResourceType.TOPIC, "slow", {THROTTLED: ""})
+        await world.until(lambda: world.partition.leader == first and not damaged(world, first), 60)
+
+    run(scenario, SLOW_COPIES | {"leader.imbalance.check.interval.seconds": "2"})
 
 
 def test_leadership_stays_with_the_only_intact_replica():
@@ -227,9 +273,26 @@ def test_leader_that_reports_no_damage_is_tried_again_once_the_records_are_delet
         replica.copy_failed(leader, offset=10, now_ms=0)
         replica.peer_reported(leader, image.brokers[leader].epoch, PeerReport(is_damaged=False))
         assert not replica.should_step_aside()
+        assert replica.is_stuck(86_400_000)
         assert replica.next_state(86_400_000) is RepairState.NO_COPY
         world.log(follower).advance_log_start(11)
         assert replica.should_step_aside()
+
+    run(scenario, SETTINGS)
+
+
+def test_asking_whether_a_replica_is_stuck_needs_no_attempt_and_ends_no_pause():
+    async def scenario(world, leader, follower, third):
+        image, later_ms = world.cluster.metadata.image, 86_400_000
+        leading, following = (
+            DamagedReplica(world.replicas(each).partition("t", 0), image, now_ms=0)
+            for each in (leader, follower)
+        )
+        assert not leading.is_stuck(later_ms)
+        following.ran_out_of_room(now_ms=0)
+        assert following.is_stuck(later_ms)
+        assert following.next_state(later_ms) is RepairState.WAITING
+        assert not following.is_stuck(later_ms)
 
     run(scenario, SETTINGS)
 

@@ -191,16 +191,28 @@ class DamagedReplica:
         damage = self._damage_on(found.leader)
         return bool(intact) and damage is not None and damage.failed_offset is None
 
+    def is_stuck(self, now_ms: int) -> bool:
+        """Return whether a repair is impossible for now, for lack of space or of an intact copy.
+
+        `state` cannot tell, because it is not updated while another replica is being copied. Unlike
+        `next_state`, this ends no pause, which would make the replica leave an ISR that needs it.
+        """
+        is_hindered = self._state_at(now_ms) in (RepairState.NO_SPACE, RepairState.NO_COPY)
+        return is_hindered and not self.is_copying
+
     def next_state(self, now_ms: int) -> RepairState:
         """Return COPYING if a copy should begin now, and otherwise the reason why it cannot."""
-        partition, found, sources = self.partition, self._found(), self._sources()
-        freed_bytes = partition.space.reported_bytes - self._short_bytes
+        freed_bytes = self.partition.space.reported_bytes - self._short_bytes
         is_freed = freed_bytes >= max(self._copy_bytes(), self.copied_bytes) + _FREED_MARGIN_BYTES
         if self._paused_until_ms is not None and (is_freed or now_ms >= self._paused_until_ms):
             self._paused_until_ms = None
-        if sources and partition.leader in (*sources, partition.node_id, NO_LEADER):
+        if self._has_source():
             self._had_source_ms = now_ms
-        if found and partition.leader in sources:
+        return self._state_at(now_ms)
+
+    def _state_at(self, now_ms: int) -> RepairState:
+        partition, found = self.partition, self._found()
+        if found and partition.leader in self._sources():
             if not self._has_room():
                 return RepairState.NO_SPACE
             # The leader would wait for a member of its ISR while that fetches old records.
@@ -208,7 +220,12 @@ class DamagedReplica:
             if has_left or not has_directories(self._image.metadata_version):
                 return RepairState.COPYING
         may_come = len(partition.replicas) > 1 and now_ms - self._had_source_ms < _NO_COPY_MS
-        return RepairState.WAITING if may_come else RepairState.NO_COPY
+        return RepairState.WAITING if may_come or self._has_source() else RepairState.NO_COPY
+
+    def _has_source(self) -> bool:
+        """Return whether a replica that may be intact leads, or can be expected to take over."""
+        partition, sources = self.partition, self._sources()
+        return bool(sources) and partition.leader in (*sources, partition.node_id, NO_LEADER)
 
     def ran_out_of_room(self, now_ms: int) -> None:
         """Record that a shortage has ended a copy, which may be larger than the damaged log."""

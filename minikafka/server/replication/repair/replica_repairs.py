@@ -136,9 +136,8 @@ class ReplicaRepairs:
         """
         for damaged in self:
             partition = damaged.partition
-            is_stuck = damaged.state in (RepairState.NO_SPACE, RepairState.NO_COPY)
             is_preferred = partition.replicas[0] == partition.node_id
-            if is_stuck and is_preferred and damaged.has_better_replica():
+            if is_preferred and damaged.is_stuck(loop_time_ms()) and damaged.has_better_replica():
                 yield partition.topic_id, partition.index
 
     def has_lost_all_before(self, partition: Partition | None, offset: int) -> bool:
