@@ -18,17 +18,19 @@ from harness.tools.examinations import codes, examine, found, until_found
 from minikafka_client import Admin, NewTopic
 
 FIRST = f"orders-0/{0:020d}.log"
+NO_HANDOVER = {"controlled.shutdown.enable": "false"}
+"""The last nodes to stop have no quorum to which they could hand over their partitions."""
 
 
 async def test_lossy_repair_of_one_node_heals_the_others(tmp_path: Path) -> None:
-    with RunningCluster(tmp_path, settings=EAGER_CHECK) as cluster:
+    with RunningCluster(tmp_path, settings=EAGER_CHECK | NO_HANDOVER) as cluster:
         await fill(cluster.bootstrap, 3)
+        # A running node would not read an intact log again until the next day.
         for node in cluster.nodes:
-            node.pause()
+            node.stop()
         for node in cluster.nodes:
             flip_bit(node.log_dir / FIRST, 150_000)
-        for node in cluster.nodes:
-            node.resume()
+        cluster.start()
         consult = partial(examine, cluster.bootstrap)
         report = await until_found(consult, "no-intact-copy")
         assert codes(report) == ["no-intact-copy"]
@@ -44,8 +46,7 @@ async def test_lossy_repair_of_one_node_heals_the_others(tmp_path: Path) -> None
 
 
 async def test_restored_node_catches_up_if_it_starts_last(tmp_path: Path) -> None:
-    settings = {"controlled.shutdown.enable": "false"}
-    with RunningCluster(tmp_path, settings=settings) as cluster:
+    with RunningCluster(tmp_path, settings=NO_HANDOVER) as cluster:
         restored, *intact = cluster.nodes
         restored.stop()
         backup = shutil.copytree(restored.log_dir, tmp_path / "backup")
