@@ -42,8 +42,8 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.quorum")
 
 _NOT_REACHED = (
-    "node %d cannot be reached at its new address %s:%d, so the address is not stored in the "
-    "voter set; check that node's advertised.listeners: %s"
+    "node %d cannot be reached at its new address %s:%d, so the leader ignores that address; "
+    "check that node's advertised.listeners: %s"
 )
 
 
