@@ -181,6 +181,21 @@ def test_damage_excuses_only_the_batches_that_a_broker_had_stored(epoch: int) ->
         assert checker.had_before_damage(1, "t-0", batch(0, b"a", epoch)) == (epoch == 0)
 
 
+@pytest.mark.parametrize("is_ahead", [False, True])
+def test_new_isr_member_may_lack_its_log_only_if_later_metadata_removed_it(is_ahead: bool) -> None:
+    with simulation(1) as loop:
+        nodes = {1: make_nodes(loop, TOPOLOGIES["1"], {}, dynamic_voters=False)[0]}
+        violations, key = list[object](), (bytes(16), 0)
+        findings = Findings(lambda *violation: violations.append(violation), loop.time, ())
+        metadata = MetadataChecker(nodes, [1], findings)
+        checker = PartitionChecker(nodes, metadata, UncleanShutdowns(nodes, metadata), findings)
+        checker.log(key).put(batch(0, b"a"), ())
+        checker.applied_metadata[1] = without_the_topic = metadata.image.copy()
+        without_the_topic.offset += is_ahead
+        checker.joined(key, "t-0", 1)
+        assert len(violations) == (0 if is_ahead else 1)
+
+
 @pytest.mark.parametrize("is_failing", [False, True])
 def test_stop_after_a_disk_fault_is_unclean_only_without_the_marker(is_failing: bool) -> None:
     with simulation(1) as loop:

@@ -374,6 +374,13 @@ class PartitionChecker:
         """
         if self._unclean_shutdowns.has_died(member):
             return
+        # A node can commit and apply several metadata batches before the checker replays the first.
+        # If a later one removes the replica, its files are rightly gone by now.
+        own = self.applied_metadata.get(member)
+        if own is not None and own.offset > self._metadata.image.offset:
+            later = partition_image(own, key)
+            if later is None or member not in later.replicas:
+                return
         log, files = self.log(key), self._files(member, name)
         # A log that restarts at the leader's start offset has no segment while its disk is full.
         safe_end, end = log.safe_end, log_end(*files) if segments(*files) else log.deleted_end
