@@ -24,6 +24,7 @@ from minikafka.server.api.connection import api_versions
 from minikafka.server.node.formatting.cluster_id import derived_cluster_id, find_cluster_id
 from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.server.settings.broker import BrokerSettings
+from minikafka.sim.combined.storage_faults import leave_free
 from minikafka.sim.node import BrokerNode
 from minikafka_client import Admin, Consumer, NewTopic, Producer
 from minikafka_client.config import ClientConfig
@@ -92,10 +93,11 @@ async def test_voters_with_each_others_addresses_elect_a_leader_later(world, ids
     assert "connection to b2:9093: expected controller 2 of cluster" in caplog.text
 
 
-@pytest.mark.parametrize("refuses", [False, True], ids=["another node", "no listener"])
-@simulated("3+3")
-async def test_brokers_abandon_a_name_that_no_longer_leads_to_the_controller(world, refuses):
-    """The connections that were opened under that name stay open, so no Raft request fails."""
+async def repoint_name_of_controller(world, refuses):
+    """Let the brokers connect to the leader under another controller's name, and repoint that name.
+
+    The connections that were opened under that name stay open, so no Raft request fails.
+    """
     async with Admin(world.bootstrap) as admin:
         leader = f"c{(await admin.describe_quorum()).leader_id - 10}"
     names, brokers = Names(), world.nodes[3:]
@@ -106,8 +108,30 @@ async def test_brokers_abandon_a_name_that_no_longer_leads_to_the_controller(wor
         broker.start()
     await until_serving(brokers)
     names.targets = dict.fromkeys(others, "b1") if refuses else {}
+
+
+async def fill(broker):
+    leave_free(broker, 0)
+    await asyncio.sleep(3)
+    assert not broker.broker.quorum.node.can_write
+
+
+@pytest.mark.parametrize("refuses", [False, True], ids=["another node", "no listener"])
+@simulated("3+3")
+async def test_brokers_abandon_a_name_that_no_longer_leads_to_the_controller(world, refuses):
+    await repoint_name_of_controller(world, refuses)
     async with Admin(world.bootstrap) as admin, asyncio.timeout(5):
         await admin.create_topic(NewTopic("new", 1, 1))
+
+
+@pytest.mark.parametrize("refuses", [False, True], ids=["another node", "no listener"])
+@simulated("3+3")
+async def test_full_broker_reads_metadata_at_another_address_of_the_controller(world, ids, refuses):
+    await repoint_name_of_controller(world, refuses)
+    await fill(full := world.nodes[3])
+    committed = world.nodes[0].broker.quorum.image.offset  # An idle leader appends no-op records.
+    await asyncio.sleep(1)
+    assert full.broker.quorum.image.offset >= committed > full.broker.quorum.log_end_offset
 
 
 async def restart_with_alias(broker, names):
@@ -150,6 +174,17 @@ async def test_broker_follows_the_metadata_log_while_no_name_leads_to_the_contro
     assert await create_through("b2", "new") == ErrorCode.NONE
     await asyncio.sleep(1)
     assert "new" in world.nodes[1].broker.quorum.image.topics
+
+
+@simulated("1+3")
+async def test_full_broker_stays_unfenced_while_no_name_leads_to_the_controller(world):
+    """Its failed attempts to read metadata must not close the connection for its heartbeats."""
+    names = Names()
+    await restart_with_alias(world.nodes[1], names)
+    names.targets = {("b1", "alias"): "b2", ("b1", "c1"): "b2"}
+    await fill(world.nodes[1])
+    await asyncio.sleep(12)  # This is longer than a broker's session.
+    assert world.nodes[0].broker.quorum.image.brokers[1].is_active
 
 
 @simulated("3+3")

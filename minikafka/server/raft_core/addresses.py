@@ -108,15 +108,19 @@ class AddressBook:
         self._failure_numbers = count(1)
 
     def find(self, node_id: int, listener_name: str) -> Address | None:
-        """Return the address to try next for a node's listener, or None if none is known.
-
-        That is the first address that has not failed, or else the one that failed longest ago.
-        """
+        """Return the address to try next for a node's listener, or None if none is known."""
         if node_id < 0:
             return self._bootstrap_servers.get(node_id)
+        return next(iter(self.find_all(node_id, listener_name)), None)
+
+    def find_all(self, node_id: int, listener_name: str) -> list[Address]:
+        """Return the known addresses of a node's listener, in the order in which to try them.
+
+        Addresses that have not failed come first, followed by the one that failed longest ago.
+        """
         failures = self._of(node_id).failures
-        candidates = self._candidates(node_id, listener_name)
-        return min(candidates, key=lambda address: failures.get(address, 0), default=None)
+        candidates = dict.fromkeys(self._candidates(node_id, listener_name))
+        return sorted(candidates, key=lambda address: failures.get(address, 0))
 
     def _candidates(self, node_id: int, listener_name: str) -> list[Address]:
         learned = self._of(node_id)

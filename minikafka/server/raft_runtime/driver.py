@@ -141,7 +141,7 @@ class RaftDriver:
             history=self._history,
             cluster_id=cluster_id,
             timeout_s=request_timeout_s,
-            connect=lambda node_id: self._peers.open(node_id),  # `_peers` is lazy.
+            connect=lambda node_id, at: self._peers.open(node_id, *at),  # `_peers` is lazy.
             require_supported=self._require_supported,
             failing_on_conflict=self._failing_on_conflict,
             publish=on_load,

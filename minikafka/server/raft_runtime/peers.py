@@ -125,14 +125,8 @@ class QuorumPeers:
         for message in peer.take_waiting():
             self._report(RequestFailed(peer.node_id, message, peer.address))
 
-    async def open(self, node_id: int) -> Channel:
-        """Open another connection to a node, which the caller owns. Raises `ChannelError`."""
-        address = self._address_of(node_id)
-        if address is None:
-            raise ChannelError(f"node {node_id} has no known address")
-        return await self._open(node_id, *address)
-
-    async def _open(self, node_id: int, host: str, port: int) -> Channel:
+    async def open(self, node_id: int, host: str, port: int) -> Channel:
+        """Open a new connection to a node, which the caller owns. Raises `ConnectFailed`."""
         expected = ExpectedNode(self._cluster_id, node_id, is_controller=True)
         return await self._channel_builder.open(
             host, port, client_id=self._client_id, timeout_s=self._timeout_s, expected=expected
@@ -156,7 +150,7 @@ class QuorumPeers:
         self._report(VoterProbed(probe, kraft_versions))
 
     async def _kraft_versions(self, probe: ProbeVoter) -> tuple[int, int]:
-        with closing(await self._open(probe.voter_id, *probe.address)) as channel:
+        with closing(await self.open(probe.voter_id, *probe.address)) as channel:
             response = await channel.call(probe.message, BeginQuorumEpochResponse, self._timeout_s)
             if code := error_of(response):
                 raise KafkaError(error_code(code))
@@ -176,7 +170,7 @@ class QuorumPeers:
 
     async def _connect(self, peer: _Peer) -> None:
         try:
-            channel = await self._open(peer.node_id, *peer.address)
+            channel = await self.open(peer.node_id, *peer.address)
         except ConnectFailed as error:
             self.failures[peer.node_id] = "refuses connections" if error.refused else str(error)
             peer.is_connecting = peer.has_slow_lookup = False

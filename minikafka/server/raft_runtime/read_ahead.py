@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from minikafka.protocol.types import Buffer
     from minikafka.server.metadata.delta import MetadataDelta
     from minikafka.server.raft_core.node import RaftNode
+    from minikafka.server.raft_core.voters import Address
     from minikafka.server.raft_runtime.history_check import HistoryCheck
     from minikafka.server.raft_runtime.log import RaftLog
     from minikafka.server.raft_runtime.replay import MetadataReplay
@@ -106,7 +107,7 @@ class ReadAhead:
     """Applies the quorum's committed metadata without storing it.
 
     Args:
-        connect: Opens a connection to a node, or raises `ChannelError`.
+        connect: Opens a connection to a node at an address, or raises `ChannelError`.
         require_supported: Raises an exception if this version cannot use the checked records.
         failing_on_conflict: Stops the node if its block raises `HistoryConflictError`.
         publish: Receives each change to the image.
@@ -121,7 +122,7 @@ class ReadAhead:
         history: HistoryCheck,
         cluster_id: str,
         timeout_s: float,
-        connect: Callable[[int], Awaitable[Channel]],
+        connect: Callable[[int, Address], Awaitable[Channel]],
         require_supported: Callable[[CompatibilityCheck], None],
         failing_on_conflict: Callable[[], AbstractContextManager[None]],
         publish: Callable[[MetadataDelta], None],
@@ -142,22 +143,28 @@ class ReadAhead:
 
         Raises `StorageError` if a leader lacks metadata that this node has seen committed.
         """
-        node = self._node
+        node, addresses = self._node, self._node.addresses
         while True:
             leader_id, epoch = node.leader_id, node.epoch
-            try:
-                if leader_id not in (-1, node.node_id):
-                    channel = await self._connect(leader_id)
-                    with closing(channel), self._failing_on_conflict():
-                        await self._follow(
-                            _Leader(channel, self._cluster_id, epoch, self._timeout_s)
-                        )
-            except CorruptRecordError as error:
-                _LOG.error("node %d has sent corrupt metadata: %s", leader_id, error)
-                await asyncio.sleep(_CORRUPT_RETRY_S)
-            except (ChannelError, KafkaError) as error:
-                _LOG.debug("cannot read the metadata of node %d: %s", leader_id, error)
+            if leader_id not in (-1, node.node_id):
+                # The Raft connection can outlive its host name, so the first address may be wrong.
+                # Reporting that would close the heartbeats' connection, even if no other works.
+                for address in addresses.find_all(leader_id, addresses.listener_name):
+                    if node.epoch == epoch:
+                        await self._read_from(leader_id, epoch, address)
             await asyncio.sleep(_RETRY_S)
+
+    async def _read_from(self, leader_id: int, epoch: int, address: Address) -> None:
+        """Follow the leader at `address` until its epoch ends or a request fails."""
+        try:
+            channel = await self._connect(leader_id, address)
+            with closing(channel), self._failing_on_conflict():
+                await self._follow(_Leader(channel, self._cluster_id, epoch, self._timeout_s))
+        except CorruptRecordError as error:
+            _LOG.error("node %d has sent corrupt metadata: %s", leader_id, error)
+            await asyncio.sleep(_CORRUPT_RETRY_S)
+        except (ChannelError, KafkaError) as error:
+            _LOG.debug("cannot read the metadata of node %d: %s", leader_id, error)
 
     async def _follow(self, leader: _Leader) -> None:
         if (ours := self._last_committed_batch()) is not None:
