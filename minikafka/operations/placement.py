@@ -281,11 +281,13 @@ class _Layout:
             used = [racks[broker] for broker in replicas]
             return used.count(racks[target]) < used.count(racks[source])
 
-        def cost(topic_partition: TopicPartition) -> tuple[bool, int, int]:
+        def cost(topic_partition: TopicPartition) -> tuple[bool, float, int]:
             topic, to, away = topic_partition.topic, self._shared[target], self._shared[source]
+            on_target, on_source = (self._topic_counts[topic, each] for each in (target, source))
             return (
                 needs_copy(topic_partition),
-                self._topic_counts[topic, target] - self._topic_counts[topic, source],
+                # With a difference in place of this ratio, large topics would crowd out small ones.
+                (on_target + 0.5) / (on_source - 0.5),
                 sum(to[b] - away[b] for b in self.replicas[topic_partition] if b != source),
             )
 

@@ -130,6 +130,18 @@ def test_after_growing_each_topic_uses_the_new_brokers() -> None:
         assert spread([held[broker] for broker in THREE_RACKS]) <= 3
 
 
+@pytest.mark.parametrize("name", ["a", "m", "z"])
+def test_small_topic_is_spread_evenly_beside_large_ones(name: str) -> None:
+    sizes = {name: 6, "offsets": 50, "single": 1, "transactions": 50}
+    before = {
+        TopicPartition(topic, index): PartitionPlacement([1], [1], 1)
+        for topic in sorted(sizes)
+        for index in range(sizes[topic])
+    }
+    after = place_replicas(before, dict.fromkeys([1, 2, 3]), balance=True)
+    assert sorted(after[TopicPartition(name, index)][0] for index in range(6)) == [1, 1, 2, 2, 3, 3]
+
+
 def test_plan_that_was_half_carried_out_is_finished_without_extra_copies() -> None:
     before = around(3, 3, 90)
     halfway = planned(before, THREE_RACKS, balance=True)[:45] + before[45:]
