@@ -1,5 +1,6 @@
 """Tests of the `combined` workload and of the search. `make simulate` runs more seeds."""
 
+import asyncio
 import shlex
 import sys
 from functools import partial
@@ -9,13 +10,14 @@ from simulation.other_processes import output_of_subprocess
 
 from minikafka.runtime.slices import in_slices
 from minikafka.sim import __main__ as program
-from minikafka.sim.combined import workload
+from minikafka.sim.combined import readers, workload
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import FAULTS, PARTS
 from minikafka.sim.combined.workload import possible_pairs, run_combined
 from minikafka.sim.combined.world import World
 from minikafka.sim.loop import simulation
 from minikafka.sim.runner import Options, Plan
+from minikafka_client import TopicPartition
 
 
 def plan(seed: int, **options) -> Plan:
@@ -45,6 +47,28 @@ def test_readers_meet_deleted_offsets() -> None:
     """The `records` workload reaches this branch too rarely for its own test to require it."""
     run = partial(run_combined, topology="1", forced=("seeker", "delete records"))
     assert any("out of range" in run(seed).reached for seed in range(30))
+
+
+@pytest.mark.slow
+def test_seeker_does_not_jump_beyond_the_log_of_a_deposed_leader(monkeypatch) -> None:
+    async def finish(world: World) -> None:
+        log, network = world.log_of(TopicPartition("a", 0)), world.loop.network
+        old_count, deposed = len(log.entries), f"b{world.image.partition('a', 0).leader}"
+        for machine in world.loop.machines.keys() - {deposed}:
+            network.cut(deposed, machine, both=True)
+            network.cut("seeker", machine, both=True)
+        while len(log.entries) < 2 * old_count:  # noqa: ASYNC110  # The time is virtual.
+            await asyncio.sleep(0.1)
+        # With this number, the seeker always jumps by offset, into the last third of its targets.
+        seeker = partial(readers.seeker, world, "seeker", lambda: 0.69)
+        task = world.loop.machine("seeker").start(seeker)
+        await asyncio.sleep(5)
+        assert not task.done()
+        world.findings.violate("the script has ended", "on purpose")
+
+    monkeypatch.setattr(World, "finish", finish)
+    outcome = run_combined(0, topology="3", faults=(), omitted=PARTS.keys() - {"writer"})
+    assert outcome.violations == ["the script has ended: on purpose"]
 
 
 @pytest.mark.slow

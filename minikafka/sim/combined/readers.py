@@ -11,6 +11,7 @@ from unittest.mock import patch
 
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.topologies import rack_of
+from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.combined.ledger import MAIN, NONE_SKIPPED, AnyRecord, Entry, Log
 from minikafka.sim.combined.world import API_TIMEOUT_MS, TIMEOUTS, World
 from minikafka.sim.runner import Part, Patches
@@ -101,8 +102,8 @@ async def seeker(world: World, name: str, random: Random) -> None:
             log = world.log_of(where)
             if random() < 0.3:
                 consumer.assign([])
-            if log.entries and random() < 0.7:
-                target = pick(random, list(log.entries.values()))
+            if (targets := _seek_targets(world, where)) and random() < 0.7:
+                target = pick(random, targets)
                 is_by_time = random() < 0.5
                 start = await _find(world, consumer, where, target) if is_by_time else target.offset
                 consumer.assign({where: start})
@@ -114,6 +115,25 @@ async def seeker(world: World, name: str, random: Random) -> None:
                 for record in await consumer.next_batch(300) or ():
                     _advance(world, name, positions, record)
                 await world.pause(random)
+
+
+def _seek_targets(world: World, where: TopicPartition) -> list[Entry]:
+    """Return the entries whose offsets are in range on every broker that may answer as the leader.
+
+    A seek carries no leader epoch. As in Kafka, a deposed leader that has not noticed yet therefore
+    resets the position of a consumer that seeks to a record of its successor.
+    """
+    log = world.log_of(where)
+    epoch = world.image.topics[where.topic].partitions[where.partition].leader_epoch
+    outdated_ends = [
+        replica.log.log_end_offset
+        for node in world.cluster.nodes.values()
+        for replica in (partitions_of(node.broker) if node.broker else ())
+        if (replica.topic_id, replica.index) == log.key and replica.leader_epoch < epoch
+    ]
+    return [
+        each for each in log.entries.values() if all(each.offset <= end for end in outdated_ends)
+    ]
 
 
 async def _find(world: World, consumer: Consumer, where: TopicPartition, target: Entry) -> int:
