@@ -118,10 +118,13 @@ class IdentityCheck:
         if response.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID:
             return _OTHER_CLUSTER
         if response.api_key != ApiKey.FETCH:
-            # A bootstrap server is asked for each missing voter, and rejects all but its own key.
-            if node_id >= 0 and any(_find_errors([response], (ErrorCode.INVALID_VOTER_KEY,))):
+            if not any(_find_errors([response], (ErrorCode.INVALID_VOTER_KEY,))):
+                return None
+            if node_id >= 0:
                 return "a node with another node id or directory id answered (INVALID_VOTER_KEY)"
-            return None
+            # A bootstrap server is asked for each missing voter, and rejects all but its own key.
+            # If the voter stays missing, the server's name may lead to it by now.
+            return self._note_denials({(ErrorCode.INVALID_VOTER_KEY,)}, now)
         for topic in response.responses if node_id >= 0 else ():
             for data in topic.partitions:
                 leader_id = data.current_leader.leader_id if data.current_leader else -1

@@ -15,6 +15,8 @@ from minikafka.protocol.messages.produce import (
     ProduceResponse,
     TopicProduceResponse,
 )
+from minikafka.server.raft_core.election_messages import vote_response
+from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
 
 NOT_LEADER = ErrorCode.NOT_LEADER_OR_FOLLOWER
 
@@ -77,3 +79,9 @@ def test_bootstrap_address_may_lead_to_any_node_of_the_cluster():
     assert check.other_node(fetched(ErrorCode.NONE, leader_id=3), 0) is None
     foreign = FetchResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID)
     assert check.other_node(foreign, 0) == "a node of another cluster answered"
+
+
+def test_bootstrap_server_that_keeps_denying_to_be_the_missing_voter_is_looked_up_again():
+    check = check_of(-2, is_controller=True)
+    denied = vote_response(LeaderAndEpoch(-1, 4), ErrorCode.INVALID_VOTER_KEY)
+    assert [bool(check.other_node(denied, now)) for now in (50, 52, 54)] == [False, False, True]
