@@ -6,7 +6,7 @@ during startup exits without a traceback.
 
 import sys
 
-from minikafka.runtime.early_sigterm import exit_on_sigterm, hold_sigterm
+from minikafka.runtime.early_signals import exit_on_stop_signal
 
 INTERRUPTED = 130
 
@@ -14,10 +14,8 @@ INTERRUPTED = 130
 def minikafka() -> int:
     """Run the `minikafka` command and return its exit status."""
     try:
-        if sys.argv[1:2] == ["start-container"]:
-            hold_sigterm()
-        elif sys.argv[1:2] in (["console"], ["registry"]):
-            exit_on_sigterm()
+        if sys.argv[1:2] in (["console"], ["registry"], ["up"]):
+            exit_on_stop_signal()
         from minikafka.cli.main import main
 
         return main()

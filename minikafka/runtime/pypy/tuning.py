@@ -4,7 +4,7 @@ import os
 import sys
 from typing import Final
 
-from minikafka.runtime.early_sigterm import hold_sigterm
+from minikafka.runtime.early_signals import hold_stop_signals
 from minikafka.runtime.pypy import IS_PYPY
 
 ENVIRONMENT: Final = {
@@ -25,5 +25,5 @@ def restart_with_tuning() -> None:
     The process id stays the same. The function returns on CPython, or if all of them are set.
     """
     if IS_PYPY and not ENVIRONMENT.keys() <= os.environ.keys():
-        hold_sigterm()
+        hold_stop_signals()
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], ENVIRONMENT | os.environ)

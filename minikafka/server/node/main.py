@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Sequence
 
-from minikafka.runtime.early_sigterm import exit_on_sigterm
+from minikafka.runtime.early_signals import exit_on_stop_signal
 from minikafka.runtime.garbage import pause_collector, skip_final_collection
 from minikafka.runtime.pypy.tuning import restart_with_tuning
 
@@ -15,7 +15,7 @@ def main(args: Sequence[str] | None = None) -> int:
     """
     restart_with_tuning()
     pause_collector()  # `process` resumes it after the startup.
-    exit_on_sigterm()  # There is nothing to shut down until `process` installs its handlers.
+    exit_on_stop_signal()  # There is nothing to shut down until `process` installs its handlers.
     from minikafka.server.node.command import run_command
 
     status = run_command(sys.argv[1:] if args is None else args)

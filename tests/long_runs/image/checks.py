@@ -4,7 +4,7 @@ import shlex
 import statistics
 import tomllib
 from pathlib import Path
-from signal import SIGTERM
+from signal import SIGINT, SIGTERM
 
 import pytest
 import yaml
@@ -141,10 +141,32 @@ def test_time_until_healthy_on_a_read_only_root(network):
     print(f"\nHealthy after {statistics.median(times_s):.2f} s (median of 5).")  # noqa: T201 -- a result
 
 
-def test_node_that_is_still_starting_stops_on_sigterm(network):
-    node = network.create("kafka", {"PYTHONPROFILEIMPORTTIME": "1"}).start()
-    node.wait_for_line("minikafka.runtime")
-    assert node.stop() == 0
+@pytest.mark.parametrize("stop", [SIGTERM, SIGINT], ids=lambda stop: stop.name)
+@pytest.mark.parametrize(
+    ("command", "step", "module"),
+    [
+        ("minikafka-start", "start-container", "minikafka"),
+        ("minikafka-start", "minikafka-broker", "minikafka"),
+        ("minikafka-start", "minikafka-broker", "asyncio"),
+        ("/etc/confluent/docker/run", "--write-config", "minikafka"),
+        ("minikafka up", "up", "asyncio"),
+    ],
+)
+def test_node_that_is_still_starting_stops_on_a_signal(network, command, step, module, stop):
+    """The signal arrives when the Python process that has the argument `step` imports `module`."""
+    hook = f"""
+import os, sys
+
+def signal_container(event, arguments):
+    if event == "import" and arguments[0] == {module!r}:
+        os.kill(1, {stop.value})
+
+if {step!r} in map(os.path.basename, sys.orig_argv):
+    sys.addaudithook(signal_container)
+"""
+    node = network.create("kafka", {"PYTHONPATH": "/hook"})
+    node.put("/hook/sitecustomize.py", hook)
+    assert node.start(command.split()).wait(10) == 0
 
 
 def test_every_extra_works_after_its_symbols_were_stripped(network):
