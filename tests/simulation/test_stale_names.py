@@ -118,7 +118,7 @@ async def fill(broker):
 
 @pytest.mark.parametrize("refuses", [False, True], ids=["another node", "no listener"])
 @simulated("3+3")
-async def test_brokers_abandon_a_name_that_no_longer_leads_to_the_controller(world, refuses):
+async def test_brokers_abandon_a_name_that_no_longer_leads_to_the_controller(world, ids, refuses):
     await repoint_name_of_controller(world, refuses)
     async with Admin(world.bootstrap) as admin, asyncio.timeout(5):
         await admin.create_topic(NewTopic("new", 1, 1))

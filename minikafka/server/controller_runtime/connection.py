@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from enum import Enum, auto
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from minikafka.channel.connector import Connector
@@ -90,11 +91,18 @@ class ControllerConnection:
             return self._channel
 
     async def _open(self, host: str, port: int, expected: ExpectedNode, **options: Any) -> Channel:
-        """Open a connection, and report a failure to the quorum unless the attempt is cancelled."""
+        """Open a connection, and tell the quorum if the address leads nowhere or to another node.
+
+        A node that ignores the ids in the handshake gives itself away only by later responses.
+        """
+        builder = self._quorum.channel_builder
+        address_failed = partial(self._quorum.address_failed, expected.node_id, (host, port))
         try:
-            return await self._quorum.channel_builder.open(host, port, expected=expected, **options)
+            return await builder.open(
+                host, port, expected=expected, on_wrong_node=address_failed, **options
+            )
         except ConnectFailed:
-            self._quorum.address_failed(expected.node_id, (host, port))
+            address_failed()
             raise
 
     def close(self) -> None:

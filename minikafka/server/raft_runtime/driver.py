@@ -218,7 +218,7 @@ class RaftDriver:
         return f"{name} at {address[0]}:{address[1]} ({failure})"
 
     def address_failed(self, node_id: int, address: tuple[str, int]) -> None:
-        """Record that a new connection to a controller has failed outside the Raft client."""
+        """Record that a controller's address has failed outside the Raft client."""
         self._node.addresses.failed(node_id, address)
         # A bootstrap server is forgotten instead, and only Raft requests can find the next one.
         if self._node.addresses.has_failed(node_id, address):

@@ -178,7 +178,7 @@ class RaftManager:
         return None if self.leader_id < 0 else self._node.address_of(self.leader_id)
 
     def address_failed(self, node_id: int, address: tuple[str, int]) -> None:
-        """Let a controller's other addresses take their turn after a connection attempt failed.
+        """Let a controller's other addresses take their turn after one has proved wrong.
 
         The Raft requests may never notice that a host name has changed its meaning, because their
         connection stays open.

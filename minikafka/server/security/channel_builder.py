@@ -16,6 +16,8 @@ from minikafka.channel.sasl_channel import SaslChannel
 from minikafka.server.security.errors import tls_reason
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from minikafka.channel.identity import ExpectedNode
     from minikafka.server.security.sasl.node_login import NodeLogin
     from minikafka.server.security.tls.factory import SslFactory
@@ -50,16 +52,23 @@ class ChannelBuilder:
         client_id: str,
         timeout_s: float,
         expected: ExpectedNode | None = None,
+        on_wrong_node: Callable[[], None] = lambda: None,
     ) -> Channel:
         """Open a connection to another node, negotiate API versions, and authenticate if the
         listener uses SASL.
 
         Each step after the lookup of the name may take up to `timeout_s`. Raises `ConnectFailed` if
-        any step fails, or if another node than the `expected` one answers.
+        any step fails, or if another node than the `expected` one answers. If only a later response
+        shows that, the channel calls `on_wrong_node` and closes.
         """
+        address = host, port
         if self._login is None:
-            return await self._connect(Channel, (host, port), client_id, timeout_s, expected)
-        channel = await self._connect(SaslChannel, (host, port), client_id, timeout_s, expected)
+            return await self._connect(
+                Channel, address, client_id, timeout_s, expected, on_wrong_node
+            )
+        channel = await self._connect(
+            SaslChannel, address, client_id, timeout_s, expected, on_wrong_node
+        )
         with ExitStack() as on_failure:
             on_failure.callback(channel.close, "authentication did not complete")
             try:
@@ -81,7 +90,12 @@ class ChannelBuilder:
         client_id: str,
         timeout_s: float,
         expected: ExpectedNode | None,
+        on_wrong_node: Callable[[], None],
     ) -> C:
+        def report_wrong_node(reason: str) -> None:
+            self._report(address, reason)
+            on_wrong_node()
+
         new_channel = partial(kind, address, client_id)
         context = None if self._tls is None else self._tls.contexts.client
         try:
@@ -96,7 +110,7 @@ class ChannelBuilder:
             self._report_tls_failure(address, error)
             raise
         self._tls_failures.pop(address, None)
-        channel.on_wrong_node = partial(self._report, address)
+        channel.on_wrong_node = report_wrong_node
         return channel
 
     async def _find_ips(self, address: tuple[str, int]) -> list[str]:
