@@ -7,10 +7,12 @@ import uuid
 from errno import ENOSPC
 
 import pytest
-from unit.log.making import NOW_MS, append, batch, marker, settings
+from unit.log.making import NOW_MS, append, batch, marker, record_at, settings
 from unit.log.stored_node import SIZE, Node, segment
 
+from minikafka.records.batch import read_header
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.compaction.batch_filter import empty_batch
 from minikafka.server.log.damage.background_check import check_segment
 from minikafka.server.log.directories.partition_directories import (
     finish_replacements,
@@ -130,6 +132,28 @@ async def test_segment_that_is_missing_with_all_its_files_is_noticed_at_once(
     node.start()
     assert node.log.damage.endswith(f"offsets {missing} to {missing} are missing")
     assert (node.log.log_start_offset, node.log.log_end_offset) == (0, count)
+
+
+@pytest.mark.parametrize("compacted", ["nothing", "first offset", "first batch", "first segment"])
+async def test_search_by_time_does_not_pass_over_lost_records(node, compacted):
+    def at(offset):
+        return batch(base_offset=offset, leader_epoch=0, timestamp=NOW_MS + offset)
+
+    node.log.append_replicated(at(0), NOW_MS)
+    node.log.roll(NOW_MS)
+    if compacted != "first offset":
+        first = at(1) if compacted == "nothing" else empty_batch(read_header(at(1)))
+        node.log.append_replicated(first, NOW_MS)
+    if compacted == "first segment":
+        node.log.roll(NOW_MS)
+    for offset in (2, 3):
+        node.log.append_replicated(at(offset), NOW_MS)
+    await node.stop(clean=True)
+    node.remove_segment(0)
+    node.start()
+    with pytest.raises(CorruptLogError, match="offsets 0 to 0 are missing"):
+        record_at(node.log, NOW_MS)
+    assert record_at(node.log, NOW_MS + 3).offset == 3
 
 
 async def test_missing_first_segment_is_noticed_if_it_held_the_recovery_point(node):

@@ -64,12 +64,30 @@ def first_at_or_after(
             position = yield from _position_of(segments, segment, max(entry.offset, start_offset))
             found = yield from _search(segment, position, timestamp, start_offset, max_record_bytes)
             if found is not None:
-                if at and start_offset < found.offset == segment.base_offset:
-                    # The right record may be among the lost ones before this segment.
-                    yield from segments.gaps.mark_if_end_is_lost(segments.all[at - 1], found.offset)
-                    segments.all[at - 1].forget_indexes()
+                if at and not position and not (yield from _begins_before(segment, timestamp)):
+                    yield from _require_no_loss_before(segments, at, timestamp, start_offset)
                 return found
     return None
+
+
+def _begins_before(segment: Segment, timestamp: int) -> Steps[bool]:
+    return 0 <= (yield from segment.header_at(0)).max_timestamp < timestamp
+
+
+def _require_no_loss_before(
+    segments: LogSegments, at: int, timestamp: int, start_offset: int
+) -> Steps[None]:
+    """Raise `CorruptLogError` if records are lost between segment `at` and the last older batch.
+
+    The right record may be among them. Compaction can leave whole segments without records there.
+    """
+    while at and start_offset < (next_offset := segments.all[at].base_offset):
+        at -= 1
+        earlier = segments.all[at]
+        yield from segments.gaps.mark_if_end_is_lost(earlier, next_offset)
+        earlier.forget_indexes()
+        if 0 <= earlier.indexes.largest.timestamp < timestamp:
+            return
 
 
 def latest(segments: LogSegments, max_record_bytes: int) -> Steps[RecordPosition | None]:
