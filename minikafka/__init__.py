@@ -6,4 +6,4 @@ the tools from `minikafka.cli.main`, and the client library is the package `mini
 PYTEST_DONT_REWRITE: else pytest warns if this was imported before it found our plugin.
 """
 
-__version__ = "0.6.0"
+__version__ = "0.7.0.dev0"

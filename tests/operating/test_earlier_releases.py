@@ -15,7 +15,16 @@ from long_runs.cluster_kills.run import TOPIC
 from minikafka.server.metadata.features import BOOTSTRAP_LEVELS
 from minikafka_client import Admin
 
-RELEASES = ("8d163eb", "be63304", "cba1dfb", "d23e514", "11ebf2d5", "5cb98d4d", "2569cba1")
+RELEASES = (
+    "8d163eb",
+    "be63304",
+    "cba1dfb",
+    "d23e514",
+    "11ebf2d5",
+    "5cb98d4d",
+    "2569cba1",
+    "152faf0a",
+)
 """The commits of the releases, oldest first. `test_docs.py` compares them with the changelog."""
 
 
@@ -46,7 +55,8 @@ def test_directory_of_an_earlier_release_opens(release: str, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(
-    ("release", "level"), [("cba1dfb", 30), ("d23e514", 33), ("5cb98d4d", 33), ("2569cba1", 33)]
+    ("release", "level"),
+    [("cba1dfb", 30), ("d23e514", 33), ("5cb98d4d", 33), ("2569cba1", 33), ("152faf0a", 33)],
 )
 async def test_rolling_upgrade_under_load_loses_nothing(
     release: str, level: int, tmp_path: Path
