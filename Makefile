@@ -35,7 +35,7 @@ unexport PYTHONDONTWRITEBYTECODE
 unexport PYTEST_ADDOPTS PYTHONOPTIMIZE PYTHONPATH PYTHONWARNINGS
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format docs constraints search sdk-pythons foreign interop sdk-on-kafka browser console robustness trials sdk-failovers soak simulate cluster-kills network-outages exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format docs constraints search sdk-pythons foreign interop other-clients sdk-on-kafka browser console robustness trials sdk-failovers soak simulate cluster-kills network-outages exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -102,7 +102,9 @@ sdk-pythons: $(VENV)/.test  ## run the SDK's quick tests on the oldest and newes
 foreign: $(VENV)/.test  ## install the third-party clients and Apache Kafka
 	PYTHONPATH=tests $(BIN)/python -m harness.foreign
 
-interop: foreign sdk-on-kafka  ## test with third-party clients and Apache Kafka's tools; a missing tool is a failure
+interop: other-clients sdk-on-kafka  ## test with third-party clients and Apache Kafka's tools; a missing tool is a failure
+
+other-clients: foreign
 	$(PYTEST) -m 'interop and not mixed and not kills and not secured' -n 3 --dist loadfile --no-loadscope-reorder \
 		--timeout=600 tests/interop $(PYTEST_ARGS)
 
