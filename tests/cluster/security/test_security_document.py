@@ -1,5 +1,6 @@
 """Runs the ten commands of docs/operating/security.md in a shell, changing only the ports."""
 
+import json
 import os
 import re
 import signal
@@ -14,6 +15,8 @@ from harness.brokers.broker import PROJECT, free_port, reserve_port
 pytestmark = pytest.mark.own_broker
 
 AFTERWARDS = """
+minikafka topics describe orders --json -F admin.properties > orders.json
+minikafka configs describe topic orders --all --json -F admin.properties > configs.json
 minikafka consume orders -e -f 'read: %s\\n' -F alice.properties
 minikafka topics create wages -F alice.properties || echo "no topic of her own"
 minikafka topics list -F alice.properties -X sasl.password=guessed || echo "no guessing"
@@ -60,6 +63,10 @@ def test_ten_commands_lead_to_three_secured_nodes(tmp_path: Path) -> None:
     assert code == 0, said
     assert {"read: hello", "no topic of her own", "no guessing"} <= set(said.splitlines()), said
     assert "TOPIC_AUTHORIZATION_FAILED" in said
+    (topic,) = json.loads((tmp_path / "orders.json").read_text())
+    assert len(topic["partitions"][0]["replicas"]) == 3
+    configs = json.loads((tmp_path / "configs.json").read_text())["configs"]
+    assert {each["name"]: each["value"] for each in configs}["min.insync.replicas"] == "2"
     for log in tmp_path.glob("node-?.log"):
         passwords = [each.read_text().strip() for each in tmp_path.glob("*.password")]
         assert not re.search("|".join(["ERROR", *passwords]), log.read_text())
