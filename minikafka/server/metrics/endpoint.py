@@ -1,4 +1,4 @@
-"""Serves `/metrics`, `/livez` and `/readyz` over HTTP, including during startup and shutdown.
+"""Serves `/metrics` and the probes over HTTP, including during startup and shutdown.
 
 Requests arrive on the HTTP server's thread, which reads only the node's phase and the watchdog's
 findings. While the node's event loop is blocked, or in a phase that may block it, that thread
@@ -10,21 +10,27 @@ from __future__ import annotations
 import asyncio
 import logging
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.runtime.http.server import HttpServer, Response, text_response
+from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.metrics.exposition import CONTENT_TYPE, Exposition
+from minikafka.server.metrics.in_sync import out_of_sync_reason
 from minikafka.server.metrics.scrape import Scraper
 from minikafka.server.metrics.series.process import write_process
 from minikafka.server.metrics.series.stalls import write_stalls
 from minikafka.server.metrics.status import Phase
 from minikafka.server.network.listeners import ListenError
+from minikafka.server.replication.repair.damaged_replica import RepairState
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine
+
     from minikafka.runtime.clock import WallClock
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.http.server import Send
     from minikafka.server.metrics.status import NodeStatus
+    from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
     from minikafka.server.settings.broker import BrokerSettings
 
 _LOG = logging.getLogger("minikafka.metrics")
@@ -48,6 +54,7 @@ class MetricsEndpoint:
         self._started_s = wall_clock.now_ms() / 1000
         self._scraper = Scraper(settings, status, disk)
         self._scrape_count = 0
+        self._one_scan_at_a_time = asyncio.Lock()
         host, port = settings.minikafka_metrics_host, settings.minikafka_metrics_port
         if host is None:
             host = [*settings.broker_listeners(), *settings.listeners][0].host
@@ -69,8 +76,11 @@ class MetricsEndpoint:
     async def _serve(self, path: str, send: Send) -> None:
         if path == "/metrics":
             await self._send_metrics(send)
-        elif path in ("/livez", "/readyz"):
-            is_live, reason = await self._probe()
+        elif path in ("/livez", "/readyz", "/readyz/in-sync"):
+            check = (
+                self._not_in_sync_reason if path == "/readyz/in-sync" else self._not_ready_reason
+            )
+            is_live, reason = await self._probe(check)
             is_healthy = is_live if path == "/livez" else reason is None
             status = HTTPStatus.OK if is_healthy else HTTPStatus.SERVICE_UNAVAILABLE
             await send(text_response(status, reason or "ok"))
@@ -78,7 +88,8 @@ class MetricsEndpoint:
             await send(
                 text_response(
                     HTTPStatus.NOT_FOUND,
-                    "not found; the available paths are /metrics, /livez and /readyz",
+                    "not found; the available paths are /metrics, /livez, /readyz and "
+                    "/readyz/in-sync",
                 )
             )
 
@@ -111,15 +122,20 @@ class MetricsEndpoint:
             return f"the disk of {', '.join(stalled)} has stalled"
         return "the event loop is waiting for a disk" if stalls.is_loop_waiting_for_disk else None
 
-    async def _probe(self) -> tuple[bool, str | None]:
-        """Return whether the node is live, and the reason why it is not ready (None if it is)."""
+    async def _probe(
+        self, check: Callable[[], Coroutine[Any, Any, str | None]]
+    ) -> tuple[bool, str | None]:
+        """Return whether the node is live, and the reason why it is not ready (None if it is).
+
+        `check` runs on the node's event loop, and returns that reason for a running node.
+        """
         if (phase := self._status.phase) is not Phase.RUNNING:
             return True, phase.text
         if problem := self._disk_problem():
             return True, problem  # A restart would not help, and would need log recovery.
         try:
             async with asyncio.timeout(_LOOP_TIMEOUT_S):
-                return True, await self._server.in_node_loop(self._not_ready_reason())
+                return True, await self._server.in_node_loop(check())
         except TimeoutError:
             if problem := self._disk_problem():
                 return True, problem
@@ -139,3 +155,29 @@ class MetricsEndpoint:
         if self._settings.is_broker and (registered is None or registered.fenced):
             return "the controller has fenced this broker"
         return None
+
+    async def _not_in_sync_reason(self) -> str | None:
+        """Return the reason why no other node should be stopped now, or None if one may be."""
+        if reason := await self._not_ready_reason():
+            return reason
+        quorum, dispatcher = self._status.quorum, self._status.dispatcher
+        assert quorum is not None, "a running node must have started its Raft manager"
+        if not quorum.is_current():
+            return "waiting for a leader of the quorum, because the cluster metadata may be stale"
+        if dispatcher is None:
+            return None
+        async with self._one_scan_at_a_time:
+            awaited = await in_slices(_awaited_copies(dispatcher.services.replicas.repairs))
+            node_id, epoch = self._settings.node_id, self._status.broker_epoch()
+            return await in_slices(out_of_sync_reason(quorum.image, node_id, epoch, awaited))
+
+
+def _awaited_copies(repairs: ReplicaRepairs) -> Steps[set[tuple[str, int]]]:
+    """Return the topic and index of each damaged replica that another replica can repair."""
+    awaited = set()
+    for each in repairs:
+        # Old metadata versions cannot name a better replica, but a copy is made all the same.
+        if each.has_better_replica() or each.state in (RepairState.COPYING, RepairState.NO_SPACE):
+            awaited.add((each.partition.topic, each.partition.index))
+        yield
+    return awaited

@@ -50,6 +50,7 @@ class NodeStatus:
     UNFENCING phase on. `stalls` is set once the watchdog runs. Its thread calls `keep_alive` while
     the event loop waits for a disk, so that a service manager does not kill the node for that.
     `phase` and `stalls` may be read from any thread. `space` is set once the directories are open.
+    `broker_epoch` returns the epoch with which this process has registered, or -1.
     """
 
     def __init__(self) -> None:
@@ -60,6 +61,7 @@ class NodeStatus:
         self.listeners: list[Listeners] = []
         self.stalls: StallDetector | None = None
         self.space: SpaceMonitor | None = None
+        self.broker_epoch: Callable[[], int] = lambda: -1
         self.keep_alive: Callable[[], None] = lambda: None
 
     def enter(self, phase: Phase) -> None:

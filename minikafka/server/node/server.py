@@ -193,6 +193,7 @@ class BrokerServer:
         self._logs.start_background_tasks(self._dynamic_config)
 
     async def _register(self) -> None:
+        self._status.broker_epoch = lambda: self._lifecycle.broker_epoch
         try:
             await self._lifecycle.register(self.listeners.advertised())
         except KafkaError as error:

@@ -196,6 +196,8 @@ class Follower:
         state.leader_refused_connection = False
         if state.leader_id == node_id:
             self._leader_responded(state)
+            if state.first_high_watermark < 0:
+                state.first_high_watermark = data.high_watermark
             state.is_caught_up = quorum.can_write and self._apply_fetched(data)
             if not quorum.can_write:
                 quorum.learn_leaders_high_watermark(data.high_watermark)

@@ -52,6 +52,7 @@ from minikafka.server.raft_core.leader_and_epoch import (
 from minikafka.server.raft_core.leader_state import LeaderState
 from minikafka.server.raft_core.own_voter import OwnVoter
 from minikafka.server.raft_core.quorum_state import QuorumState
+from minikafka.server.raft_core.states import FollowerState
 from minikafka.server.raft_core.timeouts import NEVER, FetchSizes, Timeouts
 from minikafka.server.raft_core.vote_handler import VoteHandler
 from minikafka.server.raft_core.voter_changes import VoterChanges
@@ -197,6 +198,17 @@ class RaftNode:
         """
         state = self.leader_state
         return self._quorum.high_watermark if state is None else state.high_watermark
+
+    def is_current(self, applied_end_offset: int) -> bool:
+        """Return whether this node is in contact with a working quorum, and the records below
+        `applied_end_offset` include all that were committed before that contact began.
+
+        A node notices within the fetch timeout that it has been cut off.
+        """
+        state = self._quorum.state
+        if isinstance(state, FollowerState):
+            return state.has_live_leader and 0 <= state.first_high_watermark <= applied_end_offset
+        return self.is_leader and self.high_watermark >= 0
 
     @property
     def needs_flush(self) -> bool:

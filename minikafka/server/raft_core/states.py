@@ -176,6 +176,8 @@ class FollowerState:
         leader_refused_connection: Whether the leader has refused a connection since the last
             successful fetch, which means that its process has exited.
         is_caught_up: Whether the last fetch returned no new records.
+        first_high_watermark: The first high watermark that the leader has reported since this node
+            began to follow it, or -1.
     """
 
     def __init__(self, epoch: int, leader_id: int, voted_key: VotedKey, deadline_ms: int) -> None:
@@ -185,6 +187,7 @@ class FollowerState:
         self.deadline_ms = deadline_ms
         self.has_fetched_from_leader = False
         self.is_caught_up = False
+        self.first_high_watermark = -1
         self.leader_refused_connection = False
 
     @property

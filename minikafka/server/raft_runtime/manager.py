@@ -196,6 +196,10 @@ class RaftManager:
         """
         return 0 <= self._node.initial_high_watermark <= self.image.offset + 1
 
+    def is_current(self) -> bool:
+        """Return whether `image` keeps up with a working quorum, so that it is not stale."""
+        return self._is_open and self._node.is_current(self.image.offset + 1)
+
     async def serve(
         self, request: Message, version: int, listener_name: str | None = None
     ) -> Message:

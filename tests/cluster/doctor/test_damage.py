@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from harness.brokers.broker import RunningBroker, Software, free_port, target
-from harness.brokers.metrics import Samples
+from harness.brokers.metrics import Samples, get
 from harness.tools.advice import (
     EAGER_CHECK,
     RECORD_COUNT,
@@ -73,6 +73,7 @@ async def test_only_replica_is_reported_until_the_advised_repair(
     assert codes(report) == ["no-intact-copy"]
     assert health(node)["damagedReplicas"] == [[0, "orders-0"]]
     assert Samples([metrics]).values("minikafka_damaged_replicas", state="no_copy") == [1]
+    assert get(metrics, "/readyz/in-sync") == (200, "ok\n")  # Waiting would not repair it.
     node.stop()
 
     stopped = await examine_at_home(node)

@@ -33,9 +33,9 @@ def systemd(request, monkeypatch):
         yield listening
 
 
-def wait_for_readiness(address, status, text=""):
+def wait_for_readiness(address, status, text="", path="/readyz"):
     wait_until(
-        lambda: get(address, "/readyz"),
+        lambda: get(address, path),
         lambda response: response[0] == status and text in response[1],
         tolerate=ConnectionError,
     )
@@ -83,6 +83,7 @@ def test_node_blocked_on_its_disk_is_live_and_extends_its_start_timeout(systemd,
         wait_for_readiness(address, 503, why)
         assert (get(address, "/livez"), get(address, "/readyz")) == ((200, why), (503, why))
         assert Samples([address]).values(STATE) == [1]
+        assert get(address, "/readyz/in-sync") == (503, why)
     finally:
         broker.kill()
 
@@ -110,6 +111,7 @@ def test_every_role_is_live_without_a_quorum_and_ready_with_one(tmp_path):
         combined.spawn()
         for address in at.values():
             wait_for_readiness(address, 200)
+            wait_for_readiness(address, 200, path="/readyz/in-sync")
         found = Samples(at.values())
         assert found.values(STATE) == [3, 3]
         assert found.values(ROLE, current_state="observer", instance=at[broker]) == [1]

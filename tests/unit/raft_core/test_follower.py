@@ -98,6 +98,16 @@ def test_follower_whose_flush_fails_tracks_the_leader_without_acknowledging():
     assert fetching_replica(follower.request)[0] == -1
 
 
+def test_follower_is_current_from_catching_up_until_its_leader_is_silent():
+    follower = Following()
+    assert not follower.node.is_current(10)
+    follower.receive(fetch_response(LEADER, high_watermark=10))
+    follower.receive(fetch_response(LEADER, high_watermark=11))
+    assert [follower.node.is_current(offset) for offset in (9, 10)] == [False, True]
+    follower.step(TimerFired(), 60_000)
+    assert not follower.node.is_current(11)
+
+
 @pytest.fixture
 def downloading():
     """A follower that has received the first half of a snapshot."""

@@ -1,0 +1,79 @@
+"""Decides whether a broker's replicas are in sync, so that the next node may be stopped.
+
+This module does no I/O and keeps no history. See docs/design/tools.md#probes.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import TYPE_CHECKING, Final
+
+from minikafka.server.metadata.image import NO_LEADER
+from minikafka.wording import counted, some_of
+
+if TYPE_CHECKING:
+    from collections.abc import Container
+
+    from minikafka.runtime.slices import Steps
+    from minikafka.server.metadata.image import MetadataImage, PartitionImage
+
+_NAMES_MAX: Final = 3
+"""The number of partitions that the text names for each kind of problem."""
+
+
+class _Problem(Enum):
+    """Why a replica does not count as a copy of its partition. Each value is a message."""
+
+    NO_LEADER = (
+        "no leader for {count} ({names}); start the broker that was the last leader, or if its "
+        "data is gone for good, run `minikafka partitions elect TOPIC --unclean`, which loses the "
+        "records that only that broker had"
+    )
+    DAMAGED = "waiting for an intact copy of {count} ({names}); see `minikafka doctor`"
+    NOT_IN_ISR = "not in the ISR of {count} ({names})"
+
+
+def out_of_sync_reason(
+    image: MetadataImage,
+    broker_id: int,
+    broker_epoch: int,
+    awaited_copies: Container[tuple[str, int]],
+) -> Steps[str | None]:
+    """Return one line that says what a broker's replicas lack, or None if all are in sync.
+
+    `broker_epoch` is that of the running process. `awaited_copies` holds the topic and index of
+    each replica that is damaged, and whose records another replica can provide.
+    """
+    registered = image.brokers.get(broker_id)
+    if registered is None or registered.epoch != broker_epoch:
+        # The ISRs may still list the previous process, whose disk may have been replaced.
+        return "waiting for the cluster metadata to show this broker's registration"
+    counts = dict.fromkeys(_Problem, 0)
+    names: dict[_Problem, list[str]] = {problem: [] for problem in _Problem}
+    for topic in list(image.topics.values()):
+        for index in list(topic.partitions):
+            is_awaiting = (topic.name, index) in awaited_copies
+            if problem := _problem(topic.partitions[index], broker_id, awaits_copy=is_awaiting):
+                counts[problem] += 1
+                if counts[problem] <= _NAMES_MAX:
+                    names[problem].append(f"{topic.name}-{index}")
+            yield
+    texts = (
+        problem.value.format(
+            count=counted(count, "partition"), names=some_of(names[problem], _NAMES_MAX, count)
+        )
+        for problem, count in counts.items()
+        if count
+    )
+    return "; ".join(texts) or None
+
+
+def _problem(partition: PartitionImage, broker_id: int, *, awaits_copy: bool) -> _Problem | None:
+    # A reassignment keeps the old replicas until the new ones are in sync, which may take hours.
+    if broker_id not in partition.replicas or broker_id in partition.adding_replicas:
+        return None
+    if partition.leader == NO_LEADER:
+        return _Problem.NO_LEADER
+    if awaits_copy:
+        return _Problem.DAMAGED
+    return None if broker_id in partition.isr else _Problem.NOT_IN_ISR
