@@ -14,13 +14,13 @@ import sys
 from collections import deque
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 from minikafka.runtime.disk.calls import DiskCalls
 from minikafka.runtime.disk.write_backlog import BUSY_BYTES, Chunk, WriteBacklog
+from minikafka.runtime.memory_limit import control_group_limits, lines_of
 from minikafka.runtime.slices import Wait
 from minikafka.runtime.system import OPEN_FLAGS, sync_data
 
@@ -141,27 +141,11 @@ def dirty_limit_bytes(device: int, root: Path = Path("/")) -> int:
 
 def _dirty_limits(device: int, root: Path) -> Iterator[int]:
     if sys.platform == "linux":
-        for line in _lines(root / "proc/vmstat"):
+        for line in lines_of(root / "proc/vmstat"):
             if line.startswith("nr_dirty_threshold "):
                 yield int(line.split()[1]) * os.sysconf("SC_PAGE_SIZE")
         name = f"{os.major(device)}:{os.minor(device)}"
         # A partition has the limit of its whole disk.
         for folder in (f"sys/class/bdi/{name}", f"sys/dev/block/{name}/../bdi"):
-            yield from _numbers(root / folder / "max_bytes")
-    for line in _lines(root / "proc/self/cgroup"):
-        if line.startswith("0::/"):
-            group = Path(line.removeprefix("0::/"))
-            for each in (group, *group.parents):
-                for limit in ("memory.max", "memory.high"):
-                    sizes = _numbers(root / "sys/fs/cgroup" / each / limit)
-                    yield from (int(size * _DIRTY_SHARE) for size in sizes)
-
-
-def _numbers(path: Path) -> list[int]:
-    return [int(line) for line in _lines(path) if line.isdecimal()]
-
-
-def _lines(path: Path) -> list[str]:
-    with suppress(OSError):  # Kernels and containers differ in the files that they offer.
-        return path.read_text("utf-8").splitlines()
-    return []
+            yield from map(int, filter(str.isdecimal, lines_of(root / folder / "max_bytes")))
+    yield from (int(limit.size_bytes * _DIRTY_SHARE) for limit in control_group_limits(root))

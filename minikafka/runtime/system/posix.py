@@ -246,6 +246,13 @@ def confine_process(memory_max_bytes: int) -> None:
             resource.setrlimit(resource.RLIMIT_DATA, (memory_max_bytes, memory_max_bytes))
 
 
+def physical_memory_bytes() -> int | None:
+    """Return the size of the machine's memory, or None if it is unknown."""
+    with suppress(OSError, ValueError):
+        return max(0, os.sysconf("SC_PHYS_PAGES")) * os.sysconf("SC_PAGE_SIZE") or None
+    return None
+
+
 def map_memory(size: int) -> mmap.mmap:
     """Map private zeroed memory, whose pages are allocated when they are first written."""
     mapping = mmap.mmap(-1, size, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)

@@ -216,6 +216,12 @@ def confine_process(memory_max_bytes: int) -> None:
     """
 
 
+def physical_memory_bytes() -> int | None:
+    # MEMORYSTATUSEX starts with its own size, and its second 64-bit word is `ullTotalPhys`.
+    status = (ctypes.c_uint64 * 8)(64)
+    return int(status[1]) if _KERNEL32.GlobalMemoryStatusEx(status) else None
+
+
 def map_memory(size: int) -> mmap.mmap:
     return mmap.mmap(-1, size)
 

@@ -17,6 +17,7 @@ from minikafka.server.network.limits import (
     SendPath,
 )
 from minikafka.server.network.server import Server
+from minikafka.server.settings.memory_budgets import memory_budgets
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -36,9 +37,6 @@ Address = tuple[str, str, int]
 
 Endpoint = tuple[str, str, int, str]
 """An advertised endpoint, as (listener name, host, port, security protocol)."""
-
-DEFAULT_QUEUED_MAX_BYTES = 256 << 20
-"""The default for `queued.max.request.bytes`. Kafka has no limit by default."""
 
 
 class ListenError(Exception):
@@ -296,10 +294,10 @@ def _reject_before_accept(exchange: Exchange, frame: memoryview) -> None:
 
 def network_limits(settings: BrokerSettings) -> NetworkLimits:
     """Build the `NetworkLimits` from the broker's settings."""
-    queued, send_path = settings.queued_max_request_bytes, settings.minikafka_send_path
+    send_path = settings.minikafka_send_path
     return NetworkLimits(
         request_max_bytes=settings.socket_request_max_bytes,
-        queued_max_bytes=queued if queued > 0 else DEFAULT_QUEUED_MAX_BYTES,
+        queued_max_bytes=memory_budgets(settings).request_bytes,
         idle_ms=settings.connections_max_idle_ms,
         send_path=cast("SendPath", "auto" if send_path == "pipe" else send_path),
         max_connections=settings.max_connections,

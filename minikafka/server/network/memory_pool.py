@@ -105,7 +105,6 @@ class MemoryPool:
         self._narrow = self.whole[:_NARROW_BYTES]
         self.scratch = self.whole
         self.capacity = max(budget_bytes, request_max_bytes)
-        self._request_max_bytes = request_max_bytes
         self._common_bytes = self.capacity - request_max_bytes
         self.held_bytes = 0
         self._spares: list[mmap.mmap] = []

@@ -33,6 +33,7 @@ from minikafka.server.network.listeners import warn_of_unauthenticated
 from minikafka.server.node.banner import Addresses, connectable_host
 from minikafka.server.node.broker import Broker
 from minikafka.server.node.log_output import print_line
+from minikafka.server.node.memory import adopt_memory_limit
 from minikafka.server.node.server import StartError
 from minikafka.server.node.volumes import require_usable
 from minikafka.server.settings.broker import BrokerSettings
@@ -76,6 +77,7 @@ def run_broker(
     handle_defects()
     raise_descriptor_limit()
     allow_background_output()
+    adopt_memory_limit(settings)
     serving = _serve(settings, cluster_id, announce, parent, check_volumes)
     return run_in_new_loop(serving, prefers_uvloop=settings.minikafka_uvloop_enable)
 

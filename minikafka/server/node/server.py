@@ -26,6 +26,7 @@ from minikafka.server.node.dynamic_listeners import DynamicListeners
 from minikafka.server.node.lifecycle import BrokerLifecycleManager
 from minikafka.server.replication.fetch_session import FetchSessionCache
 from minikafka.server.replication.follower.fetcher_context import FetcherContext
+from minikafka.server.settings.memory_budgets import memory_budgets
 from minikafka.wording import counted
 
 if TYPE_CHECKING:
@@ -162,7 +163,9 @@ class BrokerServer:
         services = self._services = BrokerServices(
             replicas=replicas,
             fetch_sessions=FetchSessionCache(
-                self._settings.max_incremental_fetch_session_cache_slots, self._random
+                self._settings.max_incremental_fetch_session_cache_slots,
+                self._random,
+                memory_budgets(self._settings).session_share,
             ),
             purgatory=self._purgatory,
             metadata_space=self._status.space.metadata if self._status.space else None,

@@ -109,19 +109,20 @@ class FetchSessionCache:
 
     `implicit` is a separate cache of the same size, for the sessions that the broker keeps on
     behalf of consumers that do not use fetch sessions. These never evict a session that a client
-    has requested.
+    has requested. A node with little memory gives both caches only a `share` of their full size.
 
     See docs/design/requests.md#session-limits.
     """
 
-    __slots__ = ("_by_id", "_random", "_slots", "implicit", "partition_count")
+    __slots__ = ("_by_id", "_max_partitions", "_random", "_slots", "implicit", "partition_count")
 
-    def __init__(self, slots: int, random_source: Random) -> None:
+    def __init__(self, slots: int, random_source: Random, share: float = 1.0) -> None:
+        self._max_partitions = int(MAX_TOTAL_PARTITIONS * share)
         self._slots = slots
         self._random = random_source
         self._by_id: dict[int, FetchSession] = {}  # The least recently used session comes first.
         self.partition_count = 0
-        self.implicit = ImplicitSessionCache(slots)
+        self.implicit = ImplicitSessionCache(slots, share)
 
     def __len__(self) -> int:
         return len(self._by_id)
@@ -209,7 +210,7 @@ class FetchSessionCache:
         is_needed: bool,
     ) -> bool:
         """Keep a session to which `request` has added partitions, or remove it and return False."""
-        limit = MAX_TOTAL_PARTITIONS + PARTITIONS_PER_REPLICA * replica_count
+        limit = self._max_partitions + PARTITIONS_PER_REPLICA * replica_count
         # No topic has a longer name, and the limit assumes that all entries are small.
         if all(len(topic.topic) <= MAX_LENGTH for topic in request.topics) and (
             self._evict(self.partition_count - limit, session.privileged, now_ms) or is_needed

@@ -208,11 +208,14 @@ class Connection(Protocol):
 
 
 class ImplicitSessionCache:
-    """A broker's implicit sessions, limited to `slots` sessions and to `MAX_TOTAL_WEIGHT`."""
+    """A broker's implicit sessions, limited to `slots` sessions and to a `share` of
+    `MAX_TOTAL_WEIGHT`.
+    """
 
-    __slots__ = ("_by_connection", "_followed", "_slots", "weight")
+    __slots__ = ("_by_connection", "_followed", "_max_weight", "_slots", "weight")
 
-    def __init__(self, slots: int) -> None:
+    def __init__(self, slots: int, share: float) -> None:
+        self._max_weight = int(MAX_TOTAL_WEIGHT * share)
         self._slots = slots
         # The least recently used session comes first.
         self._by_connection: dict[Connection, ImplicitSession] = {}
@@ -269,7 +272,7 @@ class ImplicitSessionCache:
         Sessions in use are never evicted. With more consumers than slots, they would otherwise keep
         evicting each other's sessions before any could be reused.
         """
-        while len(self._by_connection) >= self._slots or self.weight + weight > MAX_TOTAL_WEIGHT:
+        while len(self._by_connection) >= self._slots or self.weight + weight > self._max_weight:
             not_waiting = (each for each in self._by_connection.items() if each[1].waiting is None)
             oldest = next(not_waiting, None)
             if oldest is None or now_ms - oldest[1].last_used_ms <= IDLE_EVICTION_MS:

@@ -46,7 +46,12 @@ class BrokerSettings(NodeSettings):
     `advertised_listeners` is empty if that key is not set. Every `Listener` has its security
     protocol filled in. The keys in `keys.accepted` have no attribute and appear only in
     `originals`.
+
+    `machine_memory_bytes` is the memory limit that the node's process has found. It stays None in
+    the test kit and the simulation, which must behave the same on every machine.
     """
+
+    machine_memory_bytes: int | None = None
 
     @classmethod
     def parse(
@@ -98,6 +103,7 @@ class BrokerSettings(NodeSettings):
         values = {**self.originals, **cluster_dynamic, **broker_dynamic}
         settings = BrokerSettings.parse(values, self.system_properties, self.missing_files)
         settings.opens_controller_port = self.opens_controller_port
+        settings.machine_memory_bytes = self.machine_memory_bytes
         return settings
 
     def value(self, key: str, dynamic: DynamicConfigs | None = None) -> Any:
@@ -172,6 +178,11 @@ class BrokerSettings(NodeSettings):
     def stall_timeout_ms(self) -> int:
         """How long a disk may make no progress before it counts as stalled."""
         return self.minikafka_disk_stall_timeout_ms or self.broker_session_timeout_ms
+
+    @property
+    def memory_limit_bytes(self) -> int | None:
+        """The memory that the node may use, or None if it knows no limit."""
+        return self.minikafka_memory_limit_bytes or self.machine_memory_bytes
 
     def broker_listeners(self) -> tuple[Listener, ...]:
         """Return the listeners for clients and other brokers."""

@@ -27,8 +27,10 @@ from minikafka.cli.commands.up.supervisor import Supervisor
 from minikafka.cli.commands.up.with_faults import run_with_faults, security_of
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.runtime.entropy import random_source
+from minikafka.runtime.memory_limit import memory_limit
 from minikafka.runtime.parent import Parent, follow_stdin, is_pipe, parent_to_follow
 from minikafka.runtime.ports import is_port_taken
+from minikafka.server.settings.keys.server import SMALLEST_MEMORY_LIMIT_BYTES
 from minikafka.server.settings.presets import DEV, SHARED_DISK, replicated, voter_count
 
 DATA_DIRECTORY: Final = "cluster"
@@ -208,10 +210,19 @@ def shared_settings(brokers: list[PlannedBroker], options: Namespace) -> dict[st
         "controller.listener.names": "CONTROLLER",
         "inter.broker.listener.name": "PLAINTEXT",
         **SHARED_DISK,
+        **_memory_share(len(brokers)),
     }
     if options.dev:
         settings |= {key: value for key, value in DEV.items() if key != "listeners"}
     return settings | replicated(len(brokers)) | _overrides(options)
+
+
+def _memory_share(node_count: int) -> dict[str, str]:
+    """Divide the memory among the nodes, each of which would otherwise count on all of it."""
+    if (limit := memory_limit()) is None:
+        return {}
+    share = max(limit.size_bytes // node_count, SMALLEST_MEMORY_LIMIT_BYTES)
+    return {"minikafka.memory.limit.bytes": str(share)}
 
 
 def _overrides(options: Namespace) -> dict[str, str]:

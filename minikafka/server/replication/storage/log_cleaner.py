@@ -43,6 +43,7 @@ from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.cleaner_pace import CleanerPace
 from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.memory_budgets import memory_budgets
 
 if TYPE_CHECKING:
     from minikafka.server.log.compaction.oversized_batches import OversizedBatches
@@ -98,6 +99,8 @@ class LogCleaner:
         # in `replicas.uncleanable`, a log is forgotten when it is closed or its policy changes.
         self._retry_ms: dict[PartitionLog, float] = {}
         self._oversized: dict[PartitionLog, OversizedBatches] = {}
+        # The offset up to which a log stays due, whatever its dirty ratio (see `_map_bytes`).
+        self._due_until: dict[PartitionLog, int] = {}
 
     def reconfigure(self, settings: BrokerSettings) -> None:
         """Apply new log cleaner settings. If `log.cleaner.backoff.ms` has changed, restart the
@@ -185,7 +188,7 @@ class LogCleaner:
         self._retry_ms = {
             log: ms for log, ms in self._retry_ms.items() if log in logs and ms > now_ms
         }
-        for known in (self._replicas.uncleanable, self._oversized):
+        for known in (self._replicas.uncleanable, self._oversized, self._due_until):
             for log in known.keys() - logs:
                 del known[log]
 
@@ -235,7 +238,20 @@ class LogCleaner:
         if _may_roll_early(directory, log) and is_due_once_rolled(log, span):
             log.roll(wall_ms)
             span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
-        return span if is_due(log, span) else None
+        is_unfinished = span.dirty_bytes and span.first_dirty < self._due_until.get(log, 0)
+        return span if is_unfinished or is_due(log, span) else None
+
+    def _map_bytes(self, log: PartitionLog, dirty: DirtySpan) -> int:
+        """Return the size of the key map for a pass over `dirty`.
+
+        If the memory limit has shrunk the map, the log stays due until the end of `dirty`. The
+        limit then costs more passes, but does not leave records that a full map would remove.
+        """
+        size_bytes = memory_budgets(self.settings).compaction_bytes
+        is_shrunk = size_bytes < self.settings.log_cleaner_dedupe_buffer_size
+        if is_shrunk and dirty.first_dirty >= self._due_until.get(log, 0):
+            self._due_until[log] = dirty.end
+        return size_bytes
 
     async def _clean(self, due: LogToClean, pace: CleanerPace) -> None:
         """Run one compaction pass over a log."""
@@ -251,9 +267,7 @@ class LogCleaner:
         job = CompactionJob(log, partial(directory.holds, log), find_copy, claim)
         oversized = self._oversized.setdefault(log, OversizedBatches(log))
         size_before = log.size_bytes
-        keys = OffsetMap(
-            settings.log_cleaner_dedupe_buffer_size, settings.log_cleaner_io_buffer_load_factor
-        )
+        keys = OffsetMap(self._map_bytes(log, dirty), settings.log_cleaner_io_buffer_load_factor)
         try:
             job.check()
             await directory.checkpoints.record_gaps(log)

@@ -193,8 +193,9 @@ class ListenerSettings(Declared):
         kind=LONG,
         doc="The limit on the total size of requests that were received but not yet answered. "
         "At the limit, the node stops reading from connections. In Kafka, the default is "
-        "-1, which means no limit. minikafka always has a limit, and uses 256 MiB if the "
-        "value is 0 or negative.",
+        "-1, which means no limit. minikafka always has a limit, and uses its default if the "
+        "value is 0 or negative. The default shrinks if minikafka.memory.limit.bytes is below "
+        "1 GiB.",
     )
     queued_max_requests = setting(
         "queued.max.requests",

@@ -236,7 +236,8 @@ class LogSettings(Declared):
         134217728,
         kind=LONG,
         dynamic="cluster-wide",
-        doc="The total memory in bytes for the log cleaner's map of record keys.",
+        doc="The total memory in bytes for the log cleaner's map of record keys. The default "
+        "shrinks if minikafka.memory.limit.bytes is below 1 GiB.",
     )
     log_cleaner_io_buffer_load_factor = setting(
         "log.cleaner.io.buffer.load.factor",

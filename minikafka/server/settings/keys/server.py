@@ -15,6 +15,9 @@ from minikafka.server.settings.kinds import (
     parse_list,
 )
 
+SMALLEST_MEMORY_LIMIT_BYTES: Final = 16 << 20
+"""No node starts in less, so a smaller value of the setting was probably meant as megabytes."""
+
 ROLES: Final = Kind[frozenset[str]](
     "list",
     LIST_TYPE,
@@ -254,6 +257,15 @@ class ServerSettings(Declared):
         doc="If a disk makes no progress for this long (at least a second), the node gives up its "
         "leaderships and disconnects its clients until the disk responds. The default is "
         "broker.session.timeout.ms. With 0, the node only reports the stall.",
+    )
+    minikafka_memory_limit_bytes = optional(
+        "minikafka.memory.limit.bytes",
+        kind=LONG,
+        at_least=SMALLEST_MEMORY_LIMIT_BYTES,
+        internal=True,
+        doc="The memory that the node may use. Below 1 GiB, its budgets for requests, compaction "
+        "and fetch sessions shrink. The node warns at 80 %, but does not enforce the limit. The "
+        "default is the smallest of physical memory and the limits of its control groups.",
     )
     minikafka_metrics_port = setting(
         "minikafka.metrics.port",
