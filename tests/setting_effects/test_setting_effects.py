@@ -45,6 +45,7 @@ NOT_IN_KAFKA = {
     "minikafka.create.topics": "cluster/node/test_image_variables.py",
     "minikafka.disk.reserve.bytes": "cluster/log/test_disk_full.py",
     "minikafka.disk.stall.timeout.ms": "cluster/log/test_disk_stalls.py",
+    "minikafka.early.fencing.enable": "simulation/test_vanished_brokers.py",
     "minikafka.log.check.bytes.per.second": "simulation/test_log_checker.py",
     "minikafka.log.format": "unit/node/test_process_logging.py",
     "minikafka.log.level": "cluster/node/test_upgrade_while_running.py",

@@ -4,18 +4,22 @@ See docs/design/quorum.md#vanished-brokers.
 """
 
 import asyncio
+from itertools import combinations
 
 import pytest
 from simulation.stopped_cluster import until
 
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters
+from minikafka.sim.cluster.topologies import TOPOLOGIES
 from minikafka.sim.loop import simulation
 from minikafka.sim.name_service import LookupFault
 from minikafka.sim.node import PORT
 from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 
 SETTINGS = {"transaction.state.log.num.partitions": "1", "offsets.topic.num.partitions": "1"}
+TURNED_OFF = {"minikafka.early.fencing.enable": "false"}
+AT_ONCE = pytest.approx(0.15, abs=0.15)
 EARLY = pytest.approx(2.3, abs=0.35)
 AFTER_THE_SESSION = pytest.approx(8, abs=1.1)
 AFTER_AN_ELECTION_AND_A_SESSION = pytest.approx(12, abs=3)
@@ -28,6 +32,11 @@ class Scene:
         self.controller = cluster.nodes[self.controller_id]
         self.broker_id, self.other_id, *_ = sorted({1, 2, 3} - {self.controller_id})
         self.broker = cluster.nodes[self.broker_id]
+        self.ever_fenced = set()
+        cluster.metadata.after.append(self._note_fenced)
+
+    def _note_fenced(self, image, _):
+        self.ever_fenced |= {node_id for node_id, broker in image.brokers.items() if broker.fenced}
 
     def kill_with_address(self, node):
         node.crash(power=False)
@@ -46,6 +55,33 @@ class Scene:
             if transport.get_extra_info("sockname") == (node.machine.name, PORT):
                 transport.abort()
 
+    async def fail_gateway(self, for_s, last=None):
+        """Close the connections between the nodes. Those of the node `last` return a bit later."""
+        links = list(combinations(self.others(None), 2))
+        late = [link for link in links if last and last.machine.name in link]
+        for link in links:
+            self.network.cut(*link, lose=True)
+        for wait_s, healed in ((for_s, [link for link in links if link not in late]), (1.5, late)):
+            await asyncio.sleep(wait_s)
+            for link in healed:
+                self.network.heal(*link)
+        await asyncio.sleep(6)
+
+    async def refuse_connections(self, nodes, for_s):
+        """Close the nodes' connections, and refuse new ones. The nodes return one by one."""
+        names, servers = [node.machine.name for node in nodes], self.network.servers
+        for (name, _), server in servers.items():
+            server.is_suspended = name in names
+        for name in names:
+            for other in self.others(None):
+                self.network.reset(name, other)
+        await asyncio.sleep(for_s)
+        for name in names:
+            for (host, _), server in servers.items():
+                server.is_suspended &= host != name
+            await asyncio.sleep(0.6)
+        await asyncio.sleep(5)
+
     async def fenced_after_s(self, broker_id, limit_s=16):
         began_s = self.loop.now
         while not self.cluster.metadata.image.brokers[broker_id].fenced:
@@ -55,14 +91,14 @@ class Scene:
         return self.loop.now - began_s
 
 
-def run(topology, scenario):
+def run(topology, scenario, settings=()):
     async def main():
         await cluster.until(10, cluster.describe_down_nodes)
         await asyncio.sleep(5)
         return await scenario(Scene(cluster))
 
     with simulation(limit_s=90) as loop:
-        cluster = SimCluster(loop, ClusterParameters(topology, SETTINGS))
+        cluster = SimCluster(loop, ClusterParameters(topology, SETTINGS | dict(settings)))
         for node in cluster.nodes.values():
             node.start()
         result = loop.run_until_complete(loop.machine("client").start(main))
@@ -87,6 +123,113 @@ def test_active_controller_that_vanishes_is_fenced_early_by_its_successor():
         return await scene.fenced_after_s(scene.controller_id)
 
     assert run("3", scenario) == EARLY
+
+
+@pytest.mark.parametrize("topology", ["1+3", "3", "3+3"])
+@pytest.mark.parametrize("last", [None, "broker", "controller"])
+def test_short_failure_of_a_gateway_fences_nobody(topology, last):
+    async def scenario(scene):
+        await scene.fail_gateway(2.7, last and getattr(scene, last))
+        return scene.ever_fenced
+
+    assert run(topology, scenario) == set()
+
+
+def test_gateway_between_the_only_two_voters_fences_nobody(monkeypatch):
+    async def scenario(scene):
+        await scene.fail_gateway(3.5)
+        return scene.ever_fenced
+
+    monkeypatch.setitem(TOPOLOGIES, "2", TOPOLOGIES["3"][:2])
+    assert run("2", scenario) == set()
+
+
+@pytest.mark.parametrize(
+    ("apart_s", "expected_s"), [(0, AFTER_THE_SESSION), (1.5, AFTER_THE_SESSION), (3, EARLY)]
+)
+def test_second_broker_that_vanishes_is_fenced_early_only_if_it_is_a_separate_failure(
+    apart_s, expected_s
+):
+    async def scenario(scene):
+        scene.kill_with_address(scene.cluster.nodes[scene.other_id])
+        await asyncio.sleep(apart_s)
+        scene.kill_with_address(scene.broker)
+        return await scene.fenced_after_s(scene.broker_id)
+
+    assert run("1+3", scenario) == expected_s
+
+
+def test_idle_connection_that_another_broker_closes_does_not_delay_the_fencing():
+    async def scenario(scene):
+        scene.kill_with_address(scene.broker)
+        scene.close_connections(scene.cluster.nodes[scene.other_id])
+        return await scene.fenced_after_s(scene.broker_id)
+
+    assert run("3", scenario) == EARLY
+
+
+def test_two_killed_processes_are_both_fenced_at_once():
+    async def scenario(scene):
+        for broker_id in (1, 2):
+            scene.cluster.nodes[broker_id].crash(power=False)
+        return await scene.fenced_after_s(1) + await scene.fenced_after_s(2)
+
+    assert run("1+3", scenario) == AT_ONCE
+
+
+@pytest.mark.parametrize("topology", ["1+3", "3"])
+@pytest.mark.parametrize("for_s", [0.5, 3.5])
+def test_gateway_that_refuses_all_connections_fences_nobody(topology, for_s):
+    async def scenario(scene):
+        await scene.refuse_connections(scene.cluster.nodes.values(), for_s)
+        return scene.ever_fenced
+
+    assert run(topology, scenario) == set()
+
+
+@pytest.mark.parametrize(("settings", "fenced"), [({}, {1, 2}), (TURNED_OFF, set())])
+def test_only_the_setting_protects_against_refusals_for_some_brokers(settings, fenced):
+    async def scenario(scene):
+        await scene.refuse_connections([scene.cluster.nodes[each] for each in (1, 2)], 1)
+        assert scene.cluster.describe_unavailable() == ""
+        return scene.ever_fenced
+
+    assert run("1+3", scenario, settings) == fenced
+
+
+@pytest.mark.parametrize("topology", ["1+3", "3"])
+@pytest.mark.parametrize("down_s", [0.5, 4])
+def test_postponed_fencing_happens_as_soon_as_one_killed_broker_has_restarted(topology, down_s):
+    async def scenario(scene):
+        for broker_id in sorted({1, 2, 3} - {scene.controller_id}):
+            scene.cluster.nodes[broker_id].crash(power=False)
+        await asyncio.sleep(down_s)
+        scene.broker.start()
+        await until(lambda: scene.broker.is_serving, at_most_s=2.5)
+        return await scene.fenced_after_s(scene.other_id)
+
+    assert run(topology, scenario) < 0.6
+
+
+@pytest.mark.parametrize("vanishes", [False, True])
+def test_killed_broker_keeps_its_session_if_early_fencing_is_off(vanishes):
+    async def scenario(scene):
+        scene.broker.crash(power=False)
+        if vanishes:
+            scene.broker.machine.vanish()
+        return await scene.fenced_after_s(scene.broker_id)
+
+    assert run("3", scenario, TURNED_OFF) == AFTER_THE_SESSION
+
+
+def test_own_request_takes_effect_at_once_if_early_fencing_is_off():
+    async def scenario(scene):
+        scene.broker.broker._server.request_fencing(True)
+        asked_s = await scene.fenced_after_s(scene.broker_id)
+        scene.cluster.nodes[scene.other_id].stop()
+        return asked_s, await scene.fenced_after_s(scene.other_id)
+
+    assert run("1+3", scenario, TURNED_OFF) == (AT_ONCE, AT_ONCE)
 
 
 @pytest.mark.parametrize("fault", ["pause", "power", "cut"])

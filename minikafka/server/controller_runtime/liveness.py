@@ -2,18 +2,20 @@
 
 Every controller, including standbys, keeps a connection to each registered broker and reconnects
 immediately if it breaks. A broker counts as dead if the controller has reached the same incarnation
-before and its listener now refuses two connections 100 ms apart. The refusal comes from the kernel
-of the broker's machine, so a broker behind a broken network does not count as dead. The active
-controller fences a dead broker without waiting for its session to expire, which is always safe.
+before and its listener now refuses two connections 100 ms apart. A broken network is usually
+silent, but a proxy or a firewall can refuse connections to a live broker. The active controller
+fences a dead broker without waiting for its session to expire, unless that could help no client or
+`minikafka.early.fencing.enable` is false.
 
 A killed container closes its connections, but then its address vanishes, so nothing refuses. Such
-a broker is only *absent*. `controller_core/nodes/sessions.py` decides whether to fence it.
+a broker is only *absent*. If it has left alone, `controller_core/nodes/sessions.py` decides whether
+to fence it.
 
 A node that is only a broker keeps the same connections if the cluster uses transactions, because
 `DepartedBrokers` must tell an absent broker from a silent one.
 
 A standby remembers dead brokers so that it can fence them if it is elected. It forgets a broker if
-the same incarnation becomes reachable again.
+the same incarnation becomes reachable again, and also those that seemed to die together with it.
 
 A broker accepts no connections until it is unfenced, so every metadata change for a broker triggers
 an immediate reconnect. Until a broker has been reached once, only the expiry of its session shows
@@ -27,6 +29,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
+from math import inf
 from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import is_refusal
@@ -61,6 +64,12 @@ backoff at the beginning of an absence.
 """
 _PAUSE_S = 0.25
 """A tick that is later than this shows that the node was paused."""
+_SAME_FAILURE_MS = MIN_ABSENCE_MS
+"""Connections that close less than this far apart may have a common cause."""
+_RECONNECT_MS = 500
+"""A broker that is reached again within this time has not left. Brokers close idle connections
+regularly, with TLS or SASL every 30 seconds.
+"""
 
 
 class _IdleConnection(asyncio.Protocol):
@@ -97,16 +106,38 @@ class BrokerLiveness:
         self._own_broker_id = own_broker_id
         self._listener_name = listener_name
         self._scope = scope
-        self._on_dead = on_dead
+        self.on_dead = on_dead
         self._watches: dict[int, tuple[_Watch, asyncio.Task[None]]] = {}
         self.dead_brokers: dict[int, int] = {}
         self.absences: dict[int, Absence] = {}
+        self._left_ms: dict[int, int] = {}
+        """When each broker's latest absence began, if it has ended with a return or a death."""
         self._has_begun = False
         self._pause_check: asyncio.Task[None] | None = None
 
     def has_left(self, broker_id: int) -> bool:
         """Return whether a broker has closed its connection and has not been reached since."""
         return broker_id in self.absences or broker_id in self.dead_brokers
+
+    def lone_absences(self) -> dict[int, Absence]:
+        """Return the absences of the brokers that did not leave together with another broker.
+
+        Brokers that have returned count too. Otherwise, the last broker to be reached after a
+        network failure would seem to have vanished alone.
+        """
+        return {
+            broker_id: absence
+            for broker_id, absence in self.absences.items()
+            if self._left_around(absence.closed_ms) == {broker_id}
+        }
+
+    def _left_around(self, moment_ms: float) -> set[int]:
+        absent = ((broker_id, each.closed_ms) for broker_id, each in self.absences.items())
+        return {
+            broker_id
+            for broker_id, left_ms in (*absent, *self._left_ms.items())
+            if abs(left_ms - moment_ms) < _SAME_FAILURE_MS
+        }
 
     def begin(self, image: MetadataImage) -> None:
         """Start monitoring the brokers that are registered in the initial metadata image."""
@@ -133,6 +164,7 @@ class BrokerLiveness:
             del self._watches[broker_id]
             self.dead_brokers.pop(broker_id, None)
             self.absences.pop(broker_id, None)
+            self._left_ms.pop(broker_id, None)
         if broker is None or endpoint is None or broker_id == self._own_broker_id:
             return
         watch = _Watch(
@@ -142,9 +174,14 @@ class BrokerLiveness:
         self._watches[broker_id] = watch, task
 
     def _reached(self, watch: _Watch) -> None:
-        self.absences.pop(watch.broker_id, None)
+        absence = self.absences.pop(watch.broker_id, None)
+        if absence is not None and _now_ms() - absence.closed_ms >= _RECONNECT_MS:
+            self._left_ms[watch.broker_id] = absence.closed_ms
         if self.dead_brokers.pop(watch.broker_id, None) is not None:
             _LOG.info("broker %d (epoch %d) is reachable again", watch.broker_id, watch.epoch)
+            # The refusals were misleading, so those that began at the same time prove nothing.
+            for broker_id in self._left_around(self._left_ms.get(watch.broker_id, inf)):
+                self.dead_brokers.pop(broker_id, None)
 
     def _closed(self, watch: _Watch, absence: Absence) -> None:
         self.absences[watch.broker_id] = absence
@@ -161,14 +198,15 @@ class BrokerLiveness:
                     self.absences[broker_id] = absence._replace(resumed_ms=checked_ms)
 
     def _refused(self, watch: _Watch) -> None:
-        self.absences.pop(watch.broker_id, None)
+        if absence := self.absences.pop(watch.broker_id, None):
+            self._left_ms[watch.broker_id] = absence.closed_ms
         _LOG.info(
             "broker %d (epoch %d) is dead: its listener refuses connections",
             watch.broker_id,
             watch.epoch,
         )
         self.dead_brokers[watch.broker_id] = watch.epoch
-        self._on_dead(watch.broker_id, watch.epoch)
+        self.on_dead(watch.broker_id, watch.epoch)
 
 
 class _Watch:

@@ -39,7 +39,7 @@ from minikafka.server.raft_runtime.storage import StorageError, read_bootstrap
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from minikafka.protocol.types import Message
     from minikafka.runtime.disk import Disk
@@ -94,6 +94,8 @@ class QuorumController:
         # another controller was active.
         self.dead_brokers: Mapping[int, int] = {}
         self.absences: Mapping[int, Absence] = {}
+        self.lone_absences: Callable[[], Mapping[int, Absence]] = dict
+        self._postponed: set[int] = set()
         self._periodic_tasks: asyncio.Task[None] | None = None
         controller.state.can_upgrade_kraft_version = lambda level: (
             quorum.node.can_upgrade_kraft_version(level)
@@ -145,16 +147,46 @@ class QuorumController:
     def _deactivate(self, epoch: int) -> None:
         _LOG.info("this node is no longer the active controller of epoch %d", epoch)
         self._is_active = False
+        self._postponed.clear()
         if self._periodic_tasks is not None:
             self._periodic_tasks.cancel()
             self._periodic_tasks = None
 
     def fence_dead_broker(self, broker_id: int, broker_epoch: int) -> None:
-        """Fence a broker whose process has exited, if this controller is active."""
-        if self._is_active:
+        """Fence a broker whose process has exited, if this controller is active.
+
+        This is postponed while no failover is possible, but the broker may restart meanwhile.
+        """
+        if not self._is_active:
+            return
+        if self._can_fail_over():
             decision = self._controller.fence_dead_broker(broker_id, broker_epoch)
             reason = f"the process of broker {broker_id} has exited, or its disk has stalled"
             self._try_append(decision, reason)
+        else:
+            self._controller.state.sessions.release(broker_id, broker_epoch)
+            self._postponed.add(broker_id)
+
+    def _fence_postponed(self) -> None:
+        """Retry the postponed fencings, except for brokers that have shown that they are alive."""
+        sessions = self._controller.state.sessions
+        postponed, self._postponed = self._postponed, set()
+        for broker_id in sorted(postponed & self.dead_brokers.keys()):
+            broker_epoch = self.dead_brokers[broker_id]
+            if not sessions.has_session(broker_id, broker_epoch, self._now_ms()):
+                self.fence_dead_broker(broker_id, broker_epoch)
+
+    def _can_fail_over(self) -> bool:
+        """Return whether the cluster can work without the brokers that seem dead or absent.
+
+        If it cannot, fencing them early helps no client. It can only do harm, namely if the cause
+        is a network failure (docs/design/quorum.md#shared-failures).
+        """
+        left, voters = self.dead_brokers.keys() | self.absences.keys(), self._quorum.node.voters
+        brokers = self._controller.image.brokers
+        unfenced = {broker_id for broker_id, broker in brokers.items() if not broker.fenced}
+        have_all_left = len(unfenced) > 1 and unfenced <= left
+        return not have_all_left and len(set(voters.ids) - left) >= voters.majority
 
     async def _run_periodic_tasks(self) -> None:
         controller = self._controller
@@ -170,7 +202,9 @@ class QuorumController:
             now_ms, caught_up = self._now_ms(), asyncio.Event()
             after_catching_up(due_s, caught_up.set)
             await caught_up.wait()
-            sessions.observe(self.absences, self._quorum.last_leader)
+            self._fence_postponed()
+            absences = self.lone_absences() if self._can_fail_over() else {}
+            sessions.observe(absences, self._quorum.last_leader)
             is_more = True
             while is_more:
                 decision = controller.run_periodic_tasks(

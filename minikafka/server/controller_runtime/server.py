@@ -61,10 +61,12 @@ class ControllerServer:
             own_broker_id=settings.own_broker_id,
             listener_name=settings.inter_broker_listener_name,
             scope=scope,
-            on_dead=self.controller.fence_dead_broker,
         )
-        self.controller.dead_brokers = self.liveness.dead_brokers
-        self.controller.absences = self.liveness.absences
+        if settings.minikafka_early_fencing_enable:
+            self.liveness.on_dead = self.controller.fence_dead_broker
+            self.controller.dead_brokers = self.liveness.dead_brokers
+            self.controller.absences = self.liveness.absences
+            self.controller.lone_absences = self.liveness.lone_absences
         quorum.on_publish(self.liveness.publish)
 
     async def start(

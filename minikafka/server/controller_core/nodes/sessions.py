@@ -7,7 +7,7 @@ the same id until the first heartbeat arrives.
 The broker in the controller's own process lives exactly as long as the controller. Its session
 therefore never expires, and never prevents another process from registering.
 
-A broker that has closed its connection and stays away is fenced before its session expires
+A single broker that has closed its connection and stays away is fenced before its session expires
 (docs/design/quorum.md#vanished-brokers). It is then *awaited* for the rest of the session: it may
 still return, so no unclean election replaces it yet.
 """
@@ -185,6 +185,15 @@ class BrokerSessions:
             self._sessions.pop(broker_id, None)
             self.shorten_wait(broker_id)
 
+    def release(self, broker_id: int, broker_epoch: int) -> None:
+        """Let a new process register with a broker's id, until that broker sends a heartbeat.
+
+        Unlike with `end`, the broker stays unfenced for the rest of its session.
+        """
+        session = self._sessions.get(broker_id)
+        if session is not None and session.broker_epoch == broker_epoch:
+            session.has_heartbeat = False
+
     def expired(self, brokers: Iterable[BrokerImage], now_ms: int) -> BrokerImage | None:
         """Return the first unfenced broker whose session has expired, or None."""
         for broker in brokers:
@@ -211,7 +220,7 @@ class BrokerSessions:
     # -- early fencing ----------------------------------------------------------------------------
 
     def observe(self, absences: Mapping[int, Absence], former_controller: tuple[int, int]) -> None:
-        """Take note of the brokers that are absent now.
+        """Take note of the absent brokers that may be fenced early.
 
         `former_controller` is the node id of the previous active controller, and the time of the
         latest Raft message from that node.

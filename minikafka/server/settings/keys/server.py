@@ -150,6 +150,15 @@ class ServerSettings(Declared):
         doc="The controller fences a broker that has sent no heartbeat for this long. A fenced "
         "broker loses its partition leaderships.",
     )
+    minikafka_early_fencing_enable = setting(
+        "minikafka.early.fencing.enable",
+        True,
+        kind=BOOLEAN,
+        internal=True,
+        doc="Whether a controller fences a broker before its session expires if the broker has "
+        "closed or refuses connections. Set it to false on all controllers if the nodes reach each "
+        "other through a proxy. A broker's own request to be fenced always takes effect at once.",
+    )
     initial_broker_registration_timeout_ms = setting(
         "initial.broker.registration.timeout.ms",
         60000,
