@@ -11,6 +11,7 @@ import pytest
 from simulation.mutant import Mutant, Plant
 
 from minikafka.server.controller_core.replicas import alter_partition
+from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.coordinators.group.consumer import migration
 from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
 from minikafka.server.log.compaction.compaction_pass import Compaction
@@ -38,6 +39,7 @@ from minikafka.sim.combined.audit import (
     STAYS_DELETED,
 )
 from minikafka.sim.combined.catalog import PARTS
+from minikafka.sim.combined.gateway import NOBODY_FENCED
 from minikafka.sim.combined.idle import WHILE_IDLE
 from minikafka.sim.combined.lasting_faults import WRITABLE
 from minikafka.sim.combined.ledger import NONE_SKIPPED, ONCE, ONLY_COMMITTED
@@ -291,7 +293,14 @@ def keep_lost_end(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(log_loader, "expect_lost_end", expect_everything)
 
 
+def judge_each_absence_alone(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(BrokerLiveness, "lone_absences", lambda liveness: liveness.absences)
+
+
 MUTANTS: dict[str, Mutant] = {
+    "shared network failure counts as deaths": mutant(
+        judge_each_absence_alone, "long sessions, gateway outage", NOBODY_FENCED, topology="1+3"
+    ),
     "late fetch never corrected": mutant(
         keep_offset_of_late_fetch, "short fetch timeout, idle outage", WHILE_IDLE, topology="1+3"
     ),

@@ -11,6 +11,7 @@ from minikafka.sim.combined import (
     audit,
     damage,
     file_actions,
+    gateway,
     idle,
     lasting_faults,
     name_faults,
@@ -256,6 +257,9 @@ FAULTS: Final = {
     **dict.fromkeys(("cut client", "packet loss"), FaultSpec()),
     "idle outage": FaultSpec(
         partial(afterwards, idle.outage_before_idle_period), (PEERS, "short fetch timeout"), 3, 2
+    ),
+    "gateway outage": FaultSpec(
+        partial(afterwards, gateway.outage), (PEERS, "long sessions"), weight=3, at_most=2
     ),
     "slow names": FaultSpec(name_faults.slow_names, at_most=2),
     "failing names": FaultSpec(name_faults.failing_names, at_most=2),
