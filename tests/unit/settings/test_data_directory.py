@@ -3,6 +3,7 @@
 import pytest
 from unit.settings.test_image_translation import IMAGE, READ_ONLY, translated
 
+from minikafka.server.settings.environment.draft import VariableError
 from minikafka.server.settings.environment.mounts import MOUNT_TABLE, mount_of, parse_mounts
 
 DATA, BITNAMI_DATA = "/var/lib/kafka/data", "/bitnami/kafka/data"
@@ -32,6 +33,10 @@ TMPFS = line("/", "tmpfs tmpfs rw,size=65536k")
 DESKTOP_ANONYMOUS = line(f"/docker/volumes/{ID}/_data", "ext4 /dev/vda1 rw,discard", " master:24")
 PODMAN_ANONYMOUS = line(f"{PODMAN}/{ID}/_data", "btrfs /dev/sda3 rw,seclabel,subvol=/home")
 CONTAINERD_ANONYMOUS = line(f"{CONTAINERD}/{ID}/volumes/{ID}")
+CRI_O_ANONYMOUS = line(
+    f"/containers/storage/overlay-containers/{ID}/userdata/mounts/{ID}", "tmpfs tmpfs rw"
+)
+EMPTY_DIR = line(f"{POD}/volumes/kubernetes.io~empty-dir/data")
 
 #: What the engine mounts for the image's VOLUME, and one kind of volume that its users mount.
 ENGINES = {
@@ -45,8 +50,25 @@ ENGINES = {
     "podman": (PODMAN_ANONYMOUS, line(f"{PODMAN}/kafka/_data", "btrfs /dev/sda3 rw")),
     "kubernetes-claim": (CONTAINERD_ANONYMOUS, line("/", "ext4 /dev/nvme1n1 rw")),
     "kubernetes-sub-path": (CONTAINERD_ANONYMOUS, line("/kafka", "xfs /dev/sdb rw")),
-    "kubernetes-cri-o": ("", line(f"{POD}/volumes/kubernetes.io~empty-dir/data")),
+    "kubernetes-cri-o": ("", EMPTY_DIR),
+    "kubernetes-cri-o-bind": (CRI_O_ANONYMOUS, EMPTY_DIR),
 }
+
+IN_POD = IMAGE | {"KUBERNETES_SERVICE_HOST": "127.0.0.1"}
+RUNTIMES = {
+    "containerd": CONTAINERD_ANONYMOUS,
+    "cri-o-bind": CRI_O_ANONYMOUS,
+    "cri-dockerd": DOCKER_ANONYMOUS,
+}
+CLAIMS = {
+    "csi-disk": line("/", "ext4 /dev/nvme1n1 rw"),
+    "csi-directory": line(f"{POD}/volumes/kubernetes.io~csi/pvc-1/mount"),
+    "sub-path": line("/kafka", "xfs /dev/sdb rw"),
+    "nfs": line("/", "nfs4 nas:/exports/pvc-1 rw,vers=4.2"),
+    "host-path": line("/mnt/kafka"),
+    "kind": line(f"/var/lib/docker/volumes/{ID}/_data/local-path-provisioner/pvc-1"),
+}
+CLAIM = CLAIMS["csi-disk"]
 
 
 def chosen(variables, mounts, files=(), anonymous=DOCKER_ANONYMOUS, **sources):
@@ -153,3 +175,56 @@ def test_mount_table_with_escapes_hidden_mounts_and_garbage():
     assert mount_of(KAFKA_LOGS, mounts).point == "/tmp"
     assert mount_of("/a b/c", mounts).point == "/a b"
     assert mount_of(DATA, mounts) is None
+
+
+@pytest.mark.parametrize("runtime", RUNTIMES)
+@pytest.mark.parametrize("claim", CLAIMS)
+def test_new_node_in_a_pod_refuses_to_hide_a_claim(runtime, claim):
+    anonymous, volume = RUNTIMES[runtime], CLAIMS[claim]
+    for point in ("/var/lib/kafka", "/var/lib"):
+        with pytest.raises(VariableError, match=f"claim at {point}, .* Mount the claim at {DATA} "):
+            chosen(IN_POD, {point: volume}, anonymous=anonymous)
+        assert chosen(IMAGE, {point: volume}, anonymous=anonymous).data_directory.path == DATA
+        # The claim is at the right place, instead of the image's volume or on top of it.
+        for lines in (volume, anonymous.format(DATA) + volume):
+            assert not chosen(IN_POD, {point: volume, DATA: lines}).warnings
+        beside = IN_POD | {"KAFKA_LOG_DIRS": "/var/lib/kafka/data-0"}
+        assert not chosen(beside, {point: volume}, anonymous=anonymous).warnings
+
+
+@pytest.mark.parametrize(
+    ("more", "files"),
+    [
+        ({"KAFKA_LOG_DIRS": f"{DATA}/logs"}, {}),
+        ({"KAFKA_LOG_DIRS": f"/var/lib/kafka/a,{DATA}"}, {}),
+        ({"KAFKA_LOG_DIRS": "/var/lib/kafka/a", "KAFKA_METADATA_LOG_DIR": DATA}, {}),
+        ({"KAFKA_LOG_DIRS": "/link"}, {"/link ->": DATA}),
+        ({"KAFKA_CFG_NODE_ID": "1"}, {}),
+        ({}, {f"{DATA}/meta.properties": "the start command has just formatted it"}),
+    ],
+)
+def test_hidden_claim_is_found_however_the_directory_was_chosen(more, files):
+    with pytest.raises(VariableError, match="Mount the claim"):
+        chosen(IN_POD | more, {"/var/lib/kafka": CLAIM}, files)
+
+
+@pytest.mark.parametrize(
+    ("mounts", "files", "event"),
+    [
+        ({}, {}, "the container restarts"),
+        ({DATA: ""}, {}, "the container restarts"),
+        ({"/var/lib/kafka": EMPTY_DIR}, {}, "the container restarts"),
+        ({"/var/lib/kafka": TMPFS}, {}, "the container restarts"),
+        ({"/var/lib": CLAIM, "/var/lib/kafka": EMPTY_DIR}, {}, "the container restarts"),
+        ({"/var/lib/kafka-old": CLAIM, "/kafka": CLAIM}, {}, "the container restarts"),
+        ({"/var/lib/kafka": CLAIM}, [f"{DATA}/__cluster_metadata-0/quorum-state"], "the container"),
+        ({DATA: EMPTY_DIR}, {}, "the pod is deleted"),
+        ({"/var/lib/kafka": CLAIM, DATA: EMPTY_DIR}, {}, "the pod is deleted"),
+        ({"/var/lib/kafka": CLAIM, DATA: ""}, {}, None),
+        ({"/var/lib/kafka": CLAIM, "/bitnami": CLAIM}, {}, None),
+    ],
+)
+def test_node_in_a_pod_otherwise_only_warns(mounts, files, event):
+    found = chosen(IN_POD, mounts, dict.fromkeys(files, ""))
+    losses = [text for text in found.warnings if "is lost when" in text]
+    assert [event in text for text in losses] == ([True] if event else [])

@@ -7,7 +7,7 @@ several images. The variables therefore say less about the right directory than 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from minikafka.server.settings.environment.draft import Draft, Files
+from minikafka.server.settings.environment.draft import Draft, Files, VariableError
 from minikafka.server.settings.environment.mounts import Mount, is_within, mount_of, parse_mounts
 
 DATA: Final = "/var/lib/kafka/data"
@@ -17,6 +17,10 @@ _DIRECTORIES: Final = (DATA, BITNAMI_DATA, "/tmp/kraft-combined-logs", "/tmp/kaf
 #: People also mount volumes for the data here, but the node does not choose them. The anonymous
 #: volume hides the data directory in the first, and the second is that of wurstmeister/kafka.
 _MISTAKEN_MOUNT_POINTS: Final = ("/var/lib/kafka", "/kafka")
+
+#: A node that has run leaves one of these files. meta.properties proves nothing, because many start
+#: commands format the directory in each new container.
+_SIGNS_OF_USE: Final = ("__cluster_metadata-0/quorum-state", "recovery-point-offset-checkpoint")
 
 
 class DataDirectory(NamedTuple):
@@ -37,7 +41,8 @@ class DataDirectory(NamedTuple):
 def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> DataDirectory | None:
     """In a container, give `log.dirs` its default and warn about volumes that stay unused.
 
-    Return None outside a container.
+    Return None outside a container. Raises `VariableError` if a new node in a pod would store its
+    data on the image's volume although a claim lies beneath it.
     """
     if not draft.in_image:
         return None
@@ -53,6 +58,10 @@ def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> DataDirectory | 
     elif is_bitnami and chosen.path != BITNAMI_DATA and mount_of(BITNAMI_DATA, mounts) is None:
         chosen = chosen._replace(needs_bitnami_link=True)
     used = [files.real_path(each) for each in (*draft.words(key), *draft.words("metadata.log.dir"))]
+    if draft.in_pod:
+        if not any(files.exists(f"{path}/{name}") for path in used for name in _SIGNS_OF_USE):
+            _require_no_hidden_claim(key, used, mounts)
+        draft.warnings += _ephemeral_warnings(used, mounts)
     draft.warnings += [
         _unused_warning(files, point, directory, chosen)
         for point, directory in _offered(mounts).items()
@@ -75,7 +84,8 @@ def _for_new_node(files: Files, mounts: Sequence[Mount], usual: str) -> DataDire
     """Choose the directory of a node that has no data. `usual` is the data directory of the image
     that the variables were written for.
     """
-    if (mount := mount_of(usual, mounts)) is not None and mount.is_in_memory:
+    mount = mount_of(usual, mounts)
+    if mount is not None and mount.is_in_memory and not mount.is_anonymous:
         return DataDirectory(usual, f"a {mount.file_system} is mounted at {mount.point}")
     for path in (usual, *_DIRECTORIES):
         volume = _users_volume(path, mounts)
@@ -121,3 +131,39 @@ def _unused_warning(files: Files, point: str, directory: str, chosen: DataDirect
     else:
         advice = "This user cannot write to the volume; check its owner and mount options"
     return f"the volume at {point} is not used, because the data is in {chosen.path}. {advice}"
+
+
+def _require_no_hidden_claim(key: str, used: Sequence[str], mounts: Sequence[Mount]) -> None:
+    """Raise `VariableError` if one of the directories in `used` is on the image's volume, and would
+    be on a claim without that volume.
+    """
+    beneath = mount_of(DATA, [each for each in mounts if each.point != DATA])
+    if beneath is None or not beneath.outlives_pod:
+        return
+    for path in used:
+        mount = mount_of(path, mounts)
+        if mount is not None and mount.point == DATA and mount.is_anonymous:
+            raise VariableError(
+                key,
+                f"{path} is not on the claim at {beneath.point}, because the image's own volume "
+                f"covers {DATA}. Kubernetes would delete the data whenever the container restarts. "
+                f"Mount the claim at {DATA} instead",
+            )
+
+
+def _ephemeral_warnings(used: Sequence[str], mounts: Sequence[Mount]) -> list[str]:
+    """Return a warning for each of a pod's directories in `used` that is not on a claim."""
+    warnings = []
+    for path in dict.fromkeys(used):
+        mount = mount_of(path, mounts)
+        if mount is None or mount.is_anonymous:
+            event = "the container restarts"
+        elif not mount.outlives_pod:
+            event = "the pod is deleted"
+        else:
+            continue
+        warnings.append(
+            f"the data in {path} is lost when {event}. To keep it, mount a persistent volume claim "
+            f"at {DATA if is_within(path, DATA) else path}"
+        )
+    return warnings

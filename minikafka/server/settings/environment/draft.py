@@ -56,6 +56,7 @@ class Draft:
     def __init__(self, environ: Mapping[str, str], files: Files) -> None:
         self.files = files
         self.in_image = bool(environ.get(IN_IMAGE))
+        self.in_pod = bool(environ.get("KUBERNETES_SERVICE_HOST"))
         self.variables = {
             name: join_continued_lines(text)
             for name, text in environ.items()

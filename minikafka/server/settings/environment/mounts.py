@@ -7,8 +7,13 @@ from typing import Final, NamedTuple
 MOUNT_TABLE: Final = "/proc/self/mountinfo"
 
 #: Docker, Podman and nerdctl name an anonymous volume with 64 random digits, and keep its files in
-#: `_data`. On Kubernetes, containerd keeps such a volume in the directory of its container.
-_ANONYMOUS_ROOT: Final = re.compile(r"/[0-9a-f]{64}/(_data|volumes/[0-9a-f]{64})$")
+#: `_data`. On Kubernetes, containerd keeps such a volume in the directory of its container. So
+#: does CRI-O with `image_volumes = "bind"`; by default it mounts nothing.
+_ANONYMOUS_ROOT: Final = re.compile(
+    r"/[0-9a-f]{64}/(_data|(volumes|userdata/mounts)/[0-9a-f]{64})$"
+)
+#: The kubelet keeps the volumes that it deletes with their pod in a directory for each kind.
+_POD_VOLUME_ROOT: Final = re.compile(r"/volumes/kubernetes\.io~(empty-dir|configmap|git-repo)/")
 
 
 class Mount(NamedTuple):
@@ -31,6 +36,15 @@ class Mount(NamedTuple):
     def is_anonymous(self) -> bool:
         """Whether the container engine has created this volume without a name."""
         return _ANONYMOUS_ROOT.search(self.root) is not None
+
+    @property
+    def outlives_pod(self) -> bool:
+        """Whether this volume of a pod is a claim, or something else that survives the pod.
+
+        A claim can be a whole disk, a network share or any directory of the host, so only the other
+        kinds of volume can be recognized.
+        """
+        return not (self.is_in_memory or self.is_anonymous or _POD_VOLUME_ROOT.search(self.root))
 
 
 def parse_mounts(table: str) -> list[Mount]:
