@@ -203,6 +203,50 @@ def test_bitnamis_user_certificates_commands_and_scripts(network):
         assert node.stop() == 0
 
 
+def test_apaches_entry_point_passes_on_arguments_and_signals(network):
+    node = network.create("kafka", {})
+    node.start(["/__cacert_entrypoint.sh", "/etc/kafka/docker/run"]).wait_until_healthy()
+    assert node.output(["/__cacert_entrypoint.sh", "printf", "%s|", "a b", "*"]) == "a b|*|"
+    assert node.stop() == 0
+
+
+def test_functions_of_bitnamis_chart_configure_a_broker_and_its_client(network):
+    password, file = "a&b/c|d$e*f#g", f"{BITNAMI}/config/server.properties"
+    login = jaas_entry("PLAIN", {"username": "user", "password": "placeholder-0"})
+    users = jaas_entry("PLAIN", {"user_user": "placeholder-0"})
+    settings = {
+        "listeners": "CLIENT://:9092,INTERNAL://:9094",
+        "advertised.listeners": "CLIENT://host-placeholder:9092,INTERNAL://host-placeholder:9094",
+        "listener.security.protocol.map": "CLIENT:SASL_PLAINTEXT,INTERNAL:PLAINTEXT",
+        "inter.broker.listener.name": "INTERNAL",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.client.plain.sasl.jaas.config": users,
+    }
+    node = network.create("kafka", {"KAFKA_CONF_FILE": file, "PASSWORD": password})
+    node.put("/template", format_properties(settings))
+    prepare = """
+        . /opt/bitnami/scripts/libkafka.sh
+        cat /template >$KAFKA_CONF_FILE
+        kafka_server_conf_set node.id 7
+        replace_in_file $KAFKA_CONF_FILE host-placeholder kafka
+        replace_in_file $KAFKA_CONF_FILE placeholder-0 "$PASSWORD"
+        exec /run.sh
+    """
+    node.start(["bash", "-ec", prepare]).wait_until_healthy()
+    provision = """
+        . /opt/bitnami/scripts/libkafka.sh
+        touch ${KAFKA_CONF_FILE}
+        kafka_server_conf_set security.protocol SASL_PLAINTEXT
+        kafka_server_conf_set sasl.mechanism PLAIN
+        kafka_server_conf_set sasl.jaas.config "$1"
+        . /opt/bitnami/scripts/libos.sh
+        retry_while "kafka-broker-api-versions.sh --bootstrap-server kafka:9092 $2"
+    """
+    arguments = login.replace("placeholder-0", password), "--command-config /tmp/client"
+    command = ["env", "KAFKA_CONF_FILE=/tmp/client", "bash", "-ec", provision, "bash", *arguments]
+    assert "kafka:9092 (id: 7 " in node.output(command)
+
+
 def test_init_container_waits_for_a_broker_that_confluents_script_starts(network):
     variables = {
         "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:29092",
