@@ -9,6 +9,7 @@ PLAIN = {"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://localhost:9092"}
 MIXED = PLAIN | {"ALLOW_PLAINTEXT_LISTENER": "yes"}
 BITNAMI = {"KAFKA_CFG_ADVERTISED_LISTENERS": "PLAINTEXT://localhost:9092"}
 VARIABLES = {"plain": PLAIN, "mixed": MIXED, "bitnami": BITNAMI}
+IN_POD = {"KUBERNETES_SERVICE_HOST": "127.0.0.1"}
 TOPIC = "--bootstrap-server localhost:9092 --topic kept"
 
 
@@ -131,3 +132,43 @@ def test_volume_of_another_user_is_left_untouched(network):
     assert node.start().wait() == 1
     assert 'user: "1001"' in node.log()
     assert {path: path.stat().st_mtime_ns for path in volume.rglob("*")} == before
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "minikafka-start",
+        "/etc/confluent/docker/run",
+        "kafka-storage format --standalone -t 4L6g3nShT-eMCtK--X86sw "
+        "-c /etc/kafka/server.properties && exec kafka-server-start /etc/kafka/server.properties",
+    ],
+)
+def test_pod_starts_only_once_its_claim_is_not_hidden(network, command):
+    node = network.create("kafka", PLAIN | IN_POD)
+    claim = network.add_volume(node, "/var/lib/kafka")
+    assert node.start(["sh", "-c", command]).wait() != 0
+    assert f"Mount the claim at {DATA} instead" in node.log()
+    node.volumes = {DATA: claim}
+    (claim / "data").rmdir()  # Only Docker fills a new volume with the image's directories.
+    write(node, ["sh", "-c", command])
+    assert "is lost" not in node.log()
+    assert_records_are_kept(network.replace(node))
+
+
+@pytest.mark.parametrize("point", [None, "/var/lib/kafka", DATA])
+def test_pod_without_a_claim_gets_a_warning(network, point):
+    node = network.create("kafka", PLAIN | IN_POD)
+    if point is not None:
+        network.add_volume(node, point, "kubernetes.io~empty-dir/data")
+    node.start().wait_until_healthy()
+    assert f"the data in {DATA} is lost when" in node.log()
+
+
+def test_node_that_has_data_starts_although_a_claim_is_hidden(network):
+    node = network.create("kafka", PLAIN)
+    network.add_volume(node, "/var/lib/kafka")
+    write(node)
+    node.variables |= IN_POD
+    node = network.replace(node, keeps_anonymous_volume=True)
+    assert_records_are_kept(node)
+    assert "is lost when the container restarts" in node.log()
