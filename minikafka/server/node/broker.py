@@ -267,9 +267,9 @@ class Broker:
             channel_builder=self._security.to_controllers,
             space=self._space.metadata,
         )
-        self._dynamic_config = DynamicBrokerConfig(settings, quorum.image)
+        self._dynamic_config = DynamicBrokerConfig(settings, quorum.image, quorum.has_joined.is_set)
         if self._stored_settings is not None:
-            self._dynamic_config.assume(self._stored_settings, until=quorum.has_joined.is_set)
+            self._dynamic_config.assume(self._stored_settings)
         quorum.on_publish(self._dynamic_config.publish)
         self._dynamic_config.follow(self._security.reconfigure)
         await self._security.start(quorum.image)

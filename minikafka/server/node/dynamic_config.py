@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.raft_runtime.inspection import stored_broker_configs
 from minikafka.server.raft_runtime.storage import METADATA_LOG
-from minikafka.server.settings.dynamic import settings_in_effect
+from minikafka.server.settings.dynamic import describe_ignored_min_isr, settings_in_effect
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -31,9 +31,13 @@ def stored_settings(own: BrokerSettings, disk: Disk) -> BrokerSettings:
 class DynamicBrokerConfig:
     """Combines this node's static settings with its dynamic broker configs, and passes the result
     to the components that have subscribed with `follow`.
+
+    `has_caught_up` returns whether the node has replayed the metadata from before its startup.
     """
 
-    def __init__(self, settings: BrokerSettings, image: MetadataImage) -> None:
+    def __init__(
+        self, settings: BrokerSettings, image: MetadataImage, has_caught_up: Callable[[], bool]
+    ) -> None:
         self._own = settings
         self._image = image
         self._followers: list[Callable[[BrokerSettings], None]] = []
@@ -41,11 +45,12 @@ class DynamicBrokerConfig:
         # again for each callback at startup.
         self._last: tuple[object, BrokerSettings] | None = None
         self._assumed: BrokerSettings | None = None
-        self._has_caught_up: Callable[[], bool] = lambda: True
+        self._has_caught_up = has_caught_up
+        self._stored_min_isr: str | None = None
 
-    def assume(self, settings: BrokerSettings, *, until: Callable[[], bool]) -> None:
+    def assume(self, settings: BrokerSettings) -> None:
         """Use `settings` until the node has caught up, instead of replaying older configs."""
-        self._assumed, self._has_caught_up = settings, until
+        self._assumed = settings
 
     def follow(self, reconfigure: Callable[[BrokerSettings], None]) -> None:
         """Call `reconfigure` with the node's effective settings now, and again whenever its dynamic
@@ -66,6 +71,17 @@ class DynamicBrokerConfig:
             settings = self._current()
             for reconfigure in self._followers:
                 reconfigure(settings)
+        if self._has_caught_up():  # Until then, the stored value may be an outdated one.
+            self._warn_of_ignored_min_isr()
+
+    def _warn_of_ignored_min_isr(self) -> None:
+        configs = self._image.cluster_configs
+        before, self._stored_min_isr = self._stored_min_isr, configs.get("min.insync.replicas")
+        if self._stored_min_isr == before:
+            return
+        stored = settings_in_effect(self._own, configs, {}).settings.min_insync_replicas
+        if found := describe_ignored_min_isr(self._own.min_insync_replicas, stored):
+            logger.warning("this node's %s. %s", *found)
 
     def _current(self) -> BrokerSettings:
         if self._assumed is not None:

@@ -70,6 +70,23 @@ def settings_in_effect(
     return InEffect(settings, cluster, broker, tuple(sorted(ignored)))
 
 
+def describe_ignored_min_isr(own: int, stored: int) -> tuple[str, str] | None:
+    """Return the problem and its remedy if a node's own `min.insync.replicas` is higher than the
+    cluster-wide value, and otherwise None.
+
+    As in Kafka 4, a cluster stores the controller's value when it first starts (KIP-966). An
+    operator who later raises the value in the nodes' files lacks the durability that they expect.
+    """
+    if own <= stored:
+        return None
+    return (
+        f"min.insync.replicas={own} has no effect, because the cluster has stored the value "
+        f"{stored}, which takes precedence",
+        f"To raise the stored value, run `minikafka configs alter broker --set "
+        f"min.insync.replicas={own}`",
+    )
+
+
 def is_dynamic(key: str) -> bool:
     """Return whether a setting can be changed at run time.
 
