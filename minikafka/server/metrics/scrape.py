@@ -9,7 +9,12 @@ from minikafka.runtime.slices import in_slices
 from minikafka.server.metrics.partition_offsets import EARLIEST, LATEST, PartitionOffsets
 from minikafka.server.metrics.series.cluster import ClusterSeries
 from minikafka.server.metrics.series.groups import GroupSeries
-from minikafka.server.metrics.series.process import LoopLoad, write_connections, write_descriptors
+from minikafka.server.metrics.series.process import (
+    LoopLoad,
+    write_certificates,
+    write_connections,
+    write_descriptors,
+)
 from minikafka.server.metrics.series.quorum import QuorumSeries
 from minikafka.server.metrics.series.replicas import (
     write_directories,
@@ -68,6 +73,7 @@ class Scraper:
             self._load.write(out)
             await in_slices(write_descriptors(out))
             await in_slices(write_connections(out, self._status.listeners))
+            write_certificates(out, self._status.listeners)
             write_directories(out, self._settings, self._disk)
             if self._status.space is not None:
                 write_space_levels(out, self._status.space)

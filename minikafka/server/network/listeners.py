@@ -82,6 +82,14 @@ class Listeners:
             and not all(map(is_loopback, self._server.bound_hosts(name)))
         ]
 
+    def certificate_expiries(self) -> dict[str, int]:
+        """Return when the certificate of each TLS listener expires, in epoch milliseconds."""
+        return {
+            name: expiry.wall_ms
+            for name, security in self._security_of.items()
+            if security.tls is not None and (expiry := security.tls.contexts.expiry) is not None
+        }
+
     def outdated(self) -> list[str]:
         """Return the names of the open listeners that have been removed from the settings.
 

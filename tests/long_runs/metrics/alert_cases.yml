@@ -197,3 +197,13 @@ tests:
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
             exp_annotations: { summary: "Logs on n1 that are no longer compacted: 2. Run minikafka doctor." }
+  - interval: 1m
+    input_series:
+      - { series: 'minikafka_listener_certificate_expiry_timestamp_seconds{kafka_cluster="a",instance="n1",listener="SSL"}', values: 1200000x15 }
+      - { series: 'minikafka_listener_certificate_expiry_timestamp_seconds{kafka_cluster="b",instance="n2",listener="SSL"}', values: 1300000x15 }
+    alert_rule_test:
+      - alertname: KafkaCertificateExpires
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, listener: SSL, severity: warning }
+            exp_annotations: { summary: "The certificate of listener SSL on n1 expires within 14 days, or has expired." }

@@ -90,6 +90,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} uses more than 80% of its open file limit."
+      - alert: KafkaCertificateExpires
+        expr: minikafka_listener_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires within 14 days, or has expired."
       - alert: KafkaNodeSaturated
         expr: kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent < 0.1
         for: 10m

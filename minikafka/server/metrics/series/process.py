@@ -92,6 +92,17 @@ def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Steps[No
             family.add(count, f'{label("listener", name)},networkProcessor="0"')
 
 
+def write_certificates(out: Exposition, servers: Sequence[Listeners]) -> None:
+    """Write when the certificate that each TLS listener currently presents expires."""
+    family = out.gauge(
+        "minikafka_listener_certificate_expiry_timestamp_seconds",
+        "When the first certificate in the listener's chain expires, in Unix seconds.",
+    )
+    for server in servers:
+        for name, wall_ms in server.certificate_expiries().items():
+            family.add(wall_ms // 1000, label("listener", name))
+
+
 class LoopLoad:
     """Measures the idle fraction of the event loop. Create and use it on the loop's thread."""
 

@@ -33,12 +33,17 @@ _SUBJECT_ALT_NAME: Final = "2.5.29.17"
 
 
 class Certificate(NamedTuple):
-    """A parsed certificate. `alternative_names` holds its DER-encoded subject alternative names."""
+    """A parsed certificate. `alternative_names` holds its DER-encoded subject alternative names.
+
+    `validity` and `public_key` are left unparsed, because only `expiry` needs them.
+    """
 
     der: bytes
     subject: str
     issuer: str
     alternative_names: frozenset[bytes]
+    validity: Element
+    public_key: Element
 
 
 def read_certificate(der: bytes) -> Certificate:
@@ -49,9 +54,9 @@ def read_certificate(der: bytes) -> Certificate:
         case _:
             fields = []
     match fields:
-        case [_, _, issuer, _, subject, _, *optional]:
-            names = _alternative_names(optional)
-            return Certificate(der, distinguished_name(subject), distinguished_name(issuer), names)
+        case [_, _, issuer, validity, subject, public_key, *optional]:
+            names = distinguished_name(subject), distinguished_name(issuer)
+            return Certificate(der, *names, _alternative_names(optional), validity, public_key)
         case _:
             raise DerError("not a certificate")
 

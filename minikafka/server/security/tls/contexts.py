@@ -10,6 +10,7 @@ from minikafka.server.security.errors import HandshakeRefused, SecurityConfigErr
 from minikafka.server.security.tls.certificate import read_certificate
 from minikafka.server.security.tls.config import SslConfig
 from minikafka.server.security.tls.der import DerError
+from minikafka.server.security.tls.expiry import Expiry, key_store_expiry
 from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
 from minikafka.server.security.tls.stores import Stores, load_keys, load_trusted
 from minikafka.server.security.tls.suites import choose_suites
@@ -53,6 +54,11 @@ class SslContexts:
         context = self._context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
         context.check_hostname = self.config.endpoint_identification_algorithm is not None
         return context
+
+    @cached_property
+    def expiry(self) -> Expiry | None:
+        """When the first of the listener's certificates expires, or None without a key store."""
+        return key_store_expiry(self.stores.keys)
 
     def require_enabled_suite(self, tls: ssl.SSLObject) -> None:
         """Raise `HandshakeRefused` if a handshake selected a TLS 1.3 cipher suite that
