@@ -6,9 +6,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.doctor.findings import Finding, Report
+from minikafka.doctor.judging.certificates import judge_certificates
 from minikafka.doctor.judging.connection import (
     judge_connection,
     reached_brokers,
@@ -24,14 +25,19 @@ from minikafka.doctor.judging.retention import judge_retention
 from minikafka.doctor.judging.wording import some
 from minikafka.doctor.observations import Activity, Address, Probe
 from minikafka.doctor.observing.activity import observe_activity
+from minikafka.doctor.observing.certificates import observe_served_certificates
 from minikafka.doctor.observing.cluster import observe_cluster
 from minikafka.doctor.observing.controllers import observe_controller_addresses
 from minikafka.doctor.observing.dead_letters import observe_dead_letters
 from minikafka.doctor.observing.probes import CLIENT_ID, as_client, probe_connection_path
 from minikafka.operations import Gap, Survey, list_groups
+from minikafka.runtime.clock import WallClock
 from minikafka_client import Admin, AuthorizationError, ClientError
 from minikafka_client.config import ClientConfig
 from minikafka_client.security.settings import Security
+
+if TYPE_CHECKING:
+    from minikafka.server.settings.broker import BrokerSettings
 
 TIMEOUT_S: Final = 3.0
 WATCH_S: Final = 8.0
@@ -45,14 +51,14 @@ async def examine_addresses(
     *,
     timeout_s: float = TIMEOUT_S,
     watch_s: float = WATCH_S,
-    checks_controllers: bool = True,
+    node: BrokerSettings | None = None,
 ) -> Report:
     """Run the checks of `minikafka doctor` on the cluster at the bootstrap addresses, and return a
     report.
 
     The cluster's state is checked only if a client can reach the brokers. `client_options` are
-    keyword arguments for `Admin`. Raises ConfigError if they are invalid. Without
-    `checks_controllers`, the controllers' addresses are not probed.
+    keyword arguments for `Admin`. Raises ConfigError if they are invalid. `node` holds the settings
+    of a node that the caller examines, together with its certificates and its controllers.
     """
     options: dict[str, Any] = {"client_id": CLIENT_ID, **client_options}
     config = ClientConfig.of(bootstrap, options)
@@ -76,14 +82,27 @@ async def examine_addresses(
         async with Admin([str(each.address) for each in reached.values()], **options) as admin:
             survey = Survey(admin, timeout_s)
             survey.silent_brokers.update(connection_path.advertised.keys() - reached.keys())
-            entries = [*reached.values()][:1] if checks_controllers else []
-            of_controllers, of_cluster = await asyncio.gather(
-                _examine_controllers(entries, config.security, timeout_s),
-                _try_examine(survey, watch_s),
+            brokers = [*reached.values()] if node is None else []
+            of_certificates, of_controllers, of_cluster = await asyncio.gather(
+                _examine_certificates(brokers, config.security, timeout_s),
+                _examine_controllers(brokers[:1], config.security, timeout_s),
+                _try_examine(survey, watch_s, node),
             )
-            return report + of_controllers + of_cluster
+            return report + of_controllers + of_cluster + of_certificates
     except ClientError as error:
         return report + _no_answer(error)
+
+
+async def _examine_certificates(
+    brokers: Sequence[Probe], security: Security, timeout_s: float
+) -> Report:
+    if security.tls is None:
+        return Report()
+    addresses = [each.address for each in brokers]
+    certificates = await observe_served_certificates(addresses, security.tls, timeout_s)
+    found = judge_certificates(certificates, WallClock().now_ms())
+    # A distant date concerns only the node's operator, and not its clients.
+    return Report.of(each for each in found if not each.is_note)
 
 
 async def _examine_controllers(
@@ -113,23 +132,26 @@ async def examine_cluster(
     are observed for up to `watch_s`. In a very large cluster only a part is checked, and the report
     says so.
     """
-    return await _try_examine(Survey(admin, timeout_s), watch_s)
+    return await _try_examine(Survey(admin, timeout_s), watch_s, None)
 
 
-async def _try_examine(survey: Survey, watch_s: float) -> Report:
+async def _try_examine(survey: Survey, watch_s: float, node: BrokerSettings | None) -> Report:
     try:
-        return await _examine(survey, watch_s)
+        return await _examine(survey, watch_s, node)
     except ClientError as error:
         return _no_answer(error)
 
 
-async def _examine(survey: Survey, watch_s: float) -> Report:
+async def _examine(survey: Survey, watch_s: float, node: BrokerSettings | None) -> Report:
     known_silent = set(survey.silent_brokers)
     groups = await list_groups(survey)
     state, activity = await asyncio.gather(
         observe_cluster(survey, groups),
         survey.try_request("groups", lambda _: observe_activity(survey, groups, watch_s)),
     )
+    if node is not None:  # It may be only a controller, or its file may have been edited.
+        own_min_isr = {**state.own_min_isr, node.node_id: node.min_insync_replicas}
+        state = state._replace(own_min_isr=own_min_isr)
     silent = [each for each in state.silent_brokers if each not in known_silent]
     found = [
         *judge_replication(state._replace(silent_brokers=silent)),

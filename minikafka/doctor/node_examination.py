@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, examine_addresses
 from minikafka.doctor.findings import Finding, Report
+from minikafka.doctor.judging.certificates import judge_certificates
 from minikafka.doctor.judging.damage import judge_known_damage
 from minikafka.doctor.judging.host import (
     cluster_id_of,
@@ -27,6 +28,7 @@ from minikafka.doctor.judging.node_addresses import (
 from minikafka.doctor.judging.quorum import judge_quorum
 from minikafka.doctor.judging.stalls import judge_stalls
 from minikafka.doctor.observations import Address, Host, Probe, Voter
+from minikafka.doctor.observing.certificates import observe_own_certificates
 from minikafka.doctor.observing.controllers import observe_controller_addresses
 from minikafka.doctor.observing.host import User, observe_host
 from minikafka.doctor.observing.probes import (
@@ -102,6 +104,10 @@ async def examine_node(
     cluster_id = start.cluster_id or of_image
     report += Report.of([*judge_host(settings, host, cluster_id), *_misspelt(loaded)])
     report += await _examine_quorum(start.file, settings, host, timeout_s)
+    certificates = await observe_own_certificates(
+        settings, timeout_s, is_running=bool(host.process)
+    )
+    expiring = Report.of(judge_certificates(certificates, WallClock().now_ms(), settings.node_id))
     unseen = [] if host.process else [_UNSEEN_PROCESS]
     own_port = await _probe_own_port(settings, timeout_s)
     if own_port is not None and own_port.obstacle is not None:
@@ -110,7 +116,10 @@ async def examine_node(
         # Any earlier finding already explains the closed port.
         closed = [] if report.findings else [judge_closed_port(host, own_port)]
         closed += judge_known_damage(host)
-        return report + Report.of(closed, [f"{UNSEEN_CLUSTER}: the node's port is closed."])
+        return (
+            expiring + report + Report.of(closed, [f"{UNSEEN_CLUSTER}: the node's port is closed."])
+        )
+    report = expiring + report
     if own_port is not None and host.process is None:
         plainly = as_client(ClientConfig.of(str(own_port.address), {}).security, timeout_s)
         (probe,) = (await probe_all([own_port.address], plainly)).values()
@@ -126,7 +135,7 @@ async def examine_node(
             client_options,
             timeout_s=timeout_s,
             watch_s=watch_s,
-            checks_controllers=False,
+            node=settings,
         )
     of_brokers = await _examine_inter_broker_listener(settings, host, bootstrap, timeout_s)
     return report + Report.of(_not_in(of_client, of_brokers), unseen) + of_client

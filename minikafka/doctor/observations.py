@@ -11,6 +11,7 @@ from minikafka.runtime.disk_space import DiskSpace
 if TYPE_CHECKING:
     from minikafka.operations import GroupLag, Health
     from minikafka.server.log.formats.checkpoints import MetaProperties
+    from minikafka.server.security.tls.expiry import Expiry
     from minikafka_client import FeatureLevels, LogDirDescription, Node, TopicPartition
 
 ANOTHER_NODE: Final = -1
@@ -55,7 +56,7 @@ class Probe(NamedTuple):
     `nodes` lists the brokers that a broker reports, or the controllers that a controller reports.
     `node_id` is None if the id could not be determined, and ANOTHER_NODE if it is none of the
     expected ids. `leader_id` is the quorum leader according to a controller, or -1 if there is
-    none.
+    none. `is_denied` is true if a controller without a leader does not authorize the connection.
     """
 
     address: Address
@@ -68,6 +69,20 @@ class Probe(NamedTuple):
     nodes: tuple[Node, ...] = ()
     topics: frozenset[str] = frozenset()
     leader_id: int = -1
+    is_denied: bool = False
+
+
+class ListenerCertificate(NamedTuple):
+    """When the certificate of a TLS listener expires. `listener` is its name or its address.
+
+    `served` comes from a handshake, and `stored` from the key store, whose path is `location` if it
+    is a file. Each is None if it could not be read.
+    """
+
+    listener: str
+    served: Expiry | None = None
+    stored: Expiry | None = None
+    location: str | None = None
 
 
 class ConnectionPath(NamedTuple):
@@ -117,7 +132,8 @@ class ClusterState(NamedTuple):
 
     `explicit` holds the keys of `broker_configs` that have a non-default source. `clock_ahead_ms`
     is the minimum amount by which the quorum leader's clock is ahead of the local clock. `emptied`
-    lists the partitions whose records have all been deleted.
+    lists the partitions whose records have all been deleted. `own_min_isr` has each node's static
+    `min.insync.replicas`, and `stored_min_isr` is the cluster-wide dynamic value.
     """
 
     wall_ms: int
@@ -133,6 +149,8 @@ class ClusterState(NamedTuple):
     features: Mapping[str, FeatureLevels]
     group_types: frozenset[str]
     clock_ahead_ms: int
+    own_min_isr: Mapping[int, int] = {}
+    stored_min_isr: int | None = None
 
 
 class OpenTransaction(NamedTuple):

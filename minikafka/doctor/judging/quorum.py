@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.host import ANOTHER_CLUSTER, cluster_id_of, judge_own_port
-from minikafka.doctor.judging.wording import command
+from minikafka.doctor.judging.wording import command, named
 from minikafka.doctor.observations import ANOTHER_NODE, Host, Obstacle, Probe, Voter
 
 if TYPE_CHECKING:
@@ -16,6 +16,11 @@ if TYPE_CHECKING:
 
 _NO_MAJORITY: Final = (
     "A majority of the voters is not available, so the node keeps its client port closed"
+)
+_PERMISSIONS: Final = (
+    "On every controller, super.users must list the principals with which all voters connect to "
+    "the controller listener, because ACLs take effect only once the quorum has a leader. Each "
+    "controller's log names the principals that it denies. Restart the controllers after a change."
 )
 _OF_SECURITY: Final = (
     Obstacle.WANTS_TLS,
@@ -61,6 +66,13 @@ def judge_quorum(
             "credentials that the voters accept (sasl.mechanism.controller.protocol and the "
             "listener's sasl.jaas.config)."
         )
+    denying = [str(each.probe.address) for each in voters if each.probe.is_denied]
+    if is_denied := bool(denying) and not has_leader:
+        problem = (
+            f"The quorum has no leader, and this node's principal lacks permissions on "
+            f"{named('controller', denying)}."
+        )
+        yield Finding("voter-denied", problem, _PERMISSIONS, tuple(denying))
     if not is_static and _lacks_initial_voters(settings, host, voters):
         yield _never_formatted(details, tuple(problems))
     elif problems and not has_leader and (not is_static or 2 * len(problems) >= len(voters)):
@@ -68,13 +80,12 @@ def judge_quorum(
     elif problems:
         problem = f"Some addresses in {key} cannot be reached: {details}."
         yield Finding("voter-unreachable", problem, remedy, tuple(problems))
-    elif voters and not has_leader and host.process is not None:
+    elif voters and not has_leader and not is_denied and host.process is not None:
         problem = f"{_NO_MAJORITY}: the controllers that respond have no leader."
-        yield Finding(
-            "no-majority",
-            problem,
-            f"{remedy} The node's log names the voters that it is waiting for.",
-        )
+        remedy += " The node's log names the voters that it is waiting for."
+        if settings.authorizer_class_name:  # The voters may accept this node, but deny each other.
+            remedy += f" {_PERMISSIONS}"
+        yield Finding("no-majority", problem, remedy)
 
 
 def _lacks_initial_voters(settings: BrokerSettings, host: Host, voters: Sequence[Voter]) -> bool:

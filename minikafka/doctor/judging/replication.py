@@ -16,6 +16,7 @@ from minikafka.protocol.topic_names import (
     SHARE_GROUP_STATE_TOPIC,
     TRANSACTION_STATE_TOPIC,
 )
+from minikafka.server.settings.dynamic import describe_ignored_min_isr
 from minikafka.wording import counted
 
 if TYPE_CHECKING:
@@ -52,6 +53,7 @@ def judge_replication(state: ClusterState) -> Iterator[Finding]:
     yield from _offline(state)
     yield from _in_sync(state)
     yield from _single_replicas(state)
+    yield from _ignored_min_isr(state)
     yield from _internal_min_isr(state)
     yield from _throttles(state)
     yield from _features(state)
@@ -326,6 +328,19 @@ def _single_replicas(state: ClusterState) -> Iterator[Finding]:
             f"{DEFAULT_FACTOR}.",
             tuple(single),
             is_note=True,
+        )
+
+
+def _ignored_min_isr(state: ClusterState) -> Iterator[Finding]:
+    own = max(state.own_min_isr.values(), default=1)
+    if found := describe_ignored_min_isr(own, state.stored_min_isr or own):
+        problem, remedy = found
+        nodes = sorted(id_ for id_, value in state.own_min_isr.items() if value == own)
+        yield Finding(
+            "min-isr-ignored",
+            f"On {named('node', nodes)}, {problem}.",
+            f"{remedy}. If the stored value is intended, lower the nodes' setting instead.",
+            tuple(map(str, nodes)),
         )
 
 

@@ -71,6 +71,7 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
         _record_times(survey, health, names),
         survey.try_request("features", lambda ms: admin.describe_features(timeout_ms=ms)),
     )
+    stored_min_isr = _min_isr_from(ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, of_brokers)
     return ClusterState(
         wall_ms=clock.now_ms(),
         health=health,
@@ -92,11 +93,28 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
         features=features or {},
         group_types=frozenset(each.group_type for each in groups),
         clock_ahead_ms=clock_ahead_ms,
+        own_min_isr=_min_isr_from(ConfigSource.STATIC_BROKER_CONFIG, of_brokers),
+        stored_min_isr=max(stored_min_isr.values(), default=None),
     )
 
 
 def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
     return {key: entry.value for key, entry in configs.items() if entry.value is not None}
+
+
+def _min_isr_from(
+    wanted: ConfigSource, of_brokers: Mapping[int, Mapping[str, ConfigEntry]]
+) -> dict[int, int]:
+    """Return the `min.insync.replicas` that each broker has from one source, even if another source
+    overrides it.
+    """
+    return {
+        node_id: int(value)
+        for node_id, configs in of_brokers.items()
+        if MIN_ISR in configs
+        for _, value, source in configs[MIN_ISR].synonyms
+        if source is wanted and value is not None and value.strip().isdecimal()
+    }
 
 
 def _clock_ahead_ms(health: Health, before_ms: int, after_ms: int) -> int:

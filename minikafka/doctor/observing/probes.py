@@ -135,6 +135,8 @@ async def _probe(address: Address, connector: Connector, expected_ids: Collectio
     try:
         with closing(channel):
             probe = await _ask_about_cluster(channel, probe, connector.timeout_s)
+            if probe.is_controller and probe.leader_id < 0:
+                probe = probe._replace(is_denied=await _is_denied(channel, connector.timeout_s))
             candidates = {*expected_ids, *(node.node_id for node in probe.nodes)}
             return probe._replace(node_id=await _node_id(channel, candidates, connector.timeout_s))
     except RequestTimedOut:
@@ -185,6 +187,23 @@ async def _ask_about_cluster(channel: Channel, probe: Probe, timeout_s: float) -
         nodes=tuple(sorted(Node(each.node_id, each.host, each.port) for each in answer.brokers)),
         topics=frozenset(each.name for each in answer.topics if each.name),
     )
+
+
+async def _is_denied(channel: Channel, timeout_s: float) -> bool:
+    """Return whether a controller denies this connection access to the cluster's configs.
+
+    Until it has loaded the ACLs, it responds with NOT_CONTROLLER to everyone except super users.
+    """
+    defaults = DescribeConfigsResource(
+        resource_type=ResourceType.BROKER, resource_name="", configuration_keys=["broker.id"]
+    )
+    try:
+        request = DescribeConfigsRequest(resources=[defaults])
+        results = (await channel.call(request, DescribeConfigsResponse, timeout_s)).results
+    except UnsupportedApi:
+        return False
+    denials = ErrorCode.NOT_CONTROLLER, ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+    return any(each.error_code in denials for each in results)
 
 
 async def _node_id(channel: Channel, candidates: Collection[int], timeout_s: float) -> int | None:

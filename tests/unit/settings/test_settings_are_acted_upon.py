@@ -51,6 +51,7 @@ RECONFIGURED = {
 
 #: The modules that may read the startup value of a dynamic key, because changes do not matter.
 STARTED_WITH = {
+    ("doctor/observing/certificates.py", "listeners"),  # it applies the stored configs first
     ("doctor/observing/stalls.py", "listeners"),  # to find the metrics port
     ("server/api/discovery/endpoints.py", "listeners"),  # the ports of the controllers
     ("server/metrics/endpoint.py", "listeners"),  # its port stays where it is

@@ -1,0 +1,67 @@
+"""Reports when the certificates of TLS listeners expire."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING, Final
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import command, duration, named
+
+if TYPE_CHECKING:
+    from minikafka.doctor.observations import ListenerCertificate
+    from minikafka.server.security.tls.expiry import Expiry
+
+_SOON_MS: Final = 14 * 86_400_000
+"""The alert KafkaCertificateExpires in alerts.yml has the same threshold."""
+_HOW: Final = 'See "Renewing certificates" in docs/operating/security.md.'
+
+
+def judge_certificates(
+    certificates: Sequence[ListenerCertificate], wall_ms: int, node_id: int | None = None
+) -> Iterator[Finding]:
+    """Yield a problem for each certificate that has expired or expires soon, and one note for the
+    first of the others to expire. `node_id` is the node whose key stores were read, if any.
+    """
+    listeners: dict[Expiry, list[ListenerCertificate]] = {}
+    for each in certificates:
+        if (expiry := each.served or each.stored) is not None:
+            listeners.setdefault(expiry, []).append(each)
+    for expiry, users in sorted(listeners.items()):
+        names = tuple(each.listener for each in users)
+        left_ms = expiry.wall_ms - wall_ms
+        what = f"The certificate {expiry.subject} of {named('listener', names)}"
+        remedy = _remedy(expiry, users, node_id)
+        if left_ms < 0:
+            problem = f"{what} expired on {_date(expiry)}, so clients and nodes reject it."
+            yield Finding("certificate-expired", problem, remedy, names)
+            continue
+        problem = f"{what} expires on {_date(expiry)}, in {duration(left_ms)}."
+        yield Finding("certificate-expires", problem, remedy, names, is_note=left_ms >= _SOON_MS)
+        if left_ms >= _SOON_MS:
+            return
+
+
+def _remedy(served: Expiry, users: Sequence[ListenerCertificate], node_id: int | None) -> str:
+    stored = [e.stored for e in users if e.stored and e.stored.wall_ms > served.wall_ms]
+    if len(stored) < len(users):
+        return f"Renew the certificate, and make the node load it. {_HOW}"
+    action = "Restart the node"
+    if all(each.location for each in users):
+        action = "Run " + " and ".join(_reload_command(each, node_id) for each in users)
+    return (
+        f"The node has not loaded its renewed key store, which is valid until "
+        f"{_date(min(stored))}. {action}. {_HOW}"
+    )
+
+
+def _reload_command(certificate: ListenerCertificate, node_id: int | None) -> str:
+    key = f"listener.name.{certificate.listener.lower()}.ssl.keystore.location"
+    return command("configs", "alter", "broker", node_id, "--set", f"{key}={certificate.location}")
+
+
+def _date(expiry: Expiry) -> str:
+    # On Windows, `datetime.fromtimestamp` rejects the year 9999, which stands for "never".
+    time = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=expiry.wall_ms)
+    return f"{time:%Y-%m-%d at %H:%M} UTC"

@@ -1,0 +1,90 @@
+"""Finds out when the certificates of TLS listeners expire.
+
+A running node keeps a certificate after its file was replaced, so only a handshake shows which
+certificate is in use.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections.abc import Iterable
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING
+
+from minikafka.channel.tcp import connect_tcp
+from minikafka.doctor.observations import Address, ListenerCertificate
+from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.peer_certificates import peer_certificates
+from minikafka.server.node.dynamic_config import stored_settings
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.tls.certificate import read_certificate
+from minikafka.server.security.tls.config import ssl_config
+from minikafka.server.security.tls.der import DerError
+from minikafka.server.security.tls.expiry import Expiry, first_expiry, key_store_expiry
+from minikafka.server.security.tls.stores import load_keys, read_stores
+
+if TYPE_CHECKING:
+    from minikafka.server.settings.broker import BrokerSettings, Listener
+
+
+async def observe_served_certificates(
+    addresses: Iterable[Address], context: ssl.SSLContext, timeout_s: float
+) -> list[ListenerCertificate]:
+    """Return the certificates that a client with the TLS settings in `context` receives."""
+
+    async def observe(at: Address) -> ListenerCertificate:
+        return ListenerCertificate(str(at), await _served_expiry(at, context, timeout_s))
+
+    return await asyncio.gather(*map(observe, dict.fromkeys(addresses)))
+
+
+async def observe_own_certificates(
+    settings: BrokerSettings, timeout_s: float, *, is_running: bool
+) -> list[ListenerCertificate]:
+    """Return the certificates of a local node's TLS listeners."""
+    if not _tls_listeners(settings):
+        return []
+    # A user who cannot open the metadata log can check only the static settings.
+    with suppress(OSError), closing(LocalDisk()) as disk:
+        settings = stored_settings(settings, disk)
+    return await asyncio.gather(
+        *(_observe_listener(settings, e, timeout_s, is_running) for e in _tls_listeners(settings))
+    )
+
+
+def _tls_listeners(settings: BrokerSettings) -> list[Listener]:
+    return [each for each in settings.listeners if each.security_protocol.endswith("SSL")]
+
+
+async def _observe_listener(
+    settings: BrokerSettings, listener: Listener, timeout_s: float, is_running: bool
+) -> ListenerCertificate:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    # Nothing is sent over this connection, and an expired certificate must be visible too.
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    found = ListenerCertificate(listener.name)
+    with suppress(SecurityConfigError):  # The check of the quorum reports it.
+        config = ssl_config(settings, listener.name, listener.security_protocol)
+        stores = read_stores(config)
+        load_keys(context, stores, config)  # The listener may require a client certificate.
+        found = found._replace(
+            stored=key_store_expiry(stores.keys), location=config.keystore_location
+        )
+    if not is_running or not listener.port:
+        return found
+    address = Address.of_listener(listener.host, listener.port)
+    return found._replace(served=await _served_expiry(address, context, timeout_s))
+
+
+async def _served_expiry(at: Address, context: ssl.SSLContext, timeout_s: float) -> Expiry | None:
+    """Return None if the handshake fails. The checks of the connection explain why."""
+    with suppress(OSError, DerError):
+        transport, _ = await connect_tcp(
+            asyncio.Protocol, *at, timeout_s=timeout_s, ssl=context, server_hostname=at.host
+        )
+        tls = transport.get_extra_info("ssl_object")
+        chain = peer_certificates(tls) if tls is not None else []
+        transport.abort()
+        return first_expiry(map(read_certificate, chain))
+    return None
