@@ -12,16 +12,15 @@ from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
-from minikafka.records.record import decode_batch
+from minikafka.records.record import Record, decode_batch
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.coordinators.runtime import latest_records
-from minikafka.server.coordinators.runtime.latest_records import (
-    Entry,
-    LatestRecords,
-    PendingRecord,
-)
+from minikafka.server.coordinators.runtime.latest_records import LatestRecords, SelectedRecords
 
 NO_PRODUCER = -1
 Contents = dict[bytes, bytes | None]
+Entry = tuple[int, Record]
+"""A record to replay, after the producer id of its transaction if that is still open."""
 
 
 class Commit(NamedTuple):
@@ -104,13 +103,26 @@ def compacted(log: Sequence[Commit | End]) -> Contents:
     return {key: value for key, (_, value) in newest.items()}
 
 
-def read(batches: Sequence[bytes]) -> list[Entry]:
+def select(batches: Sequence[bytes]) -> SelectedRecords:
     latest = LatestRecords()
     for batch in batches:
         latest.add(read_header(batch), batch)
-    while not latest.sort_some(3):
-        pass
-    return latest.take_oldest(10_000)
+        run_to_completion(latest.index_keys())
+    return run_to_completion(latest.finish())
+
+
+def take(selected: SelectedRecords, batches: Sequence[bytes]) -> list[Entry]:
+    entries = []
+    for batch in batches:
+        header = read_header(batch)
+        is_pending = header.base_offset in selected.pending_batches
+        producer_id = header.producer_id if is_pending else NO_PRODUCER
+        entries += [(producer_id, record) for record in selected.take(header, batch)]
+    return entries
+
+
+def read(batches: Sequence[bytes]) -> list[Entry]:
+    return take(select(batches), batches)
 
 
 def replayed(entries: Sequence[Entry], committed: Sequence[int] = ()) -> Contents:
@@ -119,12 +131,8 @@ def replayed(entries: Sequence[Entry], committed: Sequence[int] = ()) -> Content
     The open transactions of the producers in `committed` count as committed.
     """
     contents: Contents = {}
-    for entry in entries:
-        if isinstance(entry, PendingRecord):
-            records = [entry.record] if entry.producer_id in committed else []
-        else:
-            records = [entry]
-        for record in records:
+    for producer_id, record in entries:
+        if producer_id in (NO_PRODUCER, *committed):
             assert record.key is not None
             contents[record.key] = record.value
     return contents
@@ -137,7 +145,10 @@ def test_the_newest_record_of_each_key_counts(
     """This also holds if a transaction's marker arrives after the log was loaded."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(latest_records, "UNDECODED_BYTES_MAX", undecoded_bytes)
+        patch.setattr(latest_records, "_RUN_OFFSETS", 2)
         entries = read(write(log))
+    keys = [record.key for producer_id, record in entries if producer_id == NO_PRODUCER]
+    assert len(keys) == len(set(keys))
     ends = [End(producer_id, committed=True) for producer_id in committed]
     assert replayed(entries, [*committed]) == compacted([*log, *ends])
 
@@ -150,9 +161,16 @@ def test_memory_does_not_grow_with_commits_of_varying_partitions() -> None:
     try:
         for batch in batches:
             latest.add(read_header(batch), bytes(bytearray(batch)))
+            run_to_completion(latest.index_keys())
         assert tracemalloc.get_traced_memory()[1] < sum(map(len, batches)) / 5
     finally:
         tracemalloc.stop()
+
+
+def test_records_that_the_cleaner_removes_between_the_two_reads_are_skipped() -> None:
+    """The cleaner may drop old tombstones at any time."""
+    batches = write([Commit([(b"a", None)]), Commit([(b"b", b"1")]), Commit([(b"c", None)])])
+    assert replayed(take(select(batches), batches[1:2])) == {b"b": b"1"}
 
 
 def test_the_later_record_wins_although_its_transaction_commits_first() -> None:
@@ -174,7 +192,7 @@ def test_batches_with_the_same_keys_are_superseded_without_decoding(monkeypatch,
         lambda batch, limits: decoded.append(batch) or decode_batch(batch, limits),
     )
     entries = read(write([*commits, *[End(7, committed=True)] * 100]))
-    assert len(decoded) < 10
+    assert len(decoded) < 12
     assert replayed(entries) == dict.fromkeys((b"g-0", b"g-1", b"h-0", b"h-1"), b"00000099")
 
 

@@ -24,8 +24,7 @@ from minikafka.server.coordinators.group.modern import pending_assignment
 from minikafka.server.coordinators.group.modern import timers as modern_timers
 from minikafka.server.coordinators.group.offsets import transactional_commits
 from minikafka.server.coordinators.group.offsets.pending import PendingOffsets
-from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
-from minikafka.server.coordinators.runtime.latest_records import PendingRecord
+from minikafka.server.coordinators.runtime.latest_records import LatestRecords
 from minikafka.server.coordinators.transaction import ending, initialization
 from minikafka.server.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
 from minikafka.server.coordinators.transaction.transaction import TransactionState
@@ -124,12 +123,10 @@ def keep_aborted_offsets(original: Any, offsets: Any, producer_id: int, *, commi
     return original(offsets, producer_id, committed=True)
 
 
-@wrap(CoordinatorLoader, "_replay_piece")
-def load_no_pending_offsets(original: Any, loader: Any, remaining: list[Any]) -> Any:
-    yield from original(
-        loader, [entry for entry in remaining if not isinstance(entry, PendingRecord)]
-    )
-    return not remaining
+@wrap(LatestRecords, "finish")
+def load_no_pending_offsets(original: Any, latest: Any) -> Any:
+    latest._open.clear()
+    return original(latest)
 
 
 @wrap(modern_membership, "reconcile")

@@ -187,6 +187,21 @@ async def test_a_short_log_does_not_wait_for_a_long_one(broker: Broker) -> None:
     assert committed(fetch(long)) == [39] * 100
 
 
+async def test_partitions_load_one_after_another(broker: Broker) -> None:
+    """Otherwise all of them would hold their buffers at the same time."""
+    broker.create_topic()
+    for environment in broker.environments:
+        writer = environment.shard()
+        for number in range(20):
+            commit(writer, 5, partitions=100, metadata="x" * 200, group_id=str(number))
+    with slices_of():
+        broker.runtime.start()
+    first, second = broker.runtime.contexts()
+    await eventually(lambda: len(first.shard.state.offsets) >= 10, interval_s=0)
+    assert not second.shard.state.offsets
+    await broker.loaded()
+
+
 async def test_an_unloaded_shard_is_freed_gradually(broker: Broker) -> None:
     broker.create_topic()
     broker.runtime.start()

@@ -115,6 +115,10 @@ def _keep_offset(
 ) -> None:
     # Share one UUID object per topic. Separate copies would be a sixth of the offsets' memory.
     value.topic_id = state.topic_ids.setdefault(value.topic_id, value.topic_id)
+    # The offsets of one request share their timestamp too, which decoding would undo.
+    if value.commit_timestamp != state.last_commit_ms:
+        state.last_commit_ms = value.commit_timestamp
+    value.commit_timestamp = state.last_commit_ms
     topics = state.offsets.setdefault(key.group, {})
     topics.setdefault(key.topic, {})[key.partition] = value
     if not state.has(key.group):

@@ -67,6 +67,7 @@ class GroupsState:
         "configs",
         "connections",
         "groups",
+        "last_commit_ms",
         "modern_groups",
         "offsets",
         "pending_offsets",
@@ -112,6 +113,8 @@ class GroupsState:
         self.offsets: dict[str, Offsets] = {}
         self.topic_ids: dict[UUID, UUID] = {}
         """Interned topic ids, so that all offsets of a topic share one UUID object."""
+        self.last_commit_ms = 0
+        """The timestamp of the offset that was stored last."""
         self.pending_offsets = PendingOffsets()
         self.timer = CoordinatorTimer()
 

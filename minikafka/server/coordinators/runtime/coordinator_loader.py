@@ -12,54 +12,45 @@ from minikafka.records.batch import CONTROL_BIT, walk
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
 from minikafka.server.coordinators.decision import CoordinatorRecord
-from minikafka.server.coordinators.runtime.latest_records import LatestRecords, PendingRecord
+from minikafka.server.coordinators.runtime.latest_records import LatestRecords
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from minikafka.records.batch import BatchHeader
     from minikafka.records.record import Record
     from minikafka.runtime.slices import Steps
     from minikafka.server.coordinators.runtime.interfaces import CoordinatorShard
-    from minikafka.server.coordinators.runtime.latest_records import Entry
+    from minikafka.server.coordinators.runtime.latest_records import SelectedRecords
 
 logger = logging.getLogger("minikafka.coordinators")
 
 _PIECE_BYTES = 64 << 10
-_REPLAYED_PIECE_BYTES = 16 << 10
-_SORTED_PIECE_RECORDS = 1000
-_PIECE_RECORDS = 100
-"""The maximum number of records to replay in one loading step. Together with the byte limits, it
-keeps a step within a few milliseconds.
-"""
+_RECORDS_PER_STEP = 100
+"""The number of records to replay between two pauses, which takes about a millisecond."""
 _LARGE_RECORD_BYTES = 1 << 10
 """The size from which a record, such as a member with many topics, is followed by a pause."""
+_SMALL_RECORD_BYTES = 50
+_KEY_ESTIMATE_MAX = 200_000
+"""A limit for the estimated number of keys, because a long log may have only a few."""
 
 
 class CoordinatorLoader:
     """Rebuilds a coordinator's state by replaying its log, up to the offset where the log ended
     when loading began.
 
-    For a compacted topic, only the latest record of each key is replayed. Otherwise every record is
-    replayed as it is read.
+    For a compacted topic, the log is read twice: to find the latest record of each key, and then to
+    replay only those. Otherwise every record is replayed as it is read.
     """
 
-    __slots__ = (
-        "_end_offset",
-        "_is_compacted",
-        "_latest",
-        "_offset",
-        "_shard",
-        "log",
-    )
+    __slots__ = ("_end_offset", "_latest", "_offset", "_selected", "_shard", "log")
 
     def __init__(self, log: Any, shard: CoordinatorShard, is_compacted: bool = True) -> None:
         self.log = log
-        self._is_compacted = is_compacted
         self._shard = shard
-        self._offset = log.log_start_offset
-        self._end_offset = log.log_end_offset
-        self._latest = LatestRecords()
+        self._offset: int = log.log_start_offset
+        self._end_offset: int = log.log_end_offset
+        key_count = min(log.size_bytes // _SMALL_RECORD_BYTES, _KEY_ESTIMATE_MAX)
+        self._latest = LatestRecords(key_count) if is_compacted else None
+        self._selected: SelectedRecords | None = None
 
     def load_piece(self) -> Steps[bool]:
         """Read or replay the next part of the coordinator's log, and return whether loading is
@@ -68,71 +59,82 @@ class CoordinatorLoader:
         Raises OSError or KafkaError if the log cannot be read, and CorruptRecordError or
         ProtocolError for a record that cannot be decoded.
         """
-        if not self._is_compacted:
-            return (yield from self._read_piece(_REPLAYED_PIECE_BYTES, self._replay_batch))
-        latest = self._latest
-        return (
-            (yield from self._read_piece(_PIECE_BYTES, latest.add))
-            and latest.sort_some(_SORTED_PIECE_RECORDS)
-            and (yield from self._replay_piece(latest.take_oldest(_PIECE_RECORDS)))
-        )
+        if self._latest is not None:
+            yield from self._search_piece(self._latest)
+            if self._offset < self._end_offset:
+                return False
+            self._selected, self._latest = (yield from self._latest.finish()), None
+            self._skip_to_selected()
+        yield from self._replay_piece()
+        return self._offset >= self._end_offset
 
-    def _read_piece(
-        self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]
-    ) -> Steps[bool]:
-        """Read about `size_bytes` of the coordinator's log, and pass each record batch to the
-        callback `add`, except for the control batches that cannot end a transaction.
+    def _search_piece(self, latest: LatestRecords) -> Steps[None]:
+        data, batches = yield from self._read_piece()
+        in_transaction = latest.producers_in_transaction
+        for position, header in batches:
+            # Markers outlive their records by `delete.retention.ms`, so most of them end nothing.
+            if not header.attributes & CONTROL_BIT or header.producer_id in in_transaction:
+                latest.add(header, data[position : position + header.size_bytes])
+        yield from latest.index_keys()
 
-        Return whether all records that existed when loading began have been read.
+    def _replay_piece(self) -> Steps[None]:
+        data, batches = yield from self._read_piece()
+        selected, count = self._selected, 0
+        for position, header in batches:
+            if header.attributes & CONTROL_BIT:
+                continue
+            batch = data[position : position + header.size_bytes]
+            for record in (
+                selected.take(header, batch) if selected else decode_batch(batch, STORED_LIMITS)
+            ):
+                self._replay(header, record)
+                count += 1
+                if not count % _RECORDS_PER_STEP or len(record.value or b"") >= _LARGE_RECORD_BYTES:
+                    yield
+        if batches:
+            self._skip_to_selected()
+
+    def _skip_to_selected(self) -> None:
+        if self._selected is not None:
+            offset = self._selected.next_offset
+            self._offset = offset if offset >= 0 else self._end_offset
+
+    def _read_piece(self) -> Steps[tuple[bytes, list[tuple[int, BatchHeader]]]]:
+        """Read the next part of the coordinator's log. Return its bytes, and the position and
+        header of each batch in them.
         """
         if self._offset >= self._end_offset:
-            return True
+            return b"", []
         try:
             found = yield from self.log.read_in_steps(
-                self._offset, size_bytes, max_offset=self._end_offset, min_one_batch=True
+                self._offset, _PIECE_BYTES, max_offset=self._end_offset, min_one_batch=True
             )
         except KafkaError as error:
             if error.code is not ErrorCode.NOT_LEADER_OR_FOLLOWER:
                 raise
-            return False  # The log has moved to another directory, where the next piece reads it.
+            # The log has moved to another directory, where the next piece reads it.
+            return b"", []
         if found.region is None:
             # Compaction has removed the remaining records.
             self._offset = self._end_offset
-            return True
+            return b"", []
         try:
             data = found.region.read(0, found.size)
         finally:
             found.region.release()
-        batches, in_transaction = list(walk(data)), self._latest.producers_in_transaction
-        for position, header in batches:
-            # Markers outlive their records by `delete.retention.ms`, so most of them end nothing.
-            if not header.attributes & CONTROL_BIT or header.producer_id in in_transaction:
-                add(header, data[position : position + header.size_bytes])
+        batches = list(walk(data))
         self._offset = batches[-1][1].next_offset
-        return bool(self._offset >= self._end_offset)
+        return data, batches
 
-    def _replay_piece(self, entries: list[Entry]) -> Steps[bool]:
-        """Apply records to the coordinator's state, and return whether they were the last ones."""
-        for entry in entries:
-            if isinstance(entry, PendingRecord):
-                decoded = self._decode(entry.record)
-                if decoded is not None:
-                    self._shard.replay_in_transaction(entry.producer_id, decoded)
-            else:
-                self._replay(entry)
-                if len(entry.value or b"") >= _LARGE_RECORD_BYTES:
-                    yield
-        return len(entries) < _PIECE_RECORDS
-
-    def _replay_batch(self, header: BatchHeader, batch: bytes) -> None:
-        for record in decode_batch(batch, STORED_LIMITS):
-            decoded = self._decode(record)
-            if decoded is not None:
-                self._shard.replay(decoded._replace(offset=record.offset), record.timestamp)
-
-    def _replay(self, record: Record) -> None:
+    def _replay(self, header: BatchHeader, record: Record) -> None:
         decoded = self._decode(record)
-        if decoded is not None:
+        if decoded is None:
+            return
+        if self._selected is None:
+            self._shard.replay(decoded._replace(offset=record.offset), record.timestamp)
+        elif header.base_offset in self._selected.pending_batches:
+            self._shard.replay_in_transaction(header.producer_id, decoded)
+        else:
             self._shard.replay(decoded, record.timestamp)
 
     def _decode(self, record: Record) -> CoordinatorRecord | None:

@@ -1,44 +1,41 @@
-"""Reduces a coordinator's log to the latest record of each key, as compaction would.
+"""Finds the latest record of each key in a coordinator's log, as compaction would.
 
 The log cleaner may already have removed all older records, so a coordinator must reach the same
 state without them. This module also implements Kafka's rule for transactional offsets: of two
 commits, the one with the later record wins, regardless of the order of their markers.
+
+Only the records' offsets are kept, in about 32 bytes for each key. The records themselves would
+take twice the memory of the state that is built from them.
 """
 
 from __future__ import annotations
 
-from heapq import heappop, heappush
+from array import array
+from heapq import merge
+from itertools import islice
 from struct import Struct
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.control import decode_end_transaction
 from minikafka.records.limits import STORED_LIMITS
-from minikafka.records.record import Record, decode_batch
+from minikafka.records.record import decode_batch
 from minikafka.records.varint import read_varint
+from minikafka.server.log.compaction.offset_map import NO_OFFSET, PackedOffsets
 
 if TYPE_CHECKING:
-    from collections.abc import Container
+    from collections.abc import Container, Iterator
 
     from minikafka.records.batch import BatchHeader
+    from minikafka.records.record import Record
+    from minikafka.runtime.slices import Steps
 
 UNDECODED_BYTES_MAX = 128 << 10
 """The total size of the batches that stay undecoded in the hope that later batches replace them."""
-_LAYOUTS_MAX = 256
-
-
-class PendingRecord(NamedTuple):
-    """A record in a coordinator's log whose transaction has not been committed or aborted yet."""
-
-    offset: int
-    producer_id: int
-    record: Record
-
-
-Entry = Record | PendingRecord
-"""A record that a loading coordinator has to replay. The first field of both types is the record's
-offset in the log.
-"""
+_LAYOUT_RECORDS_MAX = 5000
+"""The total number of records that the remembered layouts describe, at about 130 bytes each."""
+_KEYS_PER_STEP = 200
+_RUN_OFFSETS = 2000
 
 
 class _Layout:
@@ -53,20 +50,31 @@ class _Layout:
 
 
 class LatestRecords:
-    """Collects the latest record of each key while a coordinator's log is being read.
+    """Collects the offset of each key's latest record while a coordinator's log is being read.
 
-    Call `add` for each batch, then `sort_some` until it returns True, and then `take_oldest` until
-    it returns nothing. The cost of one call does not depend on the length of the log.
+    Call `add` for each batch, and `index_keys` after every few batches. At the end of the log, call
+    `finish`, which returns the records to replay. No step depends on the length of the log.
+    `key_count` is an estimate, which affects only the speed.
 
     Most batches have the same keys as a recent batch, because a group commits the same partitions
     repeatedly. If two batches are equal except for their record values, the newer one replaces the
     older one, which is then never decoded.
     """
 
-    __slots__ = ("_layouts", "_open", "_records", "_sorted", "_undecoded", "_undecoded_bytes")
+    __slots__ = (
+        "_layout_records",
+        "_layouts",
+        "_offsets",
+        "_open",
+        "_undecoded",
+        "_undecoded_bytes",
+        "_unindexed",
+    )
 
-    def __init__(self) -> None:
-        self._records: dict[bytes | None, Record] = {}
+    def __init__(self, key_count: int = 0) -> None:
+        self._offsets = PackedOffsets(key_count)
+        self._unindexed: list[bytes] = []
+        """The batches whose keys `index_keys` has yet to add to `_offsets`."""
         self._undecoded: dict[tuple[bytes, ...], tuple[int, bytes, _Layout | None]] = {}
         """The recent batches, by their bytes without the record values. Each has its base offset,
         and its layout if that has been confirmed.
@@ -74,9 +82,9 @@ class LatestRecords:
         self._undecoded_bytes = 0
         self._layouts: dict[tuple[int, int], _Layout] = {}
         """The probable layout of a batch, by batch length and record count."""
+        self._layout_records = 0
         self._open: dict[int, list[tuple[BatchHeader, bytes]]] = {}
         """The batches of the open transactions, by producer id."""
-        self._sorted: list[Entry] = []  # This is a heap.
 
     @property
     def producers_in_transaction(self) -> Container[int]:
@@ -107,20 +115,22 @@ class LatestRecords:
 
     def _add_committed(self, header: BatchHeader, batch: bytes) -> None:
         if header.codec or not header.record_count:
-            self._decode(batch)
+            self._unindexed.append(batch)
             return
         size = header.batch_length, header.record_count
         layout = self._layouts.get(size)
         if layout is None:
-            if len(self._layouts) >= _LAYOUTS_MAX:
+            if self._layout_records >= _LAYOUT_RECORDS_MAX:
                 self._layouts.clear()
+                self._layout_records = 0
+            self._layout_records += header.record_count
             layout = self._layouts[size] = _Layout(batch)
         keys = layout.without_values(batch)
         similar = self._undecoded.get(keys)
         if similar is None:
             # Make room first, so that even a batch above the limit can be replaced.
             while self._undecoded and self._undecoded_bytes + len(batch) > UNDECODED_BYTES_MAX:
-                self._decode_oldest()
+                self._give_up_oldest()
             self._undecoded[keys] = header.base_offset, batch, None
             self._undecoded_bytes += len(batch)
             return
@@ -128,47 +138,82 @@ class LatestRecords:
         if confirmed is not layout and not (
             _widths(similar_batch) == layout.widths and layout.without_values(similar_batch) == keys
         ):
-            self._decode(batch)  # The bytes that were taken for values may include keys.
+            self._unindexed.append(batch)  # The bytes that were taken for values may include keys.
         elif base_offset < header.base_offset:
             self._undecoded[keys] = header.base_offset, batch, layout
 
-    def _decode_oldest(self) -> None:
+    def _give_up_oldest(self) -> None:
         _, batch, _ = self._undecoded.pop(next(iter(self._undecoded)))
         self._undecoded_bytes -= len(batch)
-        self._decode(batch)
+        self._unindexed.append(batch)
 
-    def _decode(self, batch: bytes) -> None:
-        latest = self._records
-        for record in decode_batch(batch, STORED_LIMITS):
-            known = latest.get(record.key)
-            if known is None or known.offset < record.offset:
-                latest[record.key] = record
-
-    def sort_some(self, count: int) -> bool:
-        """Bring about `count` more records into log order, and return whether all are in order.
+    def index_keys(self) -> Steps[None]:
+        """Decode the added batches that no later batch can replace any more, and forget them.
 
         Raises `CorruptRecordError` if a batch is malformed.
         """
-        for _ in range(count):
-            if self._undecoded:
-                self._decode_oldest()
-            elif self._records:
-                heappush(self._sorted, self._records.popitem()[1])
-            elif self._open:
-                producer_id, batches = self._open.popitem()
-                for _, batch in batches:
-                    for record in decode_batch(batch, STORED_LIMITS):
-                        heappush(self._sorted, PendingRecord(record.offset, producer_id, record))
-            else:
-                return True
-        return False
+        offsets, count = self._offsets, 0
+        while self._unindexed:
+            for record in decode_batch(self._unindexed.pop(), STORED_LIMITS):
+                key = record.key or b""
+                if offsets.get(key, NO_OFFSET) < record.offset:
+                    offsets.put(key, record.offset)
+                count += 1
+                if not count % _KEYS_PER_STEP:
+                    yield
 
-    def take_oldest(self, count: int) -> list[Entry]:
-        """Remove and return the next `count` records in log order, or as many as remain.
+    def finish(self) -> Steps[SelectedRecords]:
+        """Select the latest record of each key, and all records of the open transactions.
 
-        The records of open transactions are included.
+        Raises `CorruptRecordError` if a batch is malformed.
         """
-        return [heappop(self._sorted) for _ in range(min(count, len(self._sorted)))]
+        self._unindexed += [batch for _, batch, _ in self._undecoded.values()]
+        self._undecoded.clear()
+        yield from self.index_keys()
+        # Sorting all offsets at once would be one long step, and need an object for each.
+        runs, offsets = [], self._offsets.values()
+        while run := array("q", sorted(islice(offsets, _RUN_OFFSETS))):
+            runs.append(iter(run))
+            yield
+        pending = sorted(
+            (header.base_offset, header.next_offset)
+            for batches in self._open.values()
+            for header, _ in batches
+        )
+        pending_offsets = (offset for start, end in pending for offset in range(start, end))
+        return SelectedRecords(merge(pending_offsets, *runs), {start for start, _ in pending})
+
+
+class SelectedRecords:
+    """The offsets of the records that a loading coordinator has to replay, in log order.
+
+    `next_offset` is the first one that has not been taken, or `NO_OFFSET` if none is left.
+    `pending_batches` holds the base offsets of the batches whose transactions are still open.
+    """
+
+    __slots__ = ("_offsets", "next_offset", "pending_batches")
+
+    def __init__(self, offsets: Iterator[int], pending_batches: Container[int]) -> None:
+        self._offsets = offsets
+        self.next_offset = next(offsets, NO_OFFSET)
+        self.pending_batches = pending_batches
+
+    def take(self, header: BatchHeader, batch: bytes) -> Iterator[Record]:
+        """Yield the selected records of the log's next batch, which is decoded only if it has any.
+
+        Selected records that the log cleaner has removed in the meantime are skipped.
+        """
+        if not 0 <= self.next_offset < header.next_offset:
+            return
+        for record in decode_batch(batch, STORED_LIMITS):
+            self._skip_to(record.offset)
+            if record.offset == self.next_offset:
+                yield record
+        self._skip_to(header.next_offset)
+
+    def _skip_to(self, offset: int) -> None:
+        while 0 <= self.next_offset < offset:
+            self.next_offset = next(self._offsets, NO_OFFSET)
 
 
 def _widths(batch: bytes) -> list[tuple[int, int]]:
