@@ -209,7 +209,9 @@ class Exchange:
         responded yet, run its `when_closed` callback.
         """
         state, self.state = self.state, DONE
+        # The callback may reference this exchange, so drop it to avoid a cycle.
+        on_closed, self._on_closed = self._on_closed, None
         if state == READY:
             release_regions(self._parts)
-        elif state != DONE and self._on_closed is not None:
-            self._on_closed()
+        elif state != DONE and on_closed is not None:
+            on_closed()
