@@ -31,6 +31,7 @@ from minikafka.server.raft_core.events import (
 )
 from minikafka.server.raft_core.node import RaftNode
 from minikafka.server.raft_runtime.batches import MetadataBatch
+from minikafka.server.raft_runtime.clock_check import ClockCheck
 from minikafka.server.raft_runtime.description import describe_quorum
 from minikafka.server.raft_runtime.driver import RaftDriver
 from minikafka.server.raft_runtime.loading import load_node
@@ -241,6 +242,9 @@ class RaftManager:
             self._log.close(clean=False)
             raise
         self._has_own_metadata = self._log.log_end_offset > 0
+        clock = ClockCheck(self.wall_clock)
+        clock.check(self._replay.newest_wall_ms())
+        self.on_publish(lambda image, _: clock.check(image.wall_ms))
         driver = self._driver = RaftDriver(
             node=self._node,
             log=self._log,

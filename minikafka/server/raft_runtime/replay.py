@@ -58,6 +58,10 @@ class MetadataReplay:
         """
         return self._loader.transaction_offset < 0 and not self._is_ahead
 
+    def newest_wall_ms(self) -> int:
+        """Return the highest timestamp of the last applied batch and the pending batches."""
+        return max([self.image.wall_ms, *(batch.wall_ms for batch in self._pending)])
+
     @property
     def _is_ahead(self) -> bool:
         return self.image.offset >= self._stored_end_offset
