@@ -114,9 +114,12 @@ def test_the_leader_does_not_block_on_old_metadata():
     run_script(scenario, has_observer=True)
 
 
-def test_a_node_far_behind_gets_the_snapshot_that_many_batches_triggered(monkeypatch, appended):
+@pytest.mark.parametrize("limit", ["MAX_BATCHES_PER_INTERVAL", "MIN_RECORDS_PER_INTERVAL"])
+def test_a_node_far_behind_gets_the_snapshot_that_a_long_log_triggered(
+    monkeypatch, appended, limit
+):
     monkeypatch.setattr(raft_leader, "MAX_REPLAYED_RECORDS", 50)
-    monkeypatch.setattr(snapshots, "MAX_BATCHES_PER_INTERVAL", 20)
+    monkeypatch.setattr(snapshots, limit, 20)
 
     async def scenario(script):
         await start_and_lose_the_observer(script)

@@ -45,6 +45,13 @@ MAX_BATCHES_PER_INTERVAL = 10_000
 This bounds the replay at startup on a busy cluster, and on a node that never runs for a whole
 interval.
 """
+MIN_RECORDS_PER_INTERVAL = 10_000
+"""The number of new records from which a node does not wait either, once they also outnumber the
+records of its last snapshot.
+
+A start holds the records after the snapshot in memory until the quorum confirms them. That memory
+then depends on the size of the metadata, and not on how often it has changed.
+"""
 _RECORDS_PER_SLICE = 20
 """The number of records to encode per event loop iteration, which takes about 0.4 ms."""
 
@@ -81,6 +88,7 @@ class MetadataSnapshots:
         self._writing: asyncio.Task[None] | None = None
         self._end_offset = max((found[0] for found in self._snapshots_on_disk()), default=0)
         self._size_at_snapshot = self._size_below(self._end_offset)
+        self._due_offset = self._end_offset + MIN_RECORDS_PER_INTERVAL
         self._image: MetadataImage | None = None
 
     def start(self) -> None:
@@ -102,16 +110,19 @@ class MetadataSnapshots:
             await asyncio.wait([task])
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Handle a metadata commit by starting to write a snapshot if enough bytes or batches have
-        been appended since the last snapshot. No snapshot is started while another is being
-        written.
+        """Handle a metadata commit by starting to write a snapshot if enough bytes, batches or
+        records have been appended since the last snapshot. No snapshot is started while another is
+        being written.
         """
         self._image = image
         new_bytes = self._log.size_bytes - self._size_at_snapshot
         settings = self._settings
+        is_long = (
+            self._log.snapshotter.batch_count >= MAX_BATCHES_PER_INTERVAL
+            or image.offset >= self._due_offset
+        )
         if new_bytes >= settings.metadata_log_max_record_bytes_between_snapshots or (
-            settings.metadata_log_max_snapshot_interval_ms > 0
-            and self._log.snapshotter.batch_count >= MAX_BATCHES_PER_INTERVAL
+            settings.metadata_log_max_snapshot_interval_ms > 0 and is_long
         ):
             self._start_snapshot(image)
 
@@ -136,6 +147,7 @@ class MetadataSnapshots:
         kraft_version, voters = self._node.voters_before(end_offset)
         level = image.metadata_version
         records = list(snapshot_records(image))
+        self._due_offset = end_offset + max(MIN_RECORDS_PER_INTERVAL, len(records))
         values: list[bytes] = []
         for start in range(0, len(records), _RECORDS_PER_SLICE):
             values += [
