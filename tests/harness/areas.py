@@ -14,7 +14,7 @@ AREAS = {
     "protocol": """
         unit/protocol/* unit/records/* unit/api/* unit/network/* unit/channel/* unit/deep_input
         conformance/api_versions* conformance/exchanges conformance/network_* */protocol_*
-        */records_* property/network_* cluster/wire/*
+        */records_* property/network_* cluster/wire/* simulation/abandoned_requests
     """,
     "log": """
         unit/log/* cluster/log/* */log_* */*compact* */*disk* property/failed_*
@@ -41,7 +41,7 @@ AREAS = {
     "node": """
         unit/node/* unit/runtime/* unit/metrics/* unit/extras */*setting* */*config* platforms/*
         conformance/loop_behaviour cluster/node/* cluster/log/restart simulation/busy_node
-        simulation/windows_rules
+        simulation/node_clock simulation/windows_rules
     """,
     "sdk": """
         unit/client/* unit/channel/* unit/public_docstrings */sdk_* simulation/services/*
