@@ -60,7 +60,7 @@ def _index_before_append() -> Iterator[None]:
         segment = self.segments.active
         if segment.size - segment.indexes._entry_position > self.segments.index_interval_bytes:
             last_offset = self.log_end_offset + header.last_offset_delta
-            run_to_completion(load_offset_index(segment)).add(
+            run_to_completion(load_offset_index(segment)).newest.entries.add(
                 last_offset - segment.base_offset, segment.size
             )
             segment.indexes._entry_position = segment.size

@@ -55,7 +55,13 @@ from minikafka.server.log.recovery.loss_detection import Expectations
 from minikafka.server.log.recovery.only_copy import report_lost_start
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.gaps import end_of_batches
-from minikafka.server.log.segments.indexing import find_offset, load_indexes, write_indexes
+from minikafka.server.log.segments.index_memory import IndexMemory
+from minikafka.server.log.segments.indexing import (
+    find_offset,
+    load_indexes,
+    truncation_point,
+    write_indexes,
+)
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.retention import deletable_counts, load_ages
@@ -165,13 +171,15 @@ class PartitionLog:
         keep_below: int = 0,
         expected: Expectations | None = None,
         random: Random | None = None,
+        index_memory: IndexMemory | None = None,
     ) -> Steps["PartitionLog"]:
         """Open the log in `directory_path`, or create an empty log there.
 
         `clean`, `recovery_point` and `log_start_offset` come from the log directory's clean
         shutdown marker and checkpoints. So does `gaps_allowed` (see `Gaps`). Recovery refuses to
         truncate below the offset `keep_below`. With `expected`, the log notices the records that it
-        has lost, and keeps their offsets. `random` is used for `segment.jitter.ms`.
+        has lost, and keeps their offsets. `random` is used for `segment.jitter.ms`. Without the
+        node's `index_memory`, the log has a limit of its own.
 
         Raises `CorruptLogError` or `OSError` if the log cannot be opened.
         """
@@ -187,6 +195,7 @@ class PartitionLog:
             gaps_allowed=gaps_allowed,
             keep_below=keep_below,
             expected=expected,
+            index_memory=index_memory or IndexMemory(),
         )
         loaded = yield from load(disk, directory_path, options)
         segments = LogSegments(
@@ -198,6 +207,7 @@ class PartitionLog:
             settings,
             random,
             wall_ms,
+            options.index_memory,
         )
         log = cls(disk, directory_path, topic, partition, segments, loaded)
         if not clean:
@@ -228,6 +238,7 @@ class PartitionLog:
             settings,
             None,
             wall_ms,
+            self.segments.index_memory,
         )
         log = PartitionLog(self._disk, path, self.topic, self.partition, segments, loaded)
         log.log_start_offset = self.log_start_offset
@@ -627,7 +638,8 @@ class PartitionLog:
         segment = segments.at(offset)
         yield from load_indexes(segment)
         yield from segment.transaction_index.load()
-        base_offset = (yield from find_offset(segment, offset)).base_offset
+        batch = yield from find_offset(segment, offset)
+        yield from truncation_point(segment, offset, batch.position)
         for each in segments.from_offset(offset)[:-1]:
             with suppress(CorruptLogError):  # The segment is now marked as damaged.
                 yield from segments.mark_if_end_is_lost(each)
@@ -635,7 +647,7 @@ class PartitionLog:
                 each.forget_indexes()  # Its file stays open, because compaction may be reading it.
         if not (yield from has_producer_batches(segments.all, offset)):
             return self.producers
-        end_offset = min(offset, base_offset)
+        end_offset = min(offset, batch.base_offset)
         replayed_count = yield from rebuild_producers(
             segments.all,
             producers,

@@ -20,6 +20,7 @@ from minikafka.runtime.jobs import Job
 from minikafka.runtime.slices import in_slices
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.server.metadata.directory_ids import DAMAGED, NO_SPACE, is_real_directory
 from minikafka.server.metadata.record_versions import has_directories
 from minikafka.server.node.formatting.directories import format_directory, lock_directory
@@ -70,6 +71,7 @@ class LogDirectories:
     ) -> None:
         self._settings = settings
         self._disk = disk
+        self._index_memory = IndexMemory(settings.minikafka_log_index_memory_bytes)
         self._purgatory = purgatory
         self._wall_clock = wall_clock
         self._age_clock = age_clock
@@ -119,6 +121,7 @@ class LogDirectories:
         node_id = self._settings.node_id
         directory = LogDirectory.open(self._disk, path, node_id=node_id, cluster_id=cluster_id)
         directory.space_state = self._space.watch(self._disk, path)
+        directory.index_memory = self._index_memory
         self._directories.append(directory)
 
     def _open_new(self, image: MetadataImage) -> None:

@@ -94,6 +94,7 @@ SETTINGS: Final[Settings] = {
     "log.cleaner.min.cleanable.ratio": (0.05, 0.3, 0.5),
     "log.segment.delete.delay.ms": (0, 500, 60_000),
     "log.index.interval.bytes": (1, 300, 4_096),
+    "minikafka.log.index.memory.bytes": (0, 4 << 10, 16 << 10, 2 << 20),
     "transaction.state.log.num.partitions": 1,
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
     "group.initial.rebalance.delay.ms": 0,

@@ -156,7 +156,9 @@ class World:
             require(self.log.log_end_offset == before, "a refused append moved the log end")
         self.disk.heal()
         segment = self.log.segments.active
-        last_entry = max(run_to_completion(load_offset_index(segment)).positions, default=-1)
+        last_entry = max(
+            run_to_completion(load_offset_index(segment)).newest.entries.positions, default=-1
+        )
         require(last_entry < max(segment.size, 1), "an index entry points beyond the segment")
         self._read_back()
 

@@ -29,15 +29,6 @@ def test_offset_lookup_returns_the_last_entry_at_or_before_the_offset() -> None:
     assert index.lookup(1000) == (49, 12604)
 
 
-def test_offset_index_truncation_drops_the_offset_itself() -> None:
-    index = offset_index((29, 6302), (49, 12604))
-    index.truncate(49)
-    assert list(index.offsets) == [29]
-    index.truncate(0)
-    assert len(index) == 0
-    assert index.encode() == b""
-
-
 def test_partial_entry_and_preallocated_zeros_are_ignored() -> None:
     data = offset_index((29, 6302), (49, 12604)).encode()
     assert len(OffsetIndex.decode(data + b"abc")) == 2

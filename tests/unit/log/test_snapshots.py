@@ -93,6 +93,12 @@ class Node:
         count, self.headers_read = self.headers_read, 0
         return count
 
+    def offset_index(self):
+        index, data = run_to_completion(load_offset_index(self.log.segments.active)), b""
+        while (count := len(data) // 8) < len(index):
+            data += run_to_completion(index.entries_from(count)).encode()
+        return data
+
     def state(self):
         log, active = self.log, self.log.segments.active
         return (
@@ -100,7 +106,7 @@ class Node:
             {key: entry.last_sequence for key, entry in log.producers.entries.items()},
             log.reader.aborted_transactions(0, 2**62),
             (
-                run_to_completion(load_offset_index(active)).encode(),
+                self.offset_index(),
                 active.indexes.first_timestamp,
                 active.indexes.largest,
             ),

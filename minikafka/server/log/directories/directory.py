@@ -50,6 +50,7 @@ from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
 from minikafka.server.log.segments.discovery import offsets_of
+from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.server.log.segments.inventory import has_unlisted_segments
 from minikafka.server.log.segments.log_segments import grace_period
 from minikafka.server.log.segments.segment import Segment
@@ -71,7 +72,7 @@ class LogDirectory:
     that shutdown. `previous_broker_epoch` is the broker epoch of that run (-1 if unknown).
     `checkpoints` holds the offsets that survive a restart. `future_paths` lists the unfinished
     copies of logs that the previous run was moving into this directory. `on_damage` is called when
-    a log is found to be damaged.
+    a log is found to be damaged. A node gives all its directories the same `index_memory`.
 
     Treat `logs` as read-only. It is modified by `open_log`, `create_log`, `schedule_delete` and
     `set_aside`.
@@ -83,6 +84,7 @@ class LogDirectory:
         self.path = path
         self.meta = meta
         self.space_state = DirectorySpace()
+        self.index_memory = IndexMemory()
         self.logs: dict[TopicPartition, PartitionLog] = {}
         self.future_paths: dict[TopicPartition, list[str]] = {}
         self.on_damage: Callable[[TopicPartition], None] = lambda key: None
@@ -266,6 +268,7 @@ class LogDirectory:
             gaps_allowed=key in self.checkpoints.gaps_allowed,
             expected=self.checkpoints.expectations(key, is_only_copy=is_only_copy),
             random=random,
+            index_memory=self.index_memory,
         )
         try:
             if not log.gaps.are_recorded:

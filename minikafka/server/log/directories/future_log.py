@@ -74,6 +74,7 @@ def create_future_log(
             clean=False,  # This makes the first flush include the topic id.
             producer_expiration_ms=source.producers.expiration_ms,
             log_start_offset=source.log_start_offset,
+            index_memory=directory.index_memory,
         )
     except OSError:
         directory.discard_future(path, wall_ms)

@@ -6,13 +6,18 @@ segment's base offset, and the batch's position. A time index entry has 12 bytes
 timestamp so far, and the relative last offset of the batch with that timestamp. Entries are
 big-endian, in ascending order, without padding.
 
-Lookups use `bisect` on in-memory arrays. The files are written when the segment rolls.
+The classes here hold consecutive entries in arrays, which lookups bisect. A running log has only
+parts of an index in them (see `index_file`).
 """
 
 from array import array
 from bisect import bisect_left, bisect_right
+from collections.abc import Callable
+from struct import Struct
 from sys import byteorder
 from typing import NamedTuple
+
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, TIME_INDEX_SUFFIX
 
 OFFSET_ENTRY_BYTES = 8
 TIME_ENTRY_BYTES = 12
@@ -45,12 +50,24 @@ class OffsetIndex:
 
     __slots__ = ("offsets", "positions")
 
+    SUFFIX = INDEX_SUFFIX
+    ENTRY = Struct(">ii")
+    BY_OFFSET, BY_POSITION = range(2)
+
     def __init__(self) -> None:
         self.offsets = array("i")
         self.positions = array("i")
 
     def __len__(self) -> int:
         return len(self.offsets)
+
+    def columns(self) -> "tuple[array[int], array[int]]":
+        return self.offsets, self.positions
+
+    def part(self, start: int, stop: int) -> "OffsetIndex":
+        part = OffsetIndex()
+        part.offsets, part.positions = self.offsets[start:stop], self.positions[start:stop]
+        return part
 
     def add(self, relative_offset: int, position: int) -> None:
         self.offsets.append(relative_offset)
@@ -94,11 +111,6 @@ class OffsetIndex:
         start = self.positions[at - 1]
         return start if self.positions[at] - start >= _SPARSE_BYTES else position
 
-    def truncate(self, relative_offset: int) -> None:
-        at = bisect_left(self.offsets, relative_offset)
-        del self.offsets[at:]
-        del self.positions[at:]
-
     def encode(self) -> bytes:
         cells = array("i", bytes(OFFSET_ENTRY_BYTES * len(self.offsets)))
         cells[0::2] = self.offsets
@@ -108,14 +120,18 @@ class OffsetIndex:
     @classmethod
     def decode(cls, data: bytes) -> "OffsetIndex":
         """Parse an `.index` file, ignoring a partial last entry and preallocated zeros."""
-        cells = _from_big_endian(_used_part(data, OFFSET_ENTRY_BYTES))
-        index = cls()
-        index.offsets = cells[0::2]
-        index.positions = cells[1::2]
-        while len(index) > 1 and index.positions[-1] == 0:
-            del index.offsets[-1]
-            del index.positions[-1]
+        return cls.unpack(_used_part(data, OFFSET_ENTRY_BYTES, cls.is_padding))
+
+    @classmethod
+    def unpack(cls, data: bytes) -> "OffsetIndex":
+        cells, index = _from_big_endian(data), cls()
+        index.offsets, index.positions = cells[0::2], cells[1::2]
         return index
+
+    @staticmethod
+    def is_padding(entry: bytes) -> bool:
+        """Return whether an entry has the position 0, which only the first entry can have."""
+        return not any(entry[4:])
 
 
 class TimeIndex:
@@ -127,12 +143,24 @@ class TimeIndex:
 
     __slots__ = ("offsets", "timestamps")
 
+    SUFFIX = TIME_INDEX_SUFFIX
+    ENTRY = Struct(">qi")
+    BY_TIMESTAMP, BY_OFFSET = range(2)
+
     def __init__(self) -> None:
         self.timestamps = array("q")
         self.offsets = array("i")
 
     def __len__(self) -> int:
         return len(self.timestamps)
+
+    def columns(self) -> "tuple[array[int], array[int]]":
+        return self.timestamps, self.offsets
+
+    def part(self, start: int, stop: int) -> "TimeIndex":
+        part = TimeIndex()
+        part.timestamps, part.offsets = self.timestamps[start:stop], self.offsets[start:stop]
+        return part
 
     def add(self, timestamp: int, relative_offset: int) -> None:
         """Add an entry to the time index, unless `timestamp` is not larger than the timestamp of
@@ -159,11 +187,6 @@ class TimeIndex:
         at = bisect_right(self.timestamps, timestamp)
         return (self.timestamps[at - 1], self.offsets[at - 1]) if at else (-1, 0)
 
-    def truncate(self, relative_offset: int) -> None:
-        at = bisect_left(self.offsets, relative_offset)
-        del self.timestamps[at:]
-        del self.offsets[at:]
-
     def encode(self) -> bytes:
         cells = array("i", bytes(TIME_ENTRY_BYTES * len(self.timestamps)))
         halves = _from_big_endian(_big_endian(self.timestamps))
@@ -175,7 +198,11 @@ class TimeIndex:
     @classmethod
     def decode(cls, data: bytes) -> "TimeIndex":
         """Parse a `.timeindex` file, ignoring a partial last entry and preallocated zeros."""
-        cells = _from_big_endian(_used_part(data, TIME_ENTRY_BYTES))
+        return cls.unpack(_used_part(data, TIME_ENTRY_BYTES, cls.is_padding))
+
+    @classmethod
+    def unpack(cls, data: bytes) -> "TimeIndex":
+        cells = _from_big_endian(data)
         halves = array("i", bytes(8 * (len(cells) // 3)))
         halves[0::2] = cells[0::3]
         halves[1::2] = cells[1::3]
@@ -184,16 +211,27 @@ class TimeIndex:
         if byteorder == "little":
             index.timestamps.byteswap()
         index.offsets = cells[2::3]
-        while len(index) > 1 and index.timestamps[-1] == 0:
-            del index.timestamps[-1]
-            del index.offsets[-1]
         return index
 
+    @staticmethod
+    def is_padding(entry: bytes) -> bool:
+        """Return whether an entry has the timestamp 0, which only the first entry can have."""
+        return not any(entry[:8])
 
-def _used_part(data: bytes, entry_bytes: int) -> bytes:
-    """Return the whole entries of an index file, without most of the zeros that Kafka adds."""
-    size = min(len(data), len(data.rstrip(b"\0")) + entry_bytes)
-    return data[: size - size % entry_bytes]
+
+def _used_part(data: bytes, entry_bytes: int, is_padding: Callable[[bytes], bool]) -> bytes:
+    count = used_count(
+        len(data) // entry_bytes,
+        lambda at: is_padding(data[at * entry_bytes : (at + 1) * entry_bytes]),
+    )
+    return data[: count * entry_bytes]
+
+
+def used_count(count: int, is_padding_at: Callable[[int], bool]) -> int:
+    """Return how many of a file's `count` entries precede the zeros that Kafka preallocates."""
+    if count > 1 and is_padding_at(count - 1):
+        return bisect_left(range(count), True, 1, key=is_padding_at)
+    return count
 
 
 def _big_endian(cells: "array[int]") -> bytes:

@@ -4,6 +4,7 @@
 00000000000000000000.log.deleted   deleted, and removed after `file.delete.delay.ms`
 00000000000000000000.log.cleaned   being written by compaction, and removed after a crash
 00000000000000000000.log.swap      fully compacted, and replaces its sources after a crash
+00000000000000000000.index.*.tmp   being rebuilt, and removed after a crash
 00000000000000000000.damaged       describes the damage that was found in the segment
 """
 
@@ -44,6 +45,9 @@ class SegmentFiles:
         self._base_offset = base_offset
         # Each file has its own suffix, so that it can be found after `rename` has failed halfway.
         self._suffixes = dict.fromkeys(KINDS, file_suffix) if file_suffix else {}
+
+    def with_suffix(self, file_suffix: str) -> "SegmentFiles":
+        return SegmentFiles(self.disk, self._directory, self._base_offset, file_suffix)
 
     def path(self, kind: str) -> str:
         return self._final_path(kind) + self._suffixes.get(kind, "")

@@ -15,7 +15,7 @@ from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.producers.entry import CachedBatch, ProducerState
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.segments.indexing import find_offset, load_offset_index
+from minikafka.server.log.segments.indexing import entries_at_offset, find_offset
 from minikafka.server.log.segments.log_segments import index_of_segment
 from minikafka.server.log.segments.scan_past_damage import Pause, WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.segment import Segment
@@ -166,6 +166,6 @@ def _search_position(segment: Segment, end_offset: int) -> int:
     """Return the byte position in a segment that is 64 offset index entries before `end_offset`, or
     0 if there are fewer entries.
     """
-    index = run_to_completion(load_offset_index(segment))
+    index = run_to_completion(entries_at_offset(segment, end_offset, _INDEX_ENTRIES_BACK + 1))
     nearest = bisect_left(index.offsets, end_offset - segment.base_offset)
     return index.positions[nearest - _INDEX_ENTRIES_BACK] if nearest > _INDEX_ENTRIES_BACK else 0

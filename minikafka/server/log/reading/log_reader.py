@@ -30,7 +30,12 @@ from minikafka.server.log.reading.aborted_transactions import (
 from minikafka.server.log.reading.batch_verifier import BatchVerifier, verify_if_read_again
 from minikafka.server.log.reading.lookups import RecordPosition, first_at_or_after, latest
 from minikafka.server.log.reading.requests import BatchRange, NoBatches, ReadOutcome, ReadRequest
-from minikafka.server.log.segments.indexing import find_offset, indexed_position, load_offset_index
+from minikafka.server.log.segments.indexing import (
+    entries_at_offset,
+    entries_at_position,
+    find_offset,
+    indexed_position,
+)
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 
@@ -216,7 +221,7 @@ class LogReader:
         a bound that is too low, aborted records would appear committed.
         """
         bound = min(max_offset, self._segments.end_offset(segment, self._log.log_end_offset))
-        index = yield from load_offset_index(segment)
+        index = yield from entries_at_position(segment, end)
         at = bisect_left(index.positions, end)
         if at < len(index) and (offset := segment.base_offset + index.offsets[at]) < bound:
             with suppress(CorruptLogError):  # The damage fails only the reads that reach it.
@@ -259,10 +264,11 @@ def _size_of_read(
     request: ReadRequest, segment: Segment, readable: range, first_size: int, first_offset: int
 ) -> Steps[int]:
     """Return how many of the `readable` bytes of a segment a read returns."""
-    index, max_bytes = (yield from load_offset_index(segment)), request.max_bytes
+    max_bytes = request.max_bytes
     if request.offset_count > 0:
-        last = max(request.offset, first_offset) + request.offset_count - segment.base_offset
-        if (after := bisect_left(index.offsets, last) + 1) < len(index):
+        last = max(request.offset, first_offset) + request.offset_count
+        index = yield from entries_at_offset(segment, last)
+        if (after := bisect_left(index.offsets, last - segment.base_offset) + 1) < len(index):
             needed = index.positions[after] - readable.start
             max_bytes = min(max_bytes, max(needed, request.min_bytes))
     if first_size > max_bytes:
@@ -270,5 +276,6 @@ def _size_of_read(
     if len(readable) <= max_bytes:
         return len(readable)
     # Omit a partial batch at the end if the index shows where it starts.
+    index = yield from entries_at_position(segment, readable.start + max_bytes)
     whole = index.start_of_cut_batch(readable.start + max_bytes) - readable.start
     return whole if whole >= max(first_size, request.min_bytes) else max_bytes

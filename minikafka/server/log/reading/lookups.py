@@ -60,7 +60,7 @@ def first_at_or_after(
         if not segment.indexes.has_timestamps:
             yield from load_timestamps(segment)
         if segment.indexes.largest.timestamp >= timestamp:
-            entry = yield from time_entry(segment, lambda index: index.lookup(timestamp))
+            entry = yield from time_entry(segment, timestamp)
             position = yield from _position_of(segments, segment, max(entry.offset, start_offset))
             found = yield from _search(segment, position, timestamp, start_offset, max_record_bytes)
             if found is not None:

@@ -26,7 +26,6 @@ from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.log_segments import index_of_segment
 from minikafka.server.log.segments.segment import Segment
-from minikafka.server.log.segments.segment_indexes import SegmentIndexes
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -112,7 +111,7 @@ def _is_cut_off(segment: Segment, end: int, loaded: LoadedLog, options: LoadOpti
 
 def _reset(segment: Segment) -> None:
     """Prepare a segment for being recovered from its start."""
-    segment.indexes = SegmentIndexes(segment.base_offset)
+    segment.use_indexes(segment.new_indexes())
     segment.transaction_index.replace(AbortedEntries())
     segment.transaction_index.truncate_file()
     segment.size = 0

@@ -9,6 +9,7 @@ from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.recovery.loss_detection import Expectations
 from minikafka.server.log.segments.gaps import Gaps
+from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.server.log.segments.inventory import Inventory
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.topic import TopicSettings
@@ -26,6 +27,7 @@ class LoadOptions(NamedTuple):
     gaps_allowed: bool
     keep_below: int
     expected: Expectations | None
+    index_memory: IndexMemory
 
     @property
     def flushed_end(self) -> int:

@@ -131,6 +131,8 @@ def _load_files(
 ) -> Steps[LoadedLog]:
     log_start_offset, wall_ms = options.log_start_offset, options.wall_ms
     segments = attach_segments(disk, directory, names)
+    for segment in segments:
+        segment.indexes.memory = options.index_memory
     yield from read_checksums(segments, names)
     epochs = read_leader_epochs(disk, directory)
     loaded = LoadedLog(
@@ -179,6 +181,7 @@ def _load_files(
     if is_resumable(segments[-1]):
         # The first append would otherwise load or even rebuild large indexes without yielding.
         yield from load_indexes(segments[-1])
+    segments[-1].indexes.drop_windows()
     return loaded
 
 
@@ -281,7 +284,7 @@ def _end_offset(segment: Segment, expects_gaps: bool) -> Steps[int]:
     """
     if segment.size and not segment.indexes.is_written:
         yield from load_indexes(segment)  # This rebuilds the missing files.
-    relative, position = (yield from load_offset_index(segment)).lookup(MAX_RELATIVE_OFFSET)
+    relative, position = yield from _last_entry(segment)
     expected = segment.base_offset + relative if relative >= 0 else -1
     try:
         return (yield from _end_offset_from(segment, position, expected, expects_gaps))
@@ -290,10 +293,14 @@ def _end_offset(segment: Segment, expects_gaps: bool) -> Steps[int]:
             raise segment.mark_damaged(fault) from fault
         yield from rebuild_indexes(segment, str(fault))
     try:
-        position = (yield from load_offset_index(segment)).lookup(MAX_RELATIVE_OFFSET)[1]
+        position = (yield from _last_entry(segment))[1]
         return (yield from _end_offset_from(segment, position, -1, expects_gaps))
     except NoBatchError as fault:
         raise segment.mark_damaged(fault) from fault
+
+
+def _last_entry(segment: Segment) -> Steps[tuple[int, int]]:
+    return (yield from load_offset_index(segment)).newest.entries.lookup(MAX_RELATIVE_OFFSET)
 
 
 def _end_offset_from(

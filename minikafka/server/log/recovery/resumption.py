@@ -6,7 +6,6 @@ far as they are consistent with themselves and with the batches that they point 
 batches and their aborted transactions are verified on first use, as after a clean shutdown.
 """
 
-from collections.abc import Sequence
 from contextlib import closing
 from operator import lt
 
@@ -14,14 +13,13 @@ from minikafka.records.batch import BatchHeader
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.indexes import TIME_ENTRY_BYTES, OffsetIndex, TimeEntry, TimeIndex
-from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, TIME_INDEX_SUFFIX
 from minikafka.server.log.formats.transaction_index import ENTRY_BYTES, decode_aborted
 from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.segments.index_file import EntriesT, IndexFile
 from minikafka.server.log.segments.segment import Segment
-from minikafka.server.log.segments.segment_indexes import SegmentIndexes
 
-_ENTRIES_PER_STEP = 20_000
 _SECTOR_BYTES = 512
+_NOT_ASCENDING = "the index entries are not in ascending order"
 
 
 def restore_indexes(segment: Segment, offset: int, index_interval_bytes: int) -> Steps[BatchHeader]:
@@ -31,43 +29,58 @@ def restore_indexes(segment: Segment, offset: int, index_interval_bytes: int) ->
     missing, and `NoBatchError` if the indexes or the batches are inconsistent. The segment must
     then be recovered from its start.
     """
-    index = OffsetIndex.decode(segment.files.read(INDEX_SUFFIX))
-    yield
-    data = segment.files.read(TIME_INDEX_SUFFIX)
-    time_index = TimeIndex.decode(data)
+    index = IndexFile(OffsetIndex, segment.files, segment.indexes.memory)
+    time_index = IndexFile(TimeIndex, segment.files, segment.indexes.memory)
+    yield from index.load()
+    yield from time_index.load()
     # A power failure cuts a file at a sector boundary, or leaves zeros at its end.
-    may_be_torn = not len(data) % _SECTOR_BYTES or len(data) != len(time_index) * TIME_ENTRY_BYTES
-    index.truncate(offset - segment.base_offset)
-    time_index.truncate(offset - segment.base_offset)
-    for column in (index.offsets, index.positions, time_index.timestamps, time_index.offsets):
-        yield from _require_ascending(column)
-    timestamp, relative_offset = time_index.last()
+    size = segment.files.disk.stat(time_index.path).size
+    may_be_torn = not size % _SECTOR_BYTES or size != len(time_index) * TIME_ENTRY_BYTES
+    yield from _truncate(index, offset - segment.base_offset)
+    yield from _truncate(time_index, offset - segment.base_offset)
+    yield from _require_ascending(index)
+    yield from _require_ascending(time_index)
+    timestamp, relative_offset = time_index.newest.entries.last()
     if timestamp >= 0 and (yield from _timestamp_at(segment, index, relative_offset)) != timestamp:
         raise NoBatchError(0, "the last time index entry does not match its batch")
-    last_indexed = yield from _timestamp_at(segment, index, index.offsets[-1] if index else 0)
+    last_indexed = yield from _timestamp_at(
+        segment, index, index.newest.entries.offsets[-1] if index else 0
+    )
     if last_indexed > timestamp or (may_be_torn and last_indexed < timestamp):
         # The time index may have lost its end, so index the batches after its last entry again.
-        index.truncate(relative_offset + 1)
+        yield from _truncate(index, relative_offset + 1)
     first = yield from _timestamp_at(segment, index, 0)
-    segment.size = index.positions[-1] if index else 0
-    indexes = segment.indexes = SegmentIndexes(segment.base_offset, segment.size)
+    segment.size = index.newest.entries.positions[-1] if index else 0
+    segment.use_indexes(indexes := segment.new_indexes(segment.size))
     indexes.offsets, indexes.times = index, time_index
     indexes.set_timestamps(first, TimeEntry(timestamp, segment.base_offset + relative_offset))
     return (yield from _index_up_to(segment, offset, index_interval_bytes))
 
 
-def _require_ascending(values: Sequence[int]) -> Steps[None]:
-    for start in range(0, len(values), _ENTRIES_PER_STEP):
-        part = values[start : start + _ENTRIES_PER_STEP + 1]
-        if part[0] < 0 or not all(map(lt, part, part[1:])):
-            raise NoBatchError(0, "the index entries are not in ascending order")
-        yield
+def _truncate(index: IndexFile[EntriesT], relative_offset: int) -> Steps[None]:
+    window = yield from index.around(index.newest.entries.BY_OFFSET, relative_offset)
+    index.truncate(relative_offset, window)
+    if index and not index.newest.entries:
+        raise NoBatchError(0, _NOT_ASCENDING)
 
 
-def _timestamp_at(segment: Segment, index: OffsetIndex, relative_offset: int) -> Steps[int]:
+def _require_ascending(index: IndexFile[EntriesT]) -> Steps[None]:
+    start, previous = 0, [-1, -1]
+    while start < len(index):
+        entries = yield from index.entries_from(start)
+        for last, column in zip(previous, entries.columns(), strict=True):
+            if column[0] <= last or not all(map(lt, column, column[1:])):
+                raise NoBatchError(0, _NOT_ASCENDING)
+        start, previous = start + len(entries), [column[-1] for column in entries.columns()]
+
+
+def _timestamp_at(
+    segment: Segment, index: IndexFile[OffsetIndex], relative_offset: int
+) -> Steps[int]:
     """Return the timestamp of the batch at an offset, checking the index entry before it."""
+    window = yield from index.around(OffsetIndex.BY_OFFSET, relative_offset)
+    indexed, position = window.entries.lookup(relative_offset)
     file, base_offset = segment.open_file(), segment.base_offset
-    indexed, position = index.lookup(relative_offset)
     for at, header in walk_headers(file, position, file.size):
         if at == position and 0 <= indexed != header.last_offset - base_offset:
             raise NoBatchError(at, "an offset index entry does not match its batch")

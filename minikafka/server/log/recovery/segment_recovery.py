@@ -5,7 +5,6 @@ import logging
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError, scan_batches
-from minikafka.server.log.formats.indexes import OffsetIndex, TimeIndex
 from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX, TRANSACTION_INDEX_SUFFIX
 from minikafka.server.log.formats.transaction_index import AbortedEntries, Trust
@@ -162,7 +161,7 @@ class SegmentRecovery:
             else:
                 segment.mark_damaged(NoBatchError(segment.size, fault))
             if not segment.size:  # The first batch would have allocated these.
-                segment.indexes.offsets, segment.indexes.times = OffsetIndex(), TimeIndex()
+                segment.indexes.start_empty()
             found = yield from next_intact_batch(segment, range(end, limit))
             if found is None:
                 segment.size = segment.verified.preexisting_bytes = segment.open_file().size

@@ -2,7 +2,7 @@
 
 These files have no checksums, so each entry that is used is compared with its batch. If they
 disagree, or if a file is missing, the caller waits for `rebuilding`. A sealed segment may drop its
-indexes during any pause, so ask for them again after one.
+indexes during any pause, and a rebuild replaces them, so ask for them again after one.
 """
 
 from collections.abc import Callable, Iterable
@@ -18,47 +18,95 @@ from minikafka.server.log.formats.batches import (
     find_batch,
 )
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
-from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.segments.index_file import EntriesT, IndexFile, Window
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
 from minikafka.server.log.segments.segment import Segment
-from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
+from minikafka.server.log.segments.segment_indexes import (
+    MAX_RELATIVE_OFFSET,
+    SegmentIndexes,
+    TruncationPoint,
+)
 
+_MAX_TIMESTAMP = 2**63 - 1
 _SEARCH_STEP_BYTES = 8192
 _SEARCH_READ_BYTES = _SEARCH_STEP_BYTES + 4096
 """A search for a batch reads up to 4096 bytes beyond the last header that it examines."""
 
 
-def load_offset_index(segment: Segment) -> Steps[OffsetIndex]:
-    while segment.indexes.offsets is None:
-        data = yield from _read_index_file(segment, INDEX_SUFFIX, "offset")
-        if data is not None and segment.indexes.offsets is None:
-            segment.indexes.offsets = OffsetIndex.decode(data)
-    return segment.indexes.offsets
+def load_offset_index(segment: Segment) -> Steps[IndexFile[OffsetIndex]]:
+    while (indexes := segment.indexes).offsets is None:
+        index = IndexFile(OffsetIndex, segment.files, indexes.memory)
+        if (yield from _load(segment, index.load, "offset")) and indexes.offsets is None:
+            indexes.offsets = index
+    return indexes.offsets
 
 
-def load_time_index(segment: Segment) -> Steps[TimeIndex]:
-    while segment.indexes.times is None:
-        data = yield from _read_index_file(segment, TIME_INDEX_SUFFIX, "time")
-        if data is not None and segment.indexes.times is None:
-            segment.indexes.times = TimeIndex.decode(data)
-    return segment.indexes.times
+def load_time_index(segment: Segment) -> Steps[IndexFile[TimeIndex]]:
+    while (indexes := segment.indexes).times is None:
+        index = IndexFile(TimeIndex, segment.files, indexes.memory)
+        if (yield from _load(segment, index.load, "time")) and indexes.times is None:
+            indexes.times = index
+    return indexes.times
 
 
-def _read_index_file(segment: Segment, kind: str, name: str) -> Steps[bytes | None]:
-    """Return an index file's contents. If it is missing, rebuild the indexes and return None."""
-    if not segment.size:
-        return b""
-    yield segment.files.prefetch(kind)
+def _load(segment: Segment, load: Callable[[], Steps[None]], name: str) -> Steps[bool]:
+    """Return whether an index was loaded. If its file is missing, rebuild the indexes instead."""
+    indexes = segment.indexes
     try:
-        return segment.files.read(kind)
+        if segment.size:
+            yield from load()
     except FileNotFoundError:
-        with suppress(CorruptLogError):  # The rebuilt indexes cover the batches before the damage.
-            yield from rebuild_indexes(segment, f"the {name} index is missing")
-        return None
+        yield from _replace_missing(segment, indexes, name)
+        return False
+    return True
+
+
+def _replace_missing(segment: Segment, indexes: SegmentIndexes, name: str) -> Steps[None]:
+    indexes.is_rebuilt = False  # This has no effect if a rebuild has just replaced them.
+    with suppress(CorruptLogError):  # The rebuilt indexes cover the batches before the damage.
+        yield from rebuild_indexes(segment, f"the {name} index is missing")
+
+
+def _replace_wrong(segment: Segment, indexes: SegmentIndexes, reason: str) -> Steps[None]:
+    if not segment.damage:  # The file of a rebuilt index can be corrupted too.
+        indexes.is_rebuilt = False
+    return rebuild_indexes(segment, reason)
+
+
+def _around(
+    segment: Segment,
+    load: Callable[[Segment], Steps[IndexFile[EntriesT]]],
+    name: str,
+    *search: int,
+) -> Steps[Window[EntriesT]]:
+    """Return the result of `IndexFile.around` for the segment's current index."""
+    while True:
+        index = yield from load(segment)
+        indexes = segment.indexes
+        try:
+            window = yield from index.around(*search)
+        except FileNotFoundError:
+            yield from _replace_missing(segment, indexes, name)
+        else:
+            if segment.indexes is indexes:
+                return window
+
+
+def entries_at_offset(segment: Segment, offset: int, before: int = 1) -> Steps[OffsetIndex]:
+    """Return the offset index entries around `offset`, with `before` entries that precede it."""
+    search = OffsetIndex.BY_OFFSET, offset - segment.base_offset, before
+    return (yield from _around(segment, load_offset_index, "offset", *search)).entries
+
+
+def entries_at_position(segment: Segment, position: int) -> Steps[OffsetIndex]:
+    """Return the offset index entries around the byte `position`."""
+    search = OffsetIndex.BY_POSITION, position
+    return (yield from _around(segment, load_offset_index, "offset", *search)).entries
 
 
 def load_indexes(segment: Segment) -> Steps[None]:
-    """Load the segment's timestamps, its offset index and its time index into memory."""
+    """Load the segment's timestamps and the ends of its indexes, which an append needs."""
     yield from load_offset_index(segment)
     yield from load_timestamps(segment)
     yield from load_time_index(segment)
@@ -77,7 +125,7 @@ def load_timestamps(segment: Segment) -> Steps[None]:
     with suppress(CorruptLogError):
         first, largest = yield from _read_timestamps(segment)
     if segment.damage:
-        estimate_ms = (yield from load_time_index(segment)).last()[0]
+        estimate_ms = (yield from load_time_index(segment)).newest.entries.last()[0]
         if not has_files:  # A rebuilt index does not cover the batches after the damage.
             estimate_ms = segment.files.disk.stat(segment.files.path(LOG_SUFFIX)).modified_ms
         largest = largest._replace(timestamp=max(largest.timestamp, estimate_ms))
@@ -88,7 +136,7 @@ def load_timestamps(segment: Segment) -> Steps[None]:
 
 
 def _read_timestamps(segment: Segment) -> Steps[tuple[int, TimeEntry]]:
-    largest = yield from time_entry(segment, TimeIndex.last)
+    largest = yield from time_entry(segment, _MAX_TIMESTAMP)
     first = (yield from segment.header_at(0)).max_timestamp if segment.size else NO_TIMESTAMP
     # If the time index is empty, scan the headers. Kafka uses the file's age instead.
     position = 0
@@ -110,13 +158,12 @@ def write_indexes(segment: Segment, *, trim: bool = True) -> list[str]:
     if trim:
         segment.trim()
     run_to_completion(load_indexes(segment))
-    indexes, files = segment.indexes, segment.files
+    indexes = segment.indexes
     offsets, times = indexes.loaded()
-    times.add(indexes.largest.timestamp, indexes.largest.offset - segment.base_offset)
-    written = [files.path(INDEX_SUFFIX), files.path(TIME_INDEX_SUFFIX)]
-    written += segment.transaction_index.write(segment.size)
-    files.disk.replace(written[0], offsets.encode())
-    files.disk.replace(written[1], times.encode())
+    largest = indexes.largest
+    times.newest.entries.add(largest.timestamp, largest.offset - segment.base_offset)
+    written = [offsets.path, times.path, *segment.transaction_index.write(segment.size)]
+    indexes.write()
     indexes.is_written = True
     return written
 
@@ -127,11 +174,12 @@ def find_offset(segment: Segment, offset: int) -> Steps[BatchLocation]:
     Without such a batch, the result has the size 0 and lies at the end of the segment. Raises
     `CorruptLogError` if the `.log` file is corrupt.
     """
+    indexes = segment.indexes
     try:
         return (yield from _search(segment, offset))
     except NoBatchError as fault:
         reason = str(fault)
-    yield from rebuild_indexes(segment, reason)
+    yield from _replace_wrong(segment, indexes, reason)
     try:
         return (yield from _search(segment, offset))
     except NoBatchError as fault:
@@ -140,7 +188,7 @@ def find_offset(segment: Segment, offset: int) -> Steps[BatchLocation]:
 
 def _search(segment: Segment, offset: int) -> Steps[BatchLocation]:
     """Locate a batch with the current offset index. Raises `NoBatchError` at a mismatch."""
-    index, base_offset = (yield from load_offset_index(segment)), segment.base_offset
+    index, base_offset = (yield from entries_at_offset(segment, offset)), segment.base_offset
     likely = index.batch_reaching(offset - base_offset)
     if likely is not None:  # This shortcut needs one small read instead of two.
         yield from segment.warm(likely[1], HEADER_BYTES)
@@ -162,14 +210,13 @@ def _search(segment: Segment, offset: int) -> Steps[BatchLocation]:
 
 def indexed_position(segment: Segment, offset: int) -> Steps[int]:
     """Return the position of the last index entry up to `offset`. `find_offset` checks it."""
-    return (yield from load_offset_index(segment)).lookup(offset - segment.base_offset)[1]
+    return (yield from entries_at_offset(segment, offset)).lookup(offset - segment.base_offset)[1]
 
 
-def time_entry(
-    segment: Segment, select: Callable[[TimeIndex], tuple[int, int]]
-) -> Steps[TimeEntry]:
-    """Return the time index entry that `select` chooses, after comparing it with its batch."""
-    timestamp, relative = select((yield from load_time_index(segment)))
+def time_entry(segment: Segment, limit_ms: int) -> Steps[TimeEntry]:
+    """Return the last time index entry up to `limit_ms`, after comparing it with its batch."""
+    indexes = segment.indexes
+    timestamp, relative = yield from _look_up_time(segment, limit_ms)
     if (timestamp, relative) != (NO_TIMESTAMP, 0):
         offset = segment.base_offset + relative
         batch = yield from find_offset(segment, offset)
@@ -178,19 +225,30 @@ def time_entry(
             header = yield from segment.header_at(batch.position)
         if header is None or header.max_timestamp != timestamp:
             reason = f"no batch has timestamp {timestamp} at offset {offset}"
-            yield from rebuild_indexes(segment, reason)
-            timestamp, relative = select((yield from load_time_index(segment)))
+            yield from _replace_wrong(segment, indexes, reason)
+            timestamp, relative = yield from _look_up_time(segment, limit_ms)
     return TimeEntry(timestamp, segment.base_offset + relative)
 
 
-def largest_below(segment: Segment, offset: int, end: int) -> TimeEntry:
-    """Return the largest timestamp of the batches below `offset`, which end at the byte `end`."""
-    offsets, times = segment.indexes.loaded()
-    timestamp, relative_offset = times.last_below(offset - segment.base_offset)
+def _look_up_time(segment: Segment, limit_ms: int) -> Steps[tuple[int, int]]:
+    window = yield from _around(segment, load_time_index, "time", TimeIndex.BY_TIMESTAMP, limit_ms)
+    return window.entries.lookup(limit_ms)
+
+
+def truncation_point(segment: Segment, offset: int, position: int) -> Steps[TruncationPoint]:
+    """Prepare the removal of the batches from `offset` on, which begin at the byte `position`."""
+    relative, indexes = offset - segment.base_offset, None
+    while indexes is not segment.indexes:  # Either search may cause a rebuild.
+        indexes = segment.indexes
+        offsets = yield from _around(
+            segment, load_offset_index, "offset", OffsetIndex.BY_OFFSET, relative
+        )
+        times = yield from _around(segment, load_time_index, "time", TimeIndex.BY_OFFSET, relative)
+    timestamp, relative_offset = times.entries.last_below(relative)
     indexed = TimeEntry(timestamp, segment.base_offset + relative_offset)
     # The time index is brought up to date whenever the offset index gets an entry.
-    position = offsets.lookup(offset - segment.base_offset - 1)[1]
-    return _largest_of(segment, indexed, segment.headers(position, end))
+    headers = segment.headers(offsets.entries.lookup(relative - 1)[1], position)
+    return TruncationPoint(offset, position, _largest_of(segment, indexed, headers), offsets, times)
 
 
 def _largest_of(

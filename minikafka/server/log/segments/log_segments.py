@@ -19,14 +19,15 @@ from minikafka.server.log.formats.segment_files import (
 from minikafka.server.log.formats.transaction_index import TRANSACTION_FILES
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.segments.gaps import Gaps
-from minikafka.server.log.segments.indexing import find_offset, largest_below, load_indexes
+from minikafka.server.log.segments.index_memory import IndexMemory
+from minikafka.server.log.segments.indexing import find_offset, load_indexes, truncation_point
 from minikafka.server.log.segments.inventory import Inventory
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.segment import ROLL_TIME_UNKNOWN, Segment
 from minikafka.server.settings.topic import TopicSettings
 
 _RECENTLY_READ_MAX = 4
-"""The number of sealed segments per log whose indexes stay in memory after a read."""
+"""The number of sealed segments per log whose indexes stay loaded after a read."""
 
 _NO_POSITION: tuple[int, Segment | None, int] = (-1, None, 0)
 
@@ -48,7 +49,8 @@ class LogSegments:
     `wall_ms` is the most recent time that a caller has passed in.
 
     The methods that truncate, delete or replace segments leave their file operations in `pending`.
-    `gaps` lists the legitimate gaps between the segments.
+    `gaps` lists the legitimate gaps between the segments. `index_memory` is the node's limit for
+    their indexes.
     """
 
     __slots__ = (
@@ -66,6 +68,7 @@ class LogSegments:
         "deleted_files",
         "gaps",
         "index_interval_bytes",
+        "index_memory",
         "last_batch_epoch",
         "on_files_deleted",
         "pending",
@@ -87,10 +90,12 @@ class LogSegments:
         settings: TopicSettings,
         random: Random | None,
         wall_ms: int,
+        index_memory: IndexMemory,
     ) -> None:
         self._disk = disk
         self._directory = directory
         self._random = random
+        self.index_memory = index_memory
         self._recently_read: tuple[Segment, ...] = ()
         # Maps the path of each file that was renamed to `.deleted` to its `grace_period`.
         self.deleted_files: dict[str, range] = {}
@@ -122,7 +127,7 @@ class LogSegments:
         assert self.base_offsets == sorted(self.base_offsets), "segments must be in offset order"
         self.active = segments[-1]
         for segment in segments:
-            segment.on_damage = self._on_damage
+            segment.on_damage, segment.indexes.memory = self._on_damage, self.index_memory
         self._recently_read = tuple(found for found in self._recently_read if found in segments)
         self.recent_positions: dict[int, int] = {}
         self.last_batch_epoch = NO_EPOCH
@@ -293,7 +298,7 @@ class LogSegments:
         if batch.base_offset < last.base_offset:
             reason = f"the batch at offset {batch.base_offset} begins before its segment"
             raise last.mark_damaged(NoBatchError(batch.position, reason))
-        last.truncate(offset, batch.position, largest_below(last, offset, batch.position))
+        last.truncate(run_to_completion(truncation_point(last, offset, batch.position)))
         self.truncation_count += 1
         # Delete the last segment first, so that a crash cannot leave a gap.
         self.pending.add(self.record_inventory)

@@ -1,6 +1,6 @@
 """A log segment: a `.log` file of record batches, and the objects that describe that file.
 
-Only the last segment of a log, the active segment, is written to. It keeps its indexes in memory. A
+Only the last segment of a log, the active segment, is written to. It keeps its indexes loaded. A
 sealed segment loads them on demand (see `indexing`) and may drop them again to save memory.
 
 The methods that return `Steps` pause for cold data. The segment may grow during a pause. If it is
@@ -19,10 +19,10 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError, DamagedSegmentError, tolerating_shortage
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
-from minikafka.server.log.formats.indexes import TimeEntry
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX, SegmentFiles
 from minikafka.server.log.formats.transaction_index import TransactionIndex
-from minikafka.server.log.segments.segment_indexes import SegmentIndexes
+from minikafka.server.log.segments.index_memory import IndexMemory
+from minikafka.server.log.segments.segment_indexes import SegmentIndexes, TruncationPoint
 from minikafka.server.log.segments.verified_ranges import VerifiedRanges
 
 _LOG = logging.getLogger("minikafka.log")
@@ -81,7 +81,8 @@ class Segment:
     ) -> None:
         self.files = SegmentFiles(disk, directory, base_offset, file_suffix)
         self.file: DataFile | None = None
-        self.indexes = SegmentIndexes(base_offset, size)
+        # The log that adopts the segment replaces this limit with its node's.
+        self.indexes = SegmentIndexes(self.files, base_offset, size, IndexMemory())
         self.transaction_index = TransactionIndex(self.files, exists=has_transaction_index)
         self.base_offset = base_offset
         self.size = size
@@ -106,7 +107,7 @@ class Segment:
     ) -> "Segment":
         """Create an empty segment and its `.log` file.
 
-        The index files are written when the segment is rolled or closed. Until then, the `.log`
+        The index files are completed when the segment is rolled or closed. Until then, the `.log`
         file is preallocated to `reserved_bytes` (see the `preallocate` setting).
         """
         segment = cls(disk, directory, base_offset, 0, wall_ms, file_suffix=file_suffix)
@@ -127,13 +128,19 @@ class Segment:
             file = self.file = self.files.disk.open(self.files.path(LOG_SUFFIX), create=False)
         return file
 
+    def new_indexes(self, size: int = 0, files: SegmentFiles | None = None) -> SegmentIndexes:
+        """Return unloaded indexes for the first `size` bytes, to pass to `use_indexes`."""
+        return SegmentIndexes(files or self.files, self.base_offset, size, self.indexes.memory)
+
     def use_indexes(self, new: SegmentIndexes) -> None:
         old, self.indexes = self.indexes, new
+        old.release_memory()
         new.entries_max, new.last_offset_limit = old.entries_max, old.last_offset_limit
 
     def forget_indexes(self) -> None:
-        """Free the memory of the segment's indexes, provided that their files are up to date."""
+        """Free the memory of the segment's indexes, as far as their files are up to date."""
         self.transaction_index.forget()
+        self.indexes.drop_windows()
         if self.indexes.is_written:
             self.indexes.forget()
             self.roll_at = ROLL_TIME_UNKNOWN  # This makes an append load them before it writes.
@@ -143,13 +150,12 @@ class Segment:
         self.indexes.add(last_offset, timestamp, self.size, interval)
         self.size += size
 
-    def truncate(self, offset: int, position: int, largest: TimeEntry) -> None:
-        """Hide the batches from `offset` on, which begin at the byte `position`. `largest` is the
-        largest timestamp before them. The caller truncates the files afterwards.
-        """
-        self.transaction_index.hide_from(offset)  # Only this step can fail.
+    def truncate(self, point: TruncationPoint) -> None:
+        """Hide the batches from `point` on. The caller truncates the files afterwards."""
+        position = point.position
+        self.transaction_index.hide_from(point.offset)  # Only this step can fail.
         self._cancel_rebuilds()
-        self.indexes.truncate(offset, position, largest)
+        self.indexes.truncate(point)
         self.verified = VerifiedRanges(min(self.verified.preexisting_bytes, position))
         self.empty_markers = tuple(at for at in self.empty_markers if at < position)
         self.size, self.roll_at = position, ROLL_TIME_UNKNOWN
@@ -254,6 +260,7 @@ class Segment:
     def close(self) -> None:
         """Close the `.log` file. It is reopened on the next read."""
         self._cancel_rebuilds()
+        self.indexes.release_memory()
         if self.file is not None:
             self.file.close()
             self.file = None

@@ -258,6 +258,15 @@ class ServerSettings(Declared):
         doc="How fast the broker reads its logs in the background to find damage. A batch counts "
         "as at least 2 KiB. 0 turns the check off.",
     )
+    minikafka_log_index_memory_bytes = setting(
+        "minikafka.log.index.memory.bytes",
+        2 << 20,
+        kind=LONG,
+        at_least=0,
+        internal=True,
+        doc="The memory that the offset indexes and time indexes of all partitions share. Other "
+        "entries are read from the index files when they are needed.",
+    )
     minikafka_disk_stall_timeout_ms = optional(
         "minikafka.disk.stall.timeout.ms",
         kind=INT,

@@ -1,0 +1,77 @@
+"""Limits the memory that the offset indexes and time indexes of a node's segments use together.
+
+See docs/design/log.md#index-memory.
+"""
+
+from typing import Any
+
+from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
+
+DEFAULT_LIMIT_BYTES = 2 << 20
+
+_WINDOW_ENTRIES_MAX = 512
+_WINDOW_OVERHEAD_BYTES = 400
+"""The size of a window's objects, without its entries."""
+_WINDOWS_PER_INDEX = 8
+"""A reader that passes through a segment leaves windows behind that nobody needs again."""
+
+
+class IndexMemory:
+    """Gives half of `limit_bytes` to unwritten entries, and half to windows (see `index_file`).
+
+    A window has about `window_entries` entries. An index that grows asks `may_postpone` after every
+    `step_entries` entries. After a write, its newest `kept_entries` entries stay in memory. These
+    last two numbers are small, and count as part of the fixed cost of a partition.
+    """
+
+    __slots__ = (
+        "_half_bytes",
+        "_unwritten",
+        "_windows",
+        "kept_entries",
+        "step_entries",
+        "unwritten_bytes",
+        "window_bytes",
+        "window_entries",
+    )
+
+    def __init__(self, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> None:
+        self._half_bytes = limit_bytes // 2
+        self.window_entries = max(4, min(_WINDOW_ENTRIES_MAX, limit_bytes >> 10))
+        self.step_entries = max(2, self.window_entries // 16)
+        self.kept_entries = max(1, self.window_entries // 32)
+        self.unwritten_bytes = self.window_bytes = 0
+        self._unwritten: dict[object, int] = {}
+        # Maps each window, oldest first, to its size and to the list in which its index keeps it.
+        self._windows: dict[object, tuple[int, list[Any]]] = {}
+
+    def may_postpone(self, owner: object, entry_count: int) -> bool:
+        """Return whether `owner` may keep `entry_count` unwritten entries of both of a segment's
+        indexes. If so, they count against the limit until the next call or `release`.
+        """
+        self.release(owner)
+        size = entry_count * (OFFSET_ENTRY_BYTES + TIME_ENTRY_BYTES)
+        if entry_count >= self.window_entries or self.unwritten_bytes + size > self._half_bytes:
+            return False
+        self._unwritten[owner] = size
+        self.unwritten_bytes += size
+        return True
+
+    def release(self, owner: object) -> None:
+        self.unwritten_bytes -= self._unwritten.pop(owner, 0)
+
+    def keep(self, window: object, size: int, windows: list[Any]) -> None:
+        """Add a window of `size` bytes to its index's `windows`, and drop the oldest as needed."""
+        size += _WINDOW_OVERHEAD_BYTES
+        windows.append(window)
+        self._windows[window] = size, windows
+        self.window_bytes += size
+        if len(windows) > _WINDOWS_PER_INDEX:
+            self.drop(windows[0])
+        while self.window_bytes > self._half_bytes:
+            self.drop(next(iter(self._windows)))
+
+    def drop(self, window: object) -> None:
+        size, windows = self._windows.pop(window)
+        windows.remove(window)
+        self.window_bytes -= size

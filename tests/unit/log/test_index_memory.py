@@ -1,0 +1,266 @@
+"""Tests that the indexes of all logs share one memory limit, which changes no result or file."""
+
+import errno
+from pathlib import Path
+from random import Random
+from struct import iter_unpack
+from typing import Any
+from uuid import UUID
+
+import pytest
+from unit.log.making import (
+    EXPIRATION_MS,
+    NOW_MS,
+    append,
+    batch,
+    open_log,
+    record_at,
+    settings,
+)
+
+from minikafka.runtime.slices import in_slices, run_to_completion
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.formats.checkpoints import MetaProperties
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.reading.requests import ReadRequest
+from minikafka.server.log.segments.index_memory import IndexMemory
+from minikafka.sim.disk import SimDisk
+from minikafka.sim.inode import FileNode
+
+SMALL_BYTES = 16 << 10
+FIRST = f"/d/t-0/{0:020}"
+BATCH_BYTES = len(batch())
+
+
+class Node:
+    """A log directory on a simulated disk. Each batch but a segment's first has index entries."""
+
+    def __init__(self, limit_bytes: int = SMALL_BYTES, count: int = 1, **overrides: Any) -> None:
+        self.device, self.limit_bytes = SimDisk(), limit_bytes
+        self.options: dict[str, Any] = {
+            "settings": settings(**{"index_interval_bytes": 0} | overrides),
+            "wall_ms": NOW_MS,
+            "producer_expiration_ms": EXPIRATION_MS,
+        }
+        LogDirectory.write_meta(
+            self.device.mount(), "/d", MetaProperties(1, "c", UUID(int=7 << 80))
+        )
+        self.device.mount().fsync_dir_now("/")
+        self._open_directory()
+        create = self.directory.create_log
+        self.logs = [create("t", at, UUID(int=5 << 80), **self.options) for at in range(count)]
+
+    def _open_directory(self) -> None:
+        self.disk: Any = self.device.mount()
+        self.directory = LogDirectory.open(self.disk, "/d", node_id=1)
+        self.memory = self.directory.index_memory = IndexMemory(self.limit_bytes)
+
+    @property
+    def log(self) -> PartitionLog:
+        return self.logs[0]
+
+    def write(self, count: int) -> None:
+        for _ in range(count):
+            for log in self.logs:
+                append(log, batch(timestamp=NOW_MS + log.log_end_offset))
+
+    async def snapshot(self) -> None:
+        await self.log.snapshotter.take()
+        await self.directory.checkpoints.write_recovery_points()
+
+    async def restart(self, how: str) -> None:
+        if how == "clean":
+            await self.directory.close(clean=True)
+        self.device.crash(power=how == "power")
+        self._open_directory()
+        self.logs = [
+            self.directory.open_log("t", at, **self.options) for at in range(len(self.logs))
+        ]
+
+    def entries_in_memory(self) -> int:
+        segments = [segment for log in self.logs for segment in log.segments.all]
+        indexes = [each for one in segments for each in (one.indexes.offsets, one.indexes.times)]
+        return sum(
+            len(window.entries)
+            for index in indexes
+            if index is not None
+            for window in (index.newest, *index._windows)
+        )
+
+    def index_files(self) -> dict[str, bytes]:
+        names = [name for name in self.disk.listdir("/d/t-0") if "index" in name]
+        return {name: self.disk.read_bytes(f"/d/t-0/{name}") for name in names}
+
+
+def locate(log: PartitionLog, offset: int, size: int = 1) -> Any:
+    return log.reader.locate(ReadRequest(offset, size, log.log_end_offset, True))
+
+
+def assert_finds(log: PartitionLog, offsets: range) -> None:
+    for offset in offsets:
+        found = run_to_completion(locate(log, offset))
+        assert found.position == (offset - found.segment.base_offset) * BATCH_BYTES
+        assert record_at(log, NOW_MS + offset).offset == offset
+    assert not log.damage
+
+
+def assert_dense(node: Node, restart_count: int = 0) -> None:
+    """Check that the first segment's files have the entries that Kafka writes for `Node.write`.
+
+    As in Kafka, the interval begins again after a truncation or restart, which skips one entry.
+    """
+    numbers = range(1, node.log.log_end_offset)
+    for suffix, layout, expected in (
+        (".index", ">ii", {(at, at * BATCH_BYTES) for at in numbers}),
+        (".timeindex", ">qi", {(NOW_MS + at, at) for at in numbers}),
+    ):
+        entries = list(iter_unpack(layout, node.disk.read_bytes(FIRST + suffix)))
+        assert entries == sorted(expected.intersection(entries))
+        assert len(entries) >= len(expected) - restart_count
+
+
+@pytest.mark.parametrize("restart", ["never", "clean", "kill"])
+async def test_logs_share_one_limit_while_writing_starting_and_reading(restart: str) -> None:
+    node = Node(32 << 10, count=40, segment_bytes=150 * BATCH_BYTES)
+    node.write(180)
+    if restart != "never":
+        await node.restart(restart)
+    fixed_count = 40 * 2 * 2 * (node.memory.step_entries + node.memory.kept_entries)
+    for log in node.logs:
+        for offset in (3, 80, 153):
+            run_to_completion(locate(log, offset))
+        assert node.entries_in_memory() <= node.limit_bytes // 10 + fixed_count
+    assert 0 < node.memory.unwritten_bytes + node.memory.window_bytes <= node.limit_bytes
+    await node.directory.close(clean=False)
+    assert node.memory.unwritten_bytes == node.memory.window_bytes == 0
+
+
+def test_start_does_not_load_a_large_index(tmp_path: Path) -> None:
+    log = open_log(tmp_path, index_interval_bytes=0)
+    for at in range(10_000):
+        append(log, batch(timestamp=NOW_MS + at))
+    log.close()
+    tracemalloc = pytest.importorskip("tracemalloc")  # PyPy lacks it.
+    tracemalloc.start()
+    try:
+        log = open_log(tmp_path, clean=True, index_interval_bytes=0)
+        append(log, batch())
+        sizes = tracemalloc.take_snapshot().filter_traces(
+            [tracemalloc.Filter(True, "*/indexes.py")]
+        )
+    finally:
+        tracemalloc.stop()
+    log.close()
+    assert sum(trace.size for trace in sizes.traces) < 4096  # The files have 200 KB.
+
+
+@pytest.mark.parametrize("limit_bytes", [0, SMALL_BYTES, 2 << 20])
+@pytest.mark.parametrize("seed", range(2))
+async def test_files_and_searches_do_not_depend_on_the_limit(seed: int, limit_bytes: int) -> None:
+    node, random = Node(limit_bytes), Random(seed)
+    node.write(900)  # Recovery resumes at a snapshot only in a segment of 64 KiB.
+    await node.snapshot()
+    for _ in range(12):
+        node.write(random.choice((1, 7, 150)))
+        end, change = node.log.log_end_offset, random.randrange(6)
+        if change < 2:
+            await node.directory.truncate_log(
+                "t", 0, end - random.choice((1, 20, 60)), lambda: True
+            )
+        elif change < 4:
+            await node.snapshot()
+        else:
+            await node.restart(random.choice(("clean", "kill", "power")))
+        end = node.log.log_end_offset
+        assert_finds(node.log, range(random.randrange(50), end, 97))
+        assert_finds(node.log, range(max(0, end - 20), end))
+    node.write(2)
+    node.log.roll(NOW_MS)
+    assert_dense(node, restart_count=12)
+
+
+@pytest.mark.parametrize("restart", ["clean", "kill"])
+async def test_segment_rolls_when_its_index_file_is_full(restart: str) -> None:
+    node = Node(segment_index_bytes=12 * 201)
+    node.write(150)
+    await node.restart(restart)
+    node.write(300)
+    assert len(node.log.segments.all) == 3
+    assert [len(data) for data in node.index_files().values()][:4] == 2 * [8 * 200, 12 * 200]
+
+
+async def test_search_in_a_cold_index_does_not_block() -> None:
+    node = Node()
+    node.write(200)
+    for offset in range(0, 200, 23):
+        for each in node.device.names.walk():
+            if isinstance(each, FileNode):
+                node.device.cache.evict(each)
+        assert (await in_slices(locate(node.log, offset, 500))).position == offset * BATCH_BYTES
+        found = await in_slices(node.log.reader.search_by_time(NOW_MS + offset))
+        assert found is not None
+        assert found.offset == offset
+    assert node.device.cache.blocking_reads == 0
+
+
+async def test_readers_near_the_log_end_never_pause() -> None:
+    node = Node(2 << 20)
+    for end in range(1, 1200):
+        node.write(1)
+        assert list(locate(node.log, max(0, end - 100), 300)) == []
+
+
+@pytest.mark.parametrize("error", [errno.ENOSPC, errno.EMFILE, errno.EIO])
+async def test_failed_index_write_fails_no_append_and_loses_no_entry(error: int) -> None:
+    node = Node()
+    node.write(50)
+    node.device.fail("append", FIRST + ".timeindex", error=error, times=None)
+    node.write(100)
+    assert_finds(node.log, range(150))
+    with pytest.raises(OSError, match=str(error)):
+        node.log.roll(NOW_MS)
+    node.device.heal()
+    node.log.roll(NOW_MS)
+    assert_dense(node)
+
+
+@pytest.mark.parametrize("appended_count", [0, 100])
+@pytest.mark.parametrize("suffix", [".index", ".timeindex"])
+async def test_index_that_is_deleted_while_in_use_is_rebuilt(
+    suffix: str, appended_count: int
+) -> None:
+    node = Node(0)
+    node.write(1000)
+    for _ in range(2):
+        node.disk.unlink(FIRST + suffix)
+        node.write(appended_count)
+        assert_finds(node.log, range(5, node.log.log_end_offset, 50))
+        assert node.entries_in_memory() < 10
+    assert len(node.index_files()) == 2
+
+
+async def test_abandoned_rebuild_leaves_no_files() -> None:
+    node = Node(0)
+    node.write(1000)
+    node.disk.unlink(FIRST + ".index")
+    for _ in locate(node.log, 5):
+        if any("rebuilt" in name for name in node.index_files()):
+            break
+    else:
+        pytest.fail("the rebuild kept its entries in memory")
+    node.log.segments.active.close()
+    assert not any("rebuilt" in name for name in node.index_files())
+
+
+async def test_zeros_that_kafka_has_preallocated_are_overwritten() -> None:
+    node = Node()
+    node.write(100)
+    await node.directory.close(clean=True)
+    for name, data in node.index_files().items():
+        node.disk.replace(f"/d/t-0/{name}", data + bytes(24_000))
+    await node.restart("kill")
+    assert node.directory.was_clean
+    assert record_at(node.log, None).offset == 99
+    node.write(100)
+    node.log.roll(NOW_MS)
+    assert_dense(node, restart_count=1)
