@@ -630,7 +630,7 @@ class PartitionLog:
 
     def _replay_producers(self, offset: int) -> Steps[ProducerStates]:
         segments = self.segments
-        producers = ProducerStates(self.producers.expiration_ms)
+        producers = ProducerStates(self.producers.expiration_ms, self.producers.entries)
         if self.is_full_truncation(offset):
             return producers
         if offset >= self.log_end_offset:

@@ -331,3 +331,27 @@ async def test_lost_abort_is_found_after_its_producer_expired_and_the_log_was_tr
     assert sum(node.crash()) < 100
     await node.truncate(node.log.log_end_offset - 1)
     assert node.log.reader.aborted_transactions(0, 10) == [aborted]
+
+
+@pytest.mark.parametrize("has_snapshot", [False, True])
+async def test_truncation_does_not_duplicate_the_unchanged_producers(node, has_snapshot):
+    for producer_id in range(10, 1010):
+        node.write(1, producer_id)
+    if has_snapshot:
+        await node.snapshot()
+    node.write(1, producer_id=10)
+    before = dict(node.log.producers.entries)
+    await node.truncate(1000)
+    after = node.log.producers.entries
+    assert [key for key, entry in after.items() if entry is not before[key]] == [10]
+    assert (before[10].last_offset, after[10].last_offset) == (1000, 0)
+
+
+def test_replay_for_a_truncation_leaves_the_current_producers_unchanged(node):
+    # Offset commits have no sequence numbers, so each marker leads to the same producer state.
+    for _ in range(2):
+        append(node.log, batch(producer=(2, 0, -1), transactional=True))
+        append(node.log, marker(2, 0, committed=True))
+    replayed = run_to_completion(node.log.producers_after_truncation(3))
+    assert replayed.entries[2].transaction_first_offset == 2
+    assert node.log.producers.entries[2].transaction_first_offset == -1

@@ -30,12 +30,14 @@ class ProducerState:
     last batch or marker, and determines when the state expires. `transaction_first_offset` is the
     first offset of the open transaction. `may_have_earlier_batches` is true if the state was loaded
     from a snapshot, so that the log may contain recent batches that are not in `batches`.
+    `is_shared` is true if a replay has adopted this object, and must not change it.
     """
 
     __slots__ = (
         "batches",
         "coordinator_epoch",
         "epoch",
+        "is_shared",
         "last_timestamp",
         "may_have_earlier_batches",
         "producer_id",
@@ -49,7 +51,7 @@ class ProducerState:
         self.coordinator_epoch = NO_COORDINATOR_EPOCH
         self.last_timestamp = -1
         self.transaction_first_offset = NO_OFFSET
-        self.may_have_earlier_batches = False
+        self.may_have_earlier_batches = self.is_shared = False
 
     @property
     def last_sequence(self) -> int:
@@ -65,8 +67,19 @@ class ProducerState:
 
     def copy(self) -> "ProducerState":
         clone = copy(self)
-        clone.batches = self.batches.copy()
+        clone.batches, clone.is_shared = self.batches.copy(), False
         return clone
+
+    def can_replace(self, other: "ProducerState") -> bool:
+        """Return whether this is the same state as `other`, except for knowing more batches."""
+        return (
+            self.last_offset == other.last_offset
+            and self.last_timestamp == other.last_timestamp
+            and self.epoch == other.epoch
+            and self.coordinator_epoch == other.coordinator_epoch
+            and self.transaction_first_offset == other.transaction_first_offset
+            and len(self.batches) >= len(other.batches)
+        )
 
     def enter_epoch(self, epoch: int) -> None:
         """Set the producer's epoch. If the epoch changes, clear the cached batches, because

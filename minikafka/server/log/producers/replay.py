@@ -68,7 +68,7 @@ def _replay(segment: Segment, producers: ProducerStates, start: int, end_offset:
                 if header.base_offset >= end_offset:
                     return count
                 if header.producer_id >= 0 and header.last_offset >= start:
-                    producers.update(header, header.base_offset, read_marker(header, batch))
+                    producers.replay(header, read_marker(header, batch))
                 count += 1
             position, last_position = block.end, block.headers[-1][0]
             producers.transactions.forget_all_but_recent()
@@ -101,7 +101,7 @@ def _replay_intact(
                 break
             if header.producer_id >= 0 and header.last_offset >= start:
                 marker = read_marker(header, read(part.size, part.position))
-                producers.update(header, header.base_offset, marker)
+                producers.replay(header, marker)
                 producers.transactions.forget_all_but_recent()
             count += 1
     return count

@@ -43,18 +43,18 @@ SUFFIX = ".snapshot"
 
 def encode_snapshot(entries: Iterable[ProducerState]) -> bytes:
     """Encode the given producer states as the contents of a snapshot file."""
-    return run_to_completion(_encode(entries))
+    return bytes(run_to_completion(_encode(entries)))
 
 
-def _encode(entries: Iterable[ProducerState]) -> Steps[bytes]:
-    body, count = bytearray(_COUNT.size), 0
+def _encode(entries: Iterable[ProducerState]) -> Steps[bytearray]:
+    data, count = bytearray(_PREFIX.size + _COUNT.size), 0
     for count, entry in enumerate(entries, 1):
         if entry.batches:
             last = entry.batches[-1]
             batch = (last.last_sequence, last.last_offset, last.offset_delta)
         else:
             batch = (NO_SEQUENCE, NO_OFFSET, 0)
-        body += _ENTRY.pack(
+        data += _ENTRY.pack(
             entry.producer_id,
             entry.epoch,
             *batch,
@@ -64,8 +64,11 @@ def _encode(entries: Iterable[ProducerState]) -> Steps[bytes]:
         )
         if not count % PRODUCERS_PER_STEP:
             yield
-    _COUNT.pack_into(body, 0, count)
-    return _PREFIX.pack(_VERSION, crc32c(body)) + body
+    _COUNT.pack_into(data, _PREFIX.size, count)
+    with memoryview(data) as view:
+        crc = crc32c(view[_PREFIX.size :])
+    _PREFIX.pack_into(data, 0, _VERSION, crc)
+    return data
 
 
 def decode_snapshot(data: bytes) -> list[ProducerState]:
@@ -144,7 +147,8 @@ class ProducerSnapshots:
         """
         with producers.frozen() as entries:
             data = yield from _encode(entries)
-        self._disk.replace(self.path(offset), data)
+        del entries  # This frees a copy of the table before the data is copied.
+        self._disk.replace(self.path(offset), bytes(data))
         if offset not in self.offsets:
             self.offsets.append(offset)
             self.offsets.sort()

@@ -12,7 +12,7 @@ restart rebuilds it from a snapshot and the later batch headers. A snapshot has 
 of each producer, so earlier batches are looked up in the log when a batch appears to be a retry.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import NamedTuple
 
@@ -58,9 +58,13 @@ class ProducerStates:
     `entries` maps producer ids to their states, and other modules may read it. The log sets
     `earlier_batches` to a function that returns a producer's batches before its oldest cached
     batch, oldest first.
+
+    `load` and `replay` reuse the objects in `current` that have the same state. A truncation
+    changes few producers, so its new state then takes little memory beside the log's current one.
     """
 
     __slots__ = (
+        "_current",
         "_frozen",
         "_verifications",
         "earlier_batches",
@@ -69,7 +73,10 @@ class ProducerStates:
         "transactions",
     )
 
-    def __init__(self, expiration_ms: int) -> None:
+    def __init__(
+        self, expiration_ms: int, current: Mapping[int, ProducerState] | None = None
+    ) -> None:
+        self._current = current
         self.entries: dict[int, ProducerState] = {}
         self.earlier_batches: Callable[[ProducerState], list[CachedBatch]] = lambda entry: []
         self.transactions = UnstableTransactions()
@@ -302,6 +309,21 @@ class ProducerStates:
             self.transactions.begin(base_offset, producer_id)
         return None
 
+    def replay(self, header: BatchHeader, marker: EndTransactionMarker | None) -> None:
+        """Call `update` for a stored batch, without changing the `current` objects."""
+        entries, producer_id = self.entries, header.producer_id
+        if (entry := entries.get(producer_id)) is not None and entry.is_shared:
+            entries[producer_id] = entry.copy()
+        self.update(header, header.base_offset, marker)
+        if self._current and (entry := entries.get(producer_id)) is not None:
+            self._adopt(entry)
+
+    def _adopt(self, entry: ProducerState) -> None:
+        known = self._current.get(entry.producer_id) if self._current else None
+        if known is not None and known.can_replace(entry):
+            entry, known.is_shared = known, True
+        self.entries[entry.producer_id] = entry
+
     def _copy_before_update(self, producer_id: int) -> None:
         entry = self.entries.get(producer_id)
         if entry is not None and any(each.get(producer_id) is entry for each in self._frozen):
@@ -379,7 +401,7 @@ class ProducerStates:
         started = []
         for count, entry in enumerate(entries, 1):
             if not self.is_expired(entry, wall_ms):
-                self.entries[entry.producer_id] = entry
+                self._adopt(entry)
             if entry.transaction_first_offset >= 0:
                 started.append((entry.transaction_first_offset, entry.producer_id))
             if not count % PRODUCERS_PER_STEP:

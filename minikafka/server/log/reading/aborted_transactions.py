@@ -29,7 +29,8 @@ from minikafka.server.log.segments.segment import Segment
 
 _LOG = logging.getLogger("minikafka.log")
 
-_NEVER_EXPIRES_MS = 2**62
+_ALWAYS_EXPIRED_MS = -(2**64)
+"""With this expiration, only the producers with an open transaction are loaded and take memory."""
 _ENTRIES_PER_STEP = 256
 _MARKER_BYTES = 78
 
@@ -131,7 +132,7 @@ class TransactionIndexRebuilder(NamedTuple):
         They are also replayed if the snapshot omits a transaction that the `stored` index names,
         because Kafka replaces deleted snapshots with empty ones.
         """
-        states = ProducerStates(_NEVER_EXPIRES_MS)
+        states = ProducerStates(_ALWAYS_EXPIRED_MS)
         start = (yield from self.snapshots.restore(states, segment.base_offset, wall_ms=0)) or 0
         oldest = start
         for entry in stored.from_offset(segment.base_offset):

@@ -21,7 +21,7 @@ DUE_BYTES = 16 << 20
 """A snapshot is worth its fsync calls after this many new batches or bytes."""
 
 _SEGMENT_BYTES_PER_DUE_BATCH = 32 << 10
-"""Each snapshot rewrites the indexes, so a larger segment waits for more new batches."""
+"""A segment that has grown large waits for more new batches, which saves flushes."""
 
 
 class Snapshotter:
