@@ -109,7 +109,8 @@ class IndexFile(Generic[EntriesT]):
         whole index. It has `before` entries below the key and two above it, as far as they exist.
         """
         count = len(self)
-        for window in reversed([*self._windows, self.newest]):
+        known: list[Window[EntriesT]] = [*self._windows, self.newest]
+        for window in reversed(known):
             keys = window.entries.columns()[column]
             if (not window.start or (len(keys) >= before and keys[before - 1] < key)) and (
                 window.start + len(keys) == count or (len(keys) > 1 and key < keys[-2])
