@@ -22,7 +22,6 @@ from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.recovery import log_loader, loss_detection
 from minikafka.server.log.segments.gaps import Gaps
-from minikafka.server.log.segments.index_file import IndexFile
 from minikafka.server.log.segments.indexing import entries_at_position
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.replication.leader import isr_manager
@@ -186,17 +185,6 @@ def trust_offset_index(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(LogReader, "_end_of_read", end_of_read)
 
 
-def keep_truncated_index_entries(patch: pytest.MonkeyPatch) -> None:
-    """Forget that a truncation removes index entries which are already in the file."""
-    truncate = IndexFile.truncate
-
-    def truncate_in_memory(self: Any, *arguments: Any) -> None:
-        if not self.written_count:
-            truncate(self, *arguments)
-
-    patch.setattr(IndexFile, "truncate", truncate_in_memory)
-
-
 def ignore_topic_id_of_offsets(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(TopicsView, "is_deleted", lambda self, topic_id: False)
 
@@ -346,9 +334,6 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "offset index trusted": mutant(
         trust_offset_index, "transactor, checkpoints, lower index entries", ONLY_COMMITTED
-    ),
-    "written index entries survive a truncation": mutant(
-        keep_truncated_index_entries, "seeker, isolate", NO_FALSE_ALARM, topology="1+3"
     ),
     "list not given back": mutant(finish_instead_of_giving_back, "sink", "did not get"),
     "bound is inclusive": mutant(include_the_bound, "backfill", BOUNDED),

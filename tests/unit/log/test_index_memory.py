@@ -210,8 +210,8 @@ async def test_readers_near_the_log_end_never_pause() -> None:
         assert list(locate(node.log, max(0, end - 100), 300)) == []
 
 
-@pytest.mark.parametrize("error", [errno.ENOSPC, errno.EMFILE, errno.EIO])
-async def test_failed_index_write_fails_no_append_and_loses_no_entry(error: int) -> None:
+@pytest.mark.parametrize("error", [errno.ENOSPC, errno.EMFILE])
+async def test_shortage_in_an_index_write_fails_no_append_and_loses_no_entry(error: int) -> None:
     node = Node()
     node.write(50)
     node.device.fail("append", FIRST + ".timeindex", error=error, times=None)

@@ -34,6 +34,14 @@ class Window(Generic[EntriesT]):
         self.start = start
         self.entries: EntriesT = entries
 
+    def is_around(self, column: int, key: int, before: int, index_count: int) -> bool:
+        """Return whether `IndexFile.around` may return this part of `index_count` entries."""
+        keys = self.entries.columns()[column]
+        count = len(keys)
+        if self.start and (count < before or keys[before - 1] >= key):
+            return False
+        return self.start + count == index_count or (count > 1 and key < keys[-2])
+
 
 class _ColdError(Exception):
     """A byte range of an index file is not in the page cache."""
@@ -109,12 +117,10 @@ class IndexFile(Generic[EntriesT]):
         whole index. It has `before` entries below the key and two above it, as far as they exist.
         """
         count = len(self)
-        known: list[Window[EntriesT]] = [*self._windows, self.newest]
-        for window in reversed(known):
-            keys = window.entries.columns()[column]
-            if (not window.start or (len(keys) >= before and keys[before - 1] < key)) and (
-                window.start + len(keys) == count or (len(keys) > 1 and key < keys[-2])
-            ):
+        if self.newest.is_around(column, key, before, count):
+            return self.newest
+        for window in reversed(self._windows):
+            if window.is_around(column, key, before, count):
                 return window
         window = yield from self._with_file(lambda reader: self._find(reader, column, key, before))
         self._keep(window)

@@ -1,9 +1,9 @@
 """The offset index, the time index and the timestamps of one segment."""
 
-from contextlib import suppress
 from typing import NamedTuple
 
 from minikafka.records.batch import NO_TIMESTAMP, BatchHeader
+from minikafka.server.log.errors import tolerating_shortage
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.server.log.formats.segment_files import SegmentFiles
 from minikafka.server.log.segments.index_file import IndexFile, Window
@@ -108,16 +108,14 @@ class SegmentIndexes:
             if count >= self.entries_max:
                 self.last_offset_limit = last_offset
             if not count % self.memory.step_entries:
-                self.limit_memory()
+                self._limit_memory()
         self.is_written = False
 
-    def limit_memory(self) -> None:
+    def _limit_memory(self) -> None:
         """Write the new entries to the files, unless the node has memory for them."""
         offsets = self.loaded()[0]
         if not self.memory.may_postpone(self._files, len(offsets) - offsets.written_count):
-            # The batch is already in the log, so its append must succeed. The entries stay in
-            # memory, and the next roll or snapshot reports an error that persists.
-            with suppress(OSError):
+            with tolerating_shortage():  # The entries stay in memory until the next attempt.
                 self.write()
 
     def write(self) -> None:
