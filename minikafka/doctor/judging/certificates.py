@@ -32,28 +32,34 @@ def judge_certificates(
         names = tuple(each.listener for each in users)
         left_ms = expiry.wall_ms - wall_ms
         what = f"The certificate {expiry.subject} of {named('listener', names)}"
-        remedy = _remedy(expiry, users, node_id)
         if left_ms < 0:
             problem = f"{what} expired on {_date(expiry)}, so clients and nodes reject it."
+            # An inter-broker listener rejects a reload, because its two certificates must accept
+            # each other. The command may also be unable to connect.
+            remedy = _remedy(expiry, users, "Restart the node")
             yield Finding("certificate-expired", problem, remedy, names)
             continue
         problem = f"{what} expires on {_date(expiry)}, in {duration(left_ms)}."
+        remedy = _remedy(expiry, users, _how_to_load(users, node_id))
         yield Finding("certificate-expires", problem, remedy, names, is_note=left_ms >= _SOON_MS)
         if left_ms >= _SOON_MS:
             return
 
 
-def _remedy(served: Expiry, users: Sequence[ListenerCertificate], node_id: int | None) -> str:
+def _remedy(served: Expiry, users: Sequence[ListenerCertificate], how_to_load: str) -> str:
     stored = [e.stored for e in users if e.stored and e.stored.wall_ms > served.wall_ms]
     if len(stored) < len(users):
-        return f"Renew the certificate, and make the node load it. {_HOW}"
-    action = "Restart the node"
-    if all(each.location for each in users):
-        action = "Run " + " and ".join(_reload_command(each, node_id) for each in users)
+        return f"To renew it, replace the key store and make the node load it. {_HOW}"
     return (
         f"The node has not loaded its renewed key store, which is valid until "
-        f"{_date(min(stored))}. {action}. {_HOW}"
+        f"{_date(min(stored))}. {how_to_load}. {_HOW}"
     )
+
+
+def _how_to_load(users: Sequence[ListenerCertificate], node_id: int | None) -> str:
+    if not all(each.location for each in users):
+        return "Restart the node"
+    return "Run " + " and ".join(_reload_command(each, node_id) for each in users)
 
 
 def _reload_command(certificate: ListenerCertificate, node_id: int | None) -> str:

@@ -1,0 +1,31 @@
+"""The doctor's findings about the expiry of certificates."""
+
+from minikafka.doctor.judging.certificates import judge_certificates
+from minikafka.doctor.observations import ListenerCertificate
+from minikafka.server.security.tls.expiry import Expiry
+
+DAY_MS = 86_400_000
+
+
+def in_days(days: int) -> Expiry:
+    return Expiry(days * DAY_MS, "CN=node")
+
+
+def test_each_urgent_certificate_is_a_problem_and_the_next_is_a_note() -> None:
+    served = [ListenerCertificate(str(days), in_days(days)) for days in (90, 14, -1, 13)]
+    found = judge_certificates([*served, ListenerCertificate("unreadable")], 0)
+    assert [(each.code, each.subjects, each.is_note) for each in found] == [
+        ("certificate-expired", ("-1",), False),
+        ("certificate-expires", ("13",), False),
+        ("certificate-expires", ("14",), True),
+    ]
+
+
+def test_restart_is_advised_where_a_reload_cannot_work() -> None:
+    def remedy(days: int, location: str | None) -> str:
+        certificate = ListenerCertificate("SSL", in_days(days), in_days(90), location)
+        return next(judge_certificates([certificate], 0, 1)).remedy
+
+    assert "configs alter broker 1" in remedy(3, "/store")
+    assert "Restart the node" in remedy(-1, "/store")
+    assert "Restart the node" in remedy(3, None)
