@@ -21,6 +21,7 @@ from minikafka.doctor.judging.host import (
     judge_host,
     judge_own_port,
 )
+from minikafka.doctor.judging.memory import judge_memory
 from minikafka.doctor.judging.node_addresses import (
     judge_controller_addresses,
     judge_inter_broker_addresses,
@@ -31,6 +32,8 @@ from minikafka.doctor.observations import Address, Host, Probe, Voter
 from minikafka.doctor.observing.certificates import observe_own_certificates
 from minikafka.doctor.observing.controllers import observe_controller_addresses
 from minikafka.doctor.observing.host import User, observe_host
+from minikafka.doctor.observing.memory import observe_memory
+from minikafka.doctor.observing.metrics import read_metrics
 from minikafka.doctor.observing.probes import (
     CLIENT_ID,
     Connector,
@@ -94,10 +97,12 @@ async def examine_node(
         settings = loaded.settings(system_properties(os.environ))
     except (SettingError, TextFileError) as error:
         return Report.of([_wrong_setting(start.file, error)])
-    report = Report.of(judge_stalls(await observe_stalls(settings, timeout_s)))
+    metrics = await read_metrics(settings, timeout_s)
+    report = Report.of(judge_stalls(await observe_stalls(settings, metrics)))
     if report.findings:  # Reading the directories could block the doctor too.
         return report + Report(unseen=(_UNSEEN_WHILE_STALLED,))
     host = observe_host(settings, start.user)
+    report += Report.of(judge_memory(observe_memory(settings, metrics, host)))
     # The container image uses CLUSTER_ID only to format empty directories, so it does not affect a
     # running node.
     of_image = None if host.process or not loaded.translation else loaded.translation.cluster_id

@@ -10,6 +10,7 @@ from minikafka.runtime.disk_space import DiskSpace
 
 if TYPE_CHECKING:
     from minikafka.operations import GroupLag, Health
+    from minikafka.runtime.memory_watch import MemoryUsage
     from minikafka.server.log.formats.checkpoints import MetaProperties
     from minikafka.server.security.tls.expiry import Expiry
     from minikafka_client import FeatureLevels, LogDirDescription, Node, TopicPartition
@@ -229,6 +230,13 @@ class Stalls(NamedTuple):
     slow_counts: Sequence[tuple[str, int]] = ()
     loop_blocked_s: float = 0.0
     loop_block_count: int = 0
+
+
+class Memory(NamedTuple):
+    """A running node's memory, and the number of objects of each kind that it is known to hold."""
+
+    usage: MemoryUsage
+    counts: Mapping[str, int]
 
 
 class Host(NamedTuple):

@@ -29,25 +29,27 @@ class MemoryLimit(NamedTuple):
     source: str
 
 
-def memory_limit(root: Path = _ROOT) -> MemoryLimit | None:
-    """Return the smallest of physical memory and the limits of this process's control groups.
+def memory_limit(root: Path = _ROOT, pid: int | None = None) -> MemoryLimit | None:
+    """Return the smallest of physical memory and the limits of a process's control groups.
 
-    Swap does not count. The result is None if the system reveals none of them.
+    The default is this process. Swap does not count. The result is None if no limit is known.
     """
     # In an LXC container, only /proc/meminfo may show the container's limit.
     totals = [kib << 10 for kib in _values_of("MemTotal:", root / "proc/meminfo")]
     sizes = filter(None, (physical_memory_bytes(), *totals))
     physical = [MemoryLimit(size, "physical memory") for size in sizes]
-    return min([*physical, *control_group_limits(root)], key=lambda each: each[0], default=None)
+    return min(
+        [*physical, *control_group_limits(root, pid)], key=lambda each: each[0], default=None
+    )
 
 
-def control_group_limits(root: Path = _ROOT) -> Iterator[MemoryLimit]:
-    """Yield the memory limits of this process's control group and of its visible ancestors.
+def control_group_limits(root: Path = _ROOT, pid: int | None = None) -> Iterator[MemoryLimit]:
+    """Yield the memory limits of a process's control group and of its visible ancestors.
 
     `memory.high` counts as a limit, because the kernel nearly stops a process that stays above it.
     """
-    for file_system, group in _own_groups(root):
-        for directory in _directories(root, file_system, group):
+    for file_system, group in _groups_of(root, pid):
+        for directory in _directories(root, file_system, group, pid or os.getpid()):
             for path in (directory / name for name in _LIMIT_FILES[file_system]):
                 yield from _limits([int(line) for line in lines_of(path) if line.isdecimal()], path)
             if file_system == "cgroup":  # This includes the ancestors that a container cannot see.
@@ -70,9 +72,9 @@ def _values_of(key: str, path: Path) -> list[int]:
     return [int(found[1]) for line in lines_of(path) if (found := re.match(rf"{key} +(\d+)", line))]
 
 
-def _own_groups(root: Path) -> Iterator[tuple[str, PurePosixPath]]:
-    """Yield the file system type and this process's group for each hierarchy that can limit it."""
-    for line in lines_of(root / "proc/self/cgroup"):
+def _groups_of(root: Path, pid: int | None) -> Iterator[tuple[str, PurePosixPath]]:
+    """Yield the file system type and a process's group for each hierarchy that can limit it."""
+    for line in lines_of(root / f"proc/{pid or 'self'}/cgroup"):
         controllers, _, group = line.partition(":")[2].partition(":")
         if line.startswith("0::"):
             yield "cgroup2", PurePosixPath(group)
@@ -80,15 +82,17 @@ def _own_groups(root: Path) -> Iterator[tuple[str, PurePosixPath]]:
             yield "cgroup", PurePosixPath(group)
 
 
-def _directories(root: Path, file_system: str, group: PurePosixPath) -> Iterator[Path]:
+def _directories(root: Path, file_system: str, group: PurePosixPath, pid: int) -> Iterator[Path]:
     """Yield the directories of a control group and its ancestors, in each mount that shows them."""
     for top, mount_point in _mounts(root, file_system):
         mounted = root / mount_point.lstrip("/")
-        if (below := _path_in_mount(mounted, top, group)) is not None:
+        if (below := _path_in_mount(mounted, top, group, pid)) is not None:
             yield from (mounted / each for each in (below, *below.parents))
 
 
-def _path_in_mount(mounted: Path, top: PurePosixPath, group: PurePosixPath) -> PurePosixPath | None:
+def _path_in_mount(
+    mounted: Path, top: PurePosixPath, group: PurePosixPath, pid: int
+) -> PurePosixPath | None:
     """Return the path of `group` in a mount of the group `top`, or None if it is not in there."""
     if group.is_relative_to(top):
         below = group.relative_to(top)
@@ -98,7 +102,7 @@ def _path_in_mount(mounted: Path, top: PurePosixPath, group: PurePosixPath) -> P
         with suppress(OSError):
             for directory in mounted.glob("/".join("*" * len(top.parts[1:]))):
                 own = directory.joinpath(*group.parts[1:])
-                if str(os.getpid()) in lines_of(own / "cgroup.procs"):
+                if str(pid) in lines_of(own / "cgroup.procs"):
                     return PurePosixPath(*own.relative_to(mounted).parts)
     return None
 

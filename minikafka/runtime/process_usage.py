@@ -4,10 +4,11 @@ import os
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from mmap import PAGESIZE
 from pathlib import Path
 from typing import NamedTuple
 
-from minikafka.runtime.system import descriptor_limits
+from minikafka.runtime.system import descriptor_limits, memory_footprint_bytes
 
 
 class ProcessUsage(NamedTuple):
@@ -33,6 +34,17 @@ def process_usage() -> ProcessUsage:
         read_bytes=io.get("read_bytes"),
         written_bytes=io.get("write_bytes"),
     )
+
+
+def private_memory_bytes(pid: int | None = None) -> int | None:
+    """Return a process's resident memory without the page cache, or None if it is unknown.
+
+    The default is this process. Other processes are visible only on Linux.
+    """
+    with suppress(OSError):  # This is not Linux, or no descriptor is available.
+        _, resident, of_files, *_ = Path(f"/proc/{pid or 'self'}/statm").read_bytes().split()
+        return (int(resident) - int(of_files)) * PAGESIZE
+    return None if pid else memory_footprint_bytes()
 
 
 def thread_cpu_s() -> float:

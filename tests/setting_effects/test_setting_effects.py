@@ -51,7 +51,7 @@ NOT_IN_KAFKA = {
     "minikafka.log.index.memory.bytes": "simulation/test_index_memory_limit.py",
     "minikafka.log.level": "cluster/node/test_upgrade_while_running.py",
     "minikafka.max.request.elements": "cluster/wire/test_wide_requests.py",
-    "minikafka.memory.limit.bytes": "unit/settings/test_memory_budgets.py",
+    "minikafka.memory.limit.bytes": "cluster/node/test_memory_limit.py",
     "minikafka.metrics.host": "cluster/node/test_probes.py",
     "minikafka.metrics.port": "cluster/node/test_metrics.py",
     "minikafka.scram.users": "cluster/node/test_image_variables.py",

@@ -7,28 +7,23 @@ node's threads is stuck in the kernel.
 from __future__ import annotations
 
 import asyncio
-import re
-from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from minikafka.doctor.observations import Address, Stalls
+from minikafka.doctor.observations import Stalls
 from minikafka.doctor.observing.host import find_process
-from minikafka.runtime.http.client import HttpRequest, send
 
 if TYPE_CHECKING:
+    from minikafka.doctor.observing.metrics import Metrics
     from minikafka.server.settings.broker import BrokerSettings
 
-_SAMPLE: Final = re.compile(r'^minikafka_(\w+)(?:\{directory="(.*)"\})? (\d+\.?\d*)$', re.MULTILINE)
-_HEAD_BYTES: Final = 64 << 10
-"""The watchdog's metrics come before those of the partitions, which can fill many megabytes."""
 _POLL_S: Final = 0.1
 
 
-async def observe_stalls(settings: BrokerSettings, timeout_s: float) -> Stalls:
-    """Observe the node with the given settings. Reading its metrics may take `timeout_s`."""
-    if (stalls := await _from_metrics(settings, timeout_s)) is not None:
+async def observe_stalls(settings: BrokerSettings, metrics: Metrics) -> Stalls:
+    """Observe the node with the given settings and metrics."""
+    if (stalls := _from_metrics(metrics)) is not None:
         return stalls
     process, stall_s = find_process(settings.metadata_directory), settings.stall_timeout_ms / 1000
     if process is not None and await _has_stuck_thread(process.pid, stall_s):
@@ -36,20 +31,7 @@ async def observe_stalls(settings: BrokerSettings, timeout_s: float) -> Stalls:
     return Stalls()
 
 
-async def _from_metrics(settings: BrokerSettings, timeout_s: float) -> Stalls | None:
-    host, port = settings.minikafka_metrics_host, settings.minikafka_metrics_port
-    if port <= 0:
-        return None
-    if host is None:
-        host = [*settings.broker_listeners(), *settings.listeners][0].host
-    url = f"http://{Address.of_listener(host, port)}/metrics"
-    try:
-        _, body = await send(HttpRequest(url, {}, timeout_s=timeout_s, enough_bytes=_HEAD_BYTES))
-    except OSError:
-        return None  # The other checks report a node that is down or frozen.
-    values: defaultdict[str, dict[str, float]] = defaultdict(dict)
-    for name, directory, value in _SAMPLE.findall(body.decode(errors="replace")):
-        values[name][re.sub(r"\\(.)", r"\1", directory)] = float(value)
+def _from_metrics(values: Metrics) -> Stalls | None:
     if not values["log_directory_stalled"]:
         return None
     return Stalls(

@@ -19,6 +19,9 @@ import termios
 from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
 from minikafka.runtime.pypy import IS_PYPY
 
+if sys.platform == "darwin":
+    import ctypes
+
 # -- files --------------------------------------------------------------------------------------
 
 OPEN_FLAGS: Final = os.O_CLOEXEC
@@ -250,6 +253,15 @@ def physical_memory_bytes() -> int | None:
     """Return the size of the machine's memory, or None if it is unknown."""
     with suppress(OSError, ValueError):
         return max(0, os.sysconf("SC_PHYS_PAGES")) * os.sysconf("SC_PAGE_SIZE") or None
+    return None
+
+
+def memory_footprint_bytes() -> int | None:
+    """Return this process's memory without the page cache, on a system that has no /proc."""
+    if sys.platform == "darwin":
+        usage = (ctypes.c_uint64 * 12)()  # The tenth word of rusage_info_v0 is the footprint.
+        if not ctypes.CDLL(None).proc_pid_rusage(os.getpid(), 0, usage):
+            return int(usage[9])
     return None
 
 

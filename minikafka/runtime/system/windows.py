@@ -222,6 +222,14 @@ def physical_memory_bytes() -> int | None:
     return int(status[1]) if _KERNEL32.GlobalMemoryStatusEx(status) else None
 
 
+def memory_footprint_bytes() -> int | None:
+    # PROCESS_MEMORY_COUNTERS_EX has two 32-bit fields and nine sizes, the last `PrivateUsage`.
+    counters = (ctypes.c_size_t * (8 // ctypes.sizeof(ctypes.c_size_t) + 9))()
+    process = HANDLE(_winapi.GetCurrentProcess())
+    is_known = _KERNEL32.K32GetProcessMemoryInfo(process, counters, ctypes.sizeof(counters))
+    return int(counters[-1]) if is_known else None
+
+
 def map_memory(size: int) -> mmap.mmap:
     return mmap.mmap(-1, size)
 

@@ -17,6 +17,7 @@ from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.metrics.exposition import CONTENT_TYPE, Exposition
 from minikafka.server.metrics.in_sync import out_of_sync_reason
 from minikafka.server.metrics.scrape import Scraper
+from minikafka.server.metrics.series.memory import write_memory
 from minikafka.server.metrics.series.process import write_process
 from minikafka.server.metrics.series.stalls import write_stalls
 from minikafka.server.metrics.status import Phase
@@ -101,6 +102,8 @@ class MetricsEndpoint:
         try:
             out, phase = Exposition(), self._status.phase
             write_process(out, self._settings, phase, self._started_s)
+            if memory := self._status.memory_usage():
+                write_memory(out, memory)
             if stalls := self._status.stalls:
                 write_stalls(out, stalls)
             if not (phase.is_disk_bound or self._is_loop_stuck()):

@@ -9,6 +9,7 @@ from minikafka.runtime.slices import in_slices
 from minikafka.server.metrics.partition_offsets import EARLIEST, LATEST, PartitionOffsets
 from minikafka.server.metrics.series.cluster import ClusterSeries
 from minikafka.server.metrics.series.groups import GroupSeries
+from minikafka.server.metrics.series.memory import write_objects
 from minikafka.server.metrics.series.process import (
     LoopLoad,
     write_certificates,
@@ -71,6 +72,7 @@ class Scraper:
         """
         async with self._one_at_a_time:
             self._load.write(out)
+            await in_slices(write_objects(out, self._status))
             await in_slices(write_descriptors(out))
             await in_slices(write_connections(out, self._status.listeners))
             write_certificates(out, self._status.listeners)

@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from minikafka.runtime.memory_watch import MemoryUsage
     from minikafka.runtime.stalls import StallDetector
     from minikafka.server.dispatch.dispatcher import BrokerDispatcher
     from minikafka.server.log.directories.space_monitor import SpaceMonitor
+    from minikafka.server.log.partition_log import PartitionLog
     from minikafka.server.network.listeners import Listeners
     from minikafka.server.raft_runtime.manager import RaftManager
 
@@ -50,6 +52,7 @@ class NodeStatus:
     UNFENCING phase on. `stalls` is set once the watchdog runs. Its thread calls `keep_alive` while
     the event loop waits for a disk, so that a service manager does not kill the node for that.
     `phase` and `stalls` may be read from any thread. `space` is set once the directories are open.
+    `open_logs` and `memory_usage` may be called from any thread.
     `broker_epoch` returns the epoch with which this process has registered, or -1.
     """
 
@@ -62,6 +65,8 @@ class NodeStatus:
         self.stalls: StallDetector | None = None
         self.space: SpaceMonitor | None = None
         self.broker_epoch: Callable[[], int] = lambda: -1
+        self.open_logs: Callable[[], list[PartitionLog]] = list
+        self.memory_usage: Callable[[], MemoryUsage | None] = lambda: None
         self.keep_alive: Callable[[], None] = lambda: None
 
     def enter(self, phase: Phase) -> None:

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope
     from minikafka.server.log.directories.space_monitor import SpaceMonitor
     from minikafka.server.log.formats.checkpoints import MetaProperties
+    from minikafka.server.log.partition_log import PartitionLog
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.node.dynamic_config import DynamicBrokerConfig
     from minikafka.server.replication.purgatory import Purgatory
@@ -98,6 +99,10 @@ class LogDirectories:
         closed.
         """
         return self._replicas
+
+    def open_logs(self) -> list[PartitionLog]:
+        """Return the logs that have been opened so far. This is safe to call from any thread."""
+        return [log for directory in self._directories for log in list(directory.logs.values())]
 
     # -- lifecycle --------------------------------------------------------------------------------
 

@@ -33,7 +33,7 @@ from minikafka.server.network.listeners import warn_of_unauthenticated
 from minikafka.server.node.banner import Addresses, connectable_host
 from minikafka.server.node.broker import Broker
 from minikafka.server.node.log_output import print_line
-from minikafka.server.node.memory import adopt_memory_limit
+from minikafka.server.node.memory import adopt_memory_limit, watching_memory
 from minikafka.server.node.server import StartError
 from minikafka.server.node.volumes import require_usable
 from minikafka.server.settings.broker import BrokerSettings
@@ -102,7 +102,7 @@ async def _serve(
         check_volumes=check_volumes,
         watchdog=ThreadWatchdog(disk, metadata_disk),
     )
-    with _service_manager(broker):
+    with _service_manager(broker), watching_memory(settings, broker.status):
         return await _start_and_stop(broker, settings, announce, stop_signal)
 
 

@@ -18,6 +18,7 @@ from harness.waiting import wait_until
 
 from minikafka.cli.commands.up.supervisor import Supervised
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from minikafka.runtime.memory_limit import memory_limit
 
 PATIENCE_S = 60
 
@@ -134,6 +135,14 @@ def test_up_exits_when_a_broker_cannot_start(start: Callable[..., Up], tmp_path:
     up = start("--brokers", "1", "--data", str(tmp_path), "--override", "num.partitions=no")
     assert up.exit_status() == 2
     assert any("num.partitions" in line for line in up.lines), up.lines
+
+
+def test_each_node_gets_its_share_of_the_memory(start: Callable[..., Up], tmp_path: Path) -> None:
+    limit = memory_limit()
+    assert limit is not None
+    assert start("--brokers", "2", "--dev", "--port", "0", "--data", str(tmp_path)).addresses
+    line = f"the memory limit is {limit.size_bytes >> 21} MiB (minikafka.memory.limit.bytes)"
+    wait_until(lambda: all(line in (tmp_path / f"broker-{n}.log").read_text() for n in (1, 2)))
 
 
 def test_changing_the_number_of_voters_is_rejected(

@@ -155,6 +155,16 @@ tests:
             exp_annotations: { summary: "Records of t were deleted before consumer group g read them." }
   - interval: 1m
     input_series:
+      - { series: 'minikafka_memory_short{kafka_cluster="a",instance="n1"}', values: 1x15 }
+      - { series: 'minikafka_memory_short{kafka_cluster="b",instance="n2"}', values: 0x15 }
+    alert_rule_test:
+      - alertname: KafkaMemoryShort
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
+            exp_annotations: { summary: "n1 is close to its memory limit. Run minikafka doctor." }
+  - interval: 1m
+    input_series:
       - { series: 'minikafka_log_directory_stalled{kafka_cluster="a",instance="n1",directory="/d"}', values: 1x15 }
       - { series: 'minikafka_log_directory_stalled{kafka_cluster="b",instance="n2",directory="/d"}', values: 0x15 }
     alert_rule_test:

@@ -201,3 +201,8 @@ def test_flood_of_new_sessions_evicts_no_session_that_is_in_use(clients: Clients
         assert clients.fetch([], steady, now_ms=now_ms) is steady
         assert clients.fetch([], follower, replica_id=2, now_ms=now_ms) is follower
         assert clients.sessions.partition_count <= 100
+
+
+def test_share_of_memory_applies_to_implicit_sessions_too() -> None:
+    implicit = FetchSessionCache(10, random.Random(1), share=1 / 64).implicit
+    assert (implicit._make_room(1250, 0), implicit._make_room(1251, 0)) == (True, False)

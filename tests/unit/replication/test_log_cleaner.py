@@ -100,6 +100,31 @@ async def test_every_log_that_is_due_is_compacted(cleaning: Cleaning) -> None:
     assert checkpoint(cleaning) == {("a", 0): 2, ("b", 0): 5}
 
 
+@pytest.mark.parametrize(
+    ("setting", "value", "is_complete"),
+    [
+        ("minikafka_memory_limit_bytes", 16 << 20, True),
+        ("log_cleaner_dedupe_buffer_size", 2 << 20, False),
+    ],
+)
+async def test_memory_limit_costs_passes_but_leaves_no_more_records(
+    broker: Any, caplog: pytest.LogCaptureFixture, setting: str, value: int, is_complete: bool
+) -> None:
+    """Both maps hold eight keys. As in Kafka, a configured one stops at the dirty ratio."""
+    caplog.set_level(logging.INFO, "minikafka.cleaner")
+    cleaning = Cleaning(broker, log_cleaner_io_buffer_load_factor="0.0001", **{setting: str(value)})
+    log = cleaning.compacted("t", 1)
+    for number in range(40):
+        put(log, (f"key-{number % 30}", "value"))
+        if number % 5 == 4:
+            log.roll(broker.wall_clock.now_ms())
+    broker.replicas.partition("t", 0).high_watermark = log.log_end_offset
+    await cleaning.wake()
+    await cleaning.close()
+    assert caplog.text.count("compacted up to") > 2
+    assert (len(texts(log)) == 31) is is_complete
+
+
 async def test_clean_log_is_not_compacted_again(cleaning: Cleaning) -> None:
     log = cleaning.compacted("a")
     await cleaning.wake()

@@ -67,6 +67,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Logs on {{ $labels.instance }} that are no longer compacted: {{ $value }}. Run minikafka doctor."
+      - alert: KafkaMemoryShort
+        expr: minikafka_memory_short > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is close to its memory limit. Run minikafka doctor."
       - alert: KafkaDiskStalled
         expr: minikafka_log_directory_stalled > 0
         labels: { severity: critical }
