@@ -269,6 +269,10 @@ class PartitionLog:
         self.segments.configure(settings)
 
     @property
+    def segment_count(self) -> int:
+        return len(self.segments.all)
+
+    @property
     def size_bytes(self) -> int:
         """The size of all batches, including those that retention has yet to delete."""
         return self.segments.size_bytes

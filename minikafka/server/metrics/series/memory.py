@@ -60,7 +60,7 @@ def count_objects(status: NodeStatus) -> Steps[Counter[str]]:
         counts["topic"] = len(status.quorum.image.topics)
     for log in status.open_logs():
         counts["partition"] += 1
-        counts["segment"] += len(log.segments.all)
+        counts["segment"] += log.segment_count
         counts["producer"] += len(log.producers.entries)
         yield
     if status.dispatcher is not None:
