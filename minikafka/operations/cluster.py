@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 from minikafka.operations.errors import is_unsupported
@@ -81,3 +82,8 @@ async def cluster_overview(survey: Survey) -> ClusterOverview:
 
 def _brokers(cluster: ClusterDescription) -> list[Broker]:
     return [Broker(*node, node.node_id in cluster.fenced_ids) for node in sorted(cluster.nodes)]
+
+
+def broker_names(broker_ids: Collection[int]) -> str:
+    """Name brokers as in "broker 4" or "brokers 4, 5"."""
+    return f"broker{'s' * (len(broker_ids) > 1)} {', '.join(map(str, sorted(broker_ids)))}"

@@ -28,13 +28,14 @@ _LONG_QUEUE: Final = 500
 class PartitionPlacement(NamedTuple):
     """The input for placing one partition: its current replicas, with the preferred leader first,
     and the replication factor that it should have. A pinned partition counts as load, but does not
-    change.
+    change. A broker whose replica is `damaged` never takes the place of another one.
     """
 
     replicas: Sequence[int]
     in_sync: Collection[int]
     replication_factor: int
     is_pinned: bool = False
+    damaged: Collection[int] = ()
 
 
 def place_replicas(
@@ -275,6 +276,8 @@ class _Layout:
         def can_move(topic_partition: TopicPartition) -> bool:
             replicas = self.replicas[topic_partition]
             if target in replicas or (not may_copy and needs_copy(topic_partition)):
+                return False
+            if target in self._partitions[topic_partition].damaged:
                 return False
             if racks[source] == racks[target]:
                 return True

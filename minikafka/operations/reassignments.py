@@ -8,10 +8,10 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, 
 from typing import Final, NamedTuple
 
 from minikafka.operations.changes import PartialChangeError
-from minikafka.operations.cluster import Broker, list_brokers
+from minikafka.operations.cluster import Broker, broker_names, list_brokers
 from minikafka.operations.errors import OperationError
 from minikafka.operations.placement import PartitionPlacement, place_replicas
-from minikafka.operations.sizes import log_dirs
+from minikafka.operations.sizes import damaged_replicas, log_dirs
 from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka.operations.topics import (
     describe_topics,
@@ -56,14 +56,15 @@ class MoveProgress(NamedTuple):
 
 class Replicas(NamedTuple):
     """The cluster state from which reassignments are planned: the brokers, the state of every
-    partition, the reassignments that are already running, and the brokers whose log directories
-    are all cordoned (KIP-1066).
+    partition, the reassignments that are already running, the brokers whose log directories
+    are all cordoned (KIP-1066), and the brokers on which each partition is damaged.
     """
 
     brokers: list[Broker]
     states: dict[TopicPartition, PartitionInfo]
     moving: dict[TopicPartition, Move]
     cordoned: frozenset[int] = frozenset()
+    damaged: Mapping[TopicPartition, Collection[int]] = {}
 
     @property
     def living(self) -> set[int]:
@@ -88,22 +89,32 @@ class Replicas(NamedTuple):
         move = self.moving.get(topic_partition)
         return list(self.states[topic_partition].replicas) if move is None else move.after
 
+    def in_sync(self, topic_partition: TopicPartition) -> set[int]:
+        """Return the members of a partition's ISR that have all its committed records.
+
+        A damaged replica can stay in the ISR (docs/design/replication.md#stepping-aside).
+        """
+        return set(self.states[topic_partition].isr).difference(
+            self.damaged.get(topic_partition, ())
+        )
+
 
 async def read_replica_state(survey: Survey) -> Replicas:
     """Fetch the brokers, partitions and running reassignments.
 
-    Only a broker that responds can report that it is cordoned. Raises ClientError if no broker
-    responds, or if the controller does not.
+    Only a broker that responds can report that it is cordoned or has damaged replicas. Raises
+    ClientError if no broker responds, or if the controller does not.
     """
     brokers = await list_brokers(survey)
     moving = await list_moves(survey)
     states = dict(partition_states(await describe_topics(survey)))
+    reported = await log_dirs(survey.for_optional_data())
     cordoned = frozenset(
         broker_id
-        for broker_id, directories in (await log_dirs(survey.for_optional_data())).items()
+        for broker_id, directories in reported.items()
         if {each.is_cordoned for each in directories if not each.error_code} == {True}
     )
-    return Replicas(brokers, states, moving, cordoned)
+    return Replicas(brokers, states, moving, cordoned, damaged_replicas(reported))
 
 
 async def list_moves(survey: Survey) -> dict[TopicPartition, Move]:
@@ -147,16 +158,18 @@ def plan_moves(
     Replicas are placed only on `broker_ids`, as described in `place_replicas`. A broker that is
     being drained receives none, unless `receivers` names it. The partitions are spread evenly among
     themselves, or even out the whole cluster if `counts_all` is true. Raises OperationError if
-    there is no such placement.
+    there is no such placement, or if `moves_to` refuses it.
     """
     racks = {broker.node_id: broker.rack for broker in now.brokers}
     _require_registered([*broker_ids, *(receivers or ())], racks)
     draining = now.draining if receivers is None else set()
     partitions, others = {}, Counter[int]()
-    for each, state in now.states.items():
+    for each in now.states:
         replicas = now.settled(each)
         if each in factors:
-            partitions[each] = PartitionPlacement(replicas, state.isr, factors[each])
+            partitions[each] = PartitionPlacement(
+                replicas, now.in_sync(each), factors[each], damaged=now.damaged.get(each, ())
+            )
         elif counts_all:
             partitions[each] = PartitionPlacement(replicas, (), len(replicas), is_pinned=True)
         else:
@@ -192,7 +205,8 @@ def moves_to(
     `targets`.
 
     A reassignment that cannot finish while a broker is down is omitted and recorded as a failure in
-    `survey`. Raises OperationError for an unknown partition, and for an unknown or cordoned broker.
+    `survey`. Raises OperationError for an unknown partition, for an unknown or cordoned broker, and
+    for a target that would keep only the damaged replicas of a partition.
     """
     registered, living = {broker.node_id for broker in now.brokers}, now.living
     moves = []
@@ -210,6 +224,8 @@ def moves_to(
                 f"{partition_name(topic_partition)} cannot be assigned to broker {min(cordoned)}, "
                 "because all its log directories are cordoned (cordoned.log.dirs)"
             )
+        if loss := _loss_of_intact_replicas(now, move):
+            raise OperationError(f"{partition_name(topic_partition)} cannot be reassigned: {loss}")
         if obstacle := _obstacle(move, now.states[topic_partition], living):
             survey.record_gap(partition_name(topic_partition), f"cannot be reassigned: {obstacle}")
         else:
@@ -222,6 +238,24 @@ def _require_registered(broker_ids: Iterable[int], registered: Collection[int]) 
         if broker_id not in registered:
             there = ", ".join(map(str, sorted(registered)))
             raise OperationError(f"there is no broker {broker_id}; the brokers are {there}")
+
+
+def _loss_of_intact_replicas(now: Replicas, move: Move) -> str | None:
+    """If a move keeps only damaged replicas and deletes another one, return an explanation.
+
+    A replica that is down or behind counts too, because it may have the records that the others
+    have lost. A new replica needs no check, because it gets in sync only as a complete copy.
+    """
+    damaged, in_sync = now.damaged.get(move.topic_partition, ()), now.in_sync(move.topic_partition)
+    others = in_sync or set(move.before).difference(damaged)
+    if not others or not set(move.after).issubset(damaged):
+        return None
+    return (
+        f"it would remain only on {broker_names(move.after)}, where it is damaged, and "
+        f"{'its intact data' if in_sync else 'data that may be intact'} on {broker_names(others)} "
+        "would be deleted; keep an intact replica, or repair the partition first "
+        "(`minikafka doctor` shows how)"
+    )
 
 
 def _obstacle(move: Move, state: PartitionInfo, living: Collection[int]) -> str | None:
@@ -245,7 +279,7 @@ async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
 
     If a partition is already being reassigned to different brokers, that reassignment is cancelled
     first. Otherwise the controller would treat its incomplete replicas as original replicas, and a
-    later cancellation would keep them.
+    later cancellation would keep them. That is accepted if the original replicas are damaged.
     """
     if targets := {move.topic_partition: move.after for move in moves}:
         under_way = [
@@ -257,7 +291,9 @@ async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
         for move in under_way:
             if move.after == targets[move.topic_partition]:
                 del targets[move.topic_partition]
-        await cancel_moves(survey, replaced)
+        unsafe = await _unsafe_cancellations(survey, replaced)
+        replaced = [move for move in replaced if move.topic_partition not in unsafe]
+        await _cancel(survey, replaced)
         try:
             await _submit(survey, targets, "started")
         except ClientError as error:
@@ -267,10 +303,34 @@ async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
             raise
 
 
-async def cancel_moves(survey: Survey, moves: Iterable[Move]) -> None:
-    """Cancel reassignments, which restores the partitions' original replicas."""
-    if topic_partitions := [move.topic_partition for move in moves]:
-        await _submit(survey, dict.fromkeys(topic_partitions), "cancelled")
+async def cancel_moves(survey: Survey, moves: Collection[Move]) -> None:
+    """Cancel reassignments, which restores the partitions' original replicas.
+
+    Raises OperationError, and cancels nothing, if that would delete the only intact replica of a
+    partition.
+    """
+    for topic_partition, loss in (await _unsafe_cancellations(survey, moves)).items():
+        raise OperationError(
+            f"the reassignment of {partition_name(topic_partition)} cannot be cancelled: {loss}"
+        )
+    await _cancel(survey, moves)
+
+
+async def _unsafe_cancellations(
+    survey: Survey, moves: Collection[Move]
+) -> dict[TopicPartition, str]:
+    """Explain for which partitions only the replicas that a reassignment has added are intact."""
+    originals = {broker for move in moves if move.adding for broker in move.before}
+    # Ask as little as possible, because a cancellation must also work while brokers are down.
+    if not originals or not damaged_replicas(await log_dirs(survey.for_optional_data(), originals)):
+        return {}
+    now = await read_replica_state(survey)
+    undone = [m._replace(after=m.before) for m in moves if m.topic_partition in now.states]
+    return {m.topic_partition: loss for m in undone if (loss := _loss_of_intact_replicas(now, m))}
+
+
+async def _cancel(survey: Survey, moves: Iterable[Move]) -> None:
+    await _submit(survey, dict.fromkeys(move.topic_partition for move in moves), "cancelled")
 
 
 async def _submit(

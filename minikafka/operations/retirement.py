@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from minikafka.operations.cluster import list_brokers
+from minikafka.operations.cluster import broker_names, list_brokers
 from minikafka.operations.errors import OperationError
 from minikafka.operations.reassignments import Move, Replicas, plan_moves
 from minikafka.operations.survey import Survey
@@ -112,8 +112,3 @@ async def finish_retirement(survey: Survey, leaving: Collection[int], done: list
             if broker_id in running:
                 await survey.admin.unregister_broker(broker_id)
             done.append(broker_id)
-
-
-def broker_names(broker_ids: Collection[int]) -> str:
-    """Name brokers as in "broker 4" or "brokers 4, 5"."""
-    return f"broker{'s' * (len(broker_ids) > 1)} {', '.join(map(str, sorted(broker_ids)))}"

@@ -14,6 +14,7 @@ from typing import Final
 from minikafka.operations.cluster import list_brokers
 from minikafka.operations.errors import OperationError
 from minikafka.operations.reassignments import Move, Replicas, await_moves, moves_to, running_moves
+from minikafka.operations.sizes import damaged_replicas, log_dirs
 from minikafka.operations.survey import DEFAULT_TIMEOUT_S, Survey
 from minikafka.operations.throttles import (
     MAX_LIST_BYTES,
@@ -121,7 +122,11 @@ class PlanRun:
         """Return the moves of a round that have not been overtaken by changes to the cluster."""
         survey = self._survey
         moving = await running_moves(survey)
-        now = Replicas(await list_brokers(survey), await self._states(planned), moving)
+        # Only a move that adds no replica can leave a partition without an intact one.
+        asked = {broker for move in planned if not move.adding for broker in move.before}
+        damaged = damaged_replicas(await log_dirs(survey.for_optional_data(), asked))
+        brokers, states = await list_brokers(survey), await self._states(planned)
+        now = Replicas(brokers, states, moving, damaged=damaged)
         ours, targets = [], {}
         for move in planned:
             if (each := move.topic_partition) not in now.states:

@@ -1,4 +1,4 @@
-"""Reports disk usage by log directory and by topic."""
+"""Reports what the log directories contain: disk usage by topic, and damaged replicas."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from minikafka.operations.cluster import list_brokers
 from minikafka.operations.survey import Survey
-from minikafka_client import LogDirDescription
+from minikafka_client import LogDirDescription, TopicPartition
 
 LogDirs = Mapping[int, list[LogDirDescription]]
 
@@ -42,6 +42,17 @@ async def log_dirs(
         [broker_id for broker_id in wanted if broker_id not in fenced],
         lambda broker_id, ms: survey.admin.describe_log_dirs(broker_id, timeout_ms=ms),
     )
+
+
+def damaged_replicas(directories: LogDirs) -> dict[TopicPartition, set[int]]:
+    """Return the brokers that report their replica as damaged, by partition."""
+    damaged: dict[TopicPartition, set[int]] = {}
+    for broker_id, of_broker in directories.items():
+        for directory in of_broker:
+            for topic_partition, replica in directory.replicas.items():
+                if replica.repair_state:
+                    damaged.setdefault(topic_partition, set()).add(broker_id)
+    return damaged
 
 
 def topic_sizes(directories: LogDirs) -> list[TopicSize]:

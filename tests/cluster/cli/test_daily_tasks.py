@@ -259,7 +259,8 @@ def reassign_partitions(cli: Operator) -> None:
     cli.run("configs", "alter", "topic", "payments", "--set", f"{by_hand}=0:1")
     cli.settled()
     cli.run("partitions", "reassign", "bulk", "-r", 1, "--execute")
-    cli.run("partitions", "cancel", "bulk")
+    assert "no reassignment to cancel" in cli.run("partitions", "cancel", "bulk").err
+    assert cli.json("partitions", "cancel")["partitions"] == []
     assert by_hand in cli.configs("topic", "payments"), "other topics must keep their throttles"
     cli.run("partitions", "reassign", "payments", "-r", 3, "--execute")
     assert by_hand not in cli.configs("topic", "payments"), "a leftover throttle must be removed"

@@ -193,3 +193,10 @@ def test_changing_the_replication_factor_balances_without_extra_copies() -> None
         assert sorted(broker for each in after for broker in each) == sorted([1, 2, 3] * factor)
         for old, new in zip(before, after, strict=True):
             assert set(old) <= set(new) or set(new) <= set(old)
+
+
+def test_balancing_moves_no_partition_back_to_its_damaged_replica() -> None:
+    was = PartitionPlacement([1, 2], [1], 1, damaged=[2])
+    partitions = {TopicPartition("t", number): was for number in range(4)}
+    placed = place_replicas(partitions, dict.fromkeys((1, 2)), balance=True)
+    assert list(placed.values()) == [[1]] * 4

@@ -16,9 +16,9 @@ from minikafka.cli.notation.node_files import controller_listeners, read_node_se
 from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import joined, print_json, print_message
 from minikafka.operations import Survey, cluster_overview, voters
+from minikafka.operations.cluster import broker_names
 from minikafka.operations.reassignments import Move, Replicas, read_replica_state
 from minikafka.operations.retirement import (
-    broker_names,
     finish_retirement,
     plan_retirement,
     plan_warnings,

@@ -150,6 +150,11 @@ async def _cancel(survey: Survey, options: Namespace) -> None:
         }
     await cancel_moves(survey, moving.values())
     await unthrottle(survey, topic_partitions)
+    if not moving:
+        print_message(
+            "There is no reassignment to cancel. If `partitions reassign` or `cluster retire` is "
+            "still running, stop that command too, because it will start its next round."
+        )
     if options.json:
         print_json(partitions_document("replicas", {p: move.before for p, move in moving.items()}))
     else:
