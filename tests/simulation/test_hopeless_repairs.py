@@ -157,11 +157,12 @@ def test_preferred_leader_without_room_is_skipped_while_another_partition_is_cop
         await asyncio.sleep(3)
         await assert_steady(world, [first, second])
         assert [each.is_copying for each in damaged(world, first)] == [True, False]
-        # Neither the replica that is being copied nor one that only awaits its turn is listed.
+        # The replica that is being copied is not listed.
         repairs, topic = world.replicas(first).repairs, world.cluster.metadata.image.topics["t"]
         assert list(repairs.unfit_leaders()) == [(topic.topic_id, 0)]
         leave_free(world.nodes[first], PLENTY_BYTES)
-        await world.until(lambda: not list(repairs.unfit_leaders()), 5)
+        await world.until(lambda: damaged(world, first)[1].state is RepairState.WAITING, 3)
+        await assert_steady(world, [first, second], seconds=5)
         assert repairs.repaired_count == 0
         async with Admin(world.cluster.bootstrap) as admin:
             await admin.alter_configs(ResourceType.TOPIC, "slow", {THROTTLED: ""})
@@ -273,26 +274,39 @@ def test_leader_that_reports_no_damage_is_tried_again_once_the_records_are_delet
         replica.copy_failed(leader, offset=10, now_ms=0)
         replica.peer_reported(leader, image.brokers[leader].epoch, PeerReport(is_damaged=False))
         assert not replica.should_step_aside()
-        assert replica.is_stuck(86_400_000)
-        assert replica.next_state(86_400_000) is RepairState.NO_COPY
+        assert replica.next_state(86_400_000, is_turn_free=True) is RepairState.NO_COPY
         world.log(follower).advance_log_start(11)
+        assert replica.next_state(86_400_000, is_turn_free=True) is RepairState.WAITING
         assert replica.should_step_aside()
 
     run(scenario, SETTINGS)
 
 
-def test_asking_whether_a_replica_is_stuck_needs_no_attempt_and_ends_no_pause():
-    async def scenario(world, leader, follower, third):
-        image, later_ms = world.cluster.metadata.image, 86_400_000
-        leading, following = (
-            DamagedReplica(world.replicas(each).partition("t", 0), image, now_ms=0)
-            for each in (leader, follower)
-        )
-        assert not leading.is_stuck(later_ms)
-        following.ran_out_of_room(now_ms=0)
-        assert following.is_stuck(later_ms)
-        assert following.next_state(later_ms) is RepairState.WAITING
-        assert not following.is_stuck(later_ms)
+def test_needed_replicas_leave_the_isr_one_at_a_time():
+    async def scenario(world, first, second, third):
+        def count_absent(image, _):
+            states = image.topics["many"].partitions.values()
+            absent.append(sum(second not in each.isr for each in states))
+
+        async with Admin(world.cluster.bootstrap) as admin:
+            assignments = {index: [first, second] for index in range(5)}
+            await admin.create_topic(NewTopic("many", assignments=assignments, configs=CONFIGS))
+        async with Producer(world.cluster.bootstrap) as producer:
+            for index in assignments:
+                await producer.send("many", VALUES[0], partition=index)
+        await world.stop(second)
+        for index in assignments:
+            ((path, _),) = world.nodes[second].segments(f"many-{index}")
+            world.rewrite(second, path, lambda data: data[:100])
+        leave_free(world.nodes[second], RESERVE_BYTES * 6 // 5)
+        await world.start(second)
+        await asyncio.sleep(3)
+        assert len(damaged(world, second)) == 5
+        absent = []
+        world.cluster.metadata.after.append(count_absent)
+        leave_free(world.nodes[second], PLENTY_BYTES)
+        await world.until(lambda: not damaged(world, second) and not absent[-1])
+        assert 1 <= max(absent) <= 2, "only the previous replica may still be catching up"
 
     run(scenario, SETTINGS)
 

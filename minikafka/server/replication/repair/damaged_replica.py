@@ -56,8 +56,9 @@ class _PeerDamage(NamedTuple):
 
 
 class DamagedReplica:
-    """A replica whose log is damaged. `state` is None until the first attempt at a repair.
+    """A replica whose log is damaged. `state` is None until `next_state` has been applied.
 
+    `has_turn` is true for the one replica of a broker that is being copied or is about to be.
     `copied_bytes` is the size that the last failed copy had reached.
     """
 
@@ -65,7 +66,7 @@ class DamagedReplica:
         self.partition = partition
         self._image = image
         self.state: RepairState | None = None
-        self.is_copying = False
+        self.has_turn = self.is_copying = False
         self.copied_bytes = 0
         self._needed_bytes = self._pause_ms = self._short_bytes = 0
         self._paused_until_ms: int | None = None
@@ -152,6 +153,22 @@ class DamagedReplica:
         offsets = [each.first_remaining_offset if each else NO_OFFSET for each in known]
         return min([self.first_remaining_offset, *offsets])
 
+    def is_only_copy_below(self, offset: int) -> bool:
+        """Return whether no other replica can have all the records below `offset`.
+
+        Any other replica may have them, unless a reassignment is adding it, it is running, and its
+        fetches show that it has not got that far.
+        """
+        partition, found = self.partition, self._found()
+        behind = {
+            each
+            for each in self.active_peers()
+            if each in partition.followers
+            and 0 <= partition.followers[each].log_end_offset < offset
+        }
+        ignored = behind.intersection(found.adding_replicas if found else ())
+        return set(partition.replicas) - ignored == {partition.node_id}
+
     def is_lost_everywhere(self, offset: int) -> bool:
         """Return whether no replica has a record below `offset`. One that is down may have some."""
         are_all_running = len(self.active_peers()) == len(self.partition.replicas) - 1
@@ -178,46 +195,60 @@ class DamagedReplica:
             return partition.node_id not in found.isr  # Nothing changes until they have answered.
         if found.leader == partition.node_id:
             return True
-        # Damaged members do not count, because several of them could otherwise leave at once.
-        intact = [each for each in self._sources() if each in found.isr]
-        if len(intact) >= partition.effective_min_isr:
+        if not self._is_needed():
             return True
+        intact = self._intact_members()
         if found.leader in intact:
-            # Each preferred election would make the first replica lead and hand over again.
-            is_preferred = found.replicas[0] == partition.node_id
+            # An older controller would make the first replica lead and hand over again and again.
             is_spare = found.can_spare(partition.node_id, partition.effective_min_isr)
-            return self._has_room() or (is_preferred and is_spare)
+            return (self.has_turn and self._has_room()) or (self._is_preferred() and is_spare)
         # A leader that knows of its damage is about to hand over, but not to this replica.
         damage = self._damage_on(found.leader)
         return bool(intact) and damage is not None and damage.failed_offset is None
 
-    def is_stuck(self, now_ms: int) -> bool:
-        """Return whether a repair is impossible for now, for lack of space or of an intact copy.
+    def is_unfit_leader(self) -> bool:
+        """Return whether a preferred election would choose this replica, only for it to hand over.
 
-        `state` cannot tell, because it is not updated while another replica is being copied. Unlike
-        `next_state`, this ends no pause, which would make the replica leave an ISR that needs it.
+        That is not so during a repair. The replica is not in the ISR then, and the controller would
+        go on skipping it until the first heartbeat after the repair.
         """
-        is_hindered = self._state_at(now_ms) in (RepairState.NO_SPACE, RepairState.NO_COPY)
-        return is_hindered and not self.is_copying
+        may_stay = self._is_needed() and not self.has_turn
+        return self._is_preferred() and may_stay and self.has_better_replica()
 
-    def next_state(self, now_ms: int) -> RepairState:
-        """Return COPYING if a copy should begin now, and otherwise the reason why it cannot."""
-        freed_bytes = self.partition.space.reported_bytes - self._short_bytes
+    def _is_preferred(self) -> bool:
+        return self.partition.replicas[0] == self.partition.node_id
+
+    def _is_needed(self) -> bool:
+        """Return whether the ISR needs damaged members in order to accept writes with acks=all.
+
+        Other damaged members do not count, because several of them could otherwise leave at once.
+        """
+        return len(self._intact_members()) < self.partition.effective_min_isr
+
+    def _intact_members(self) -> list[int]:
+        found = self._found()
+        return [each for each in self._sources() if found and each in found.isr]
+
+    def next_state(self, now_ms: int, *, is_turn_free: bool) -> RepairState:
+        """Return COPYING if a copy should begin now, and otherwise the reason why it cannot.
+
+        The replica takes the turn if that is free and a copy is possible.
+        """
+        partition, found = self.partition, self._found()
+        freed_bytes = partition.space.reported_bytes - self._short_bytes
         is_freed = freed_bytes >= max(self._copy_bytes(), self.copied_bytes) + _FREED_MARGIN_BYTES
         if self._paused_until_ms is not None and (is_freed or now_ms >= self._paused_until_ms):
             self._paused_until_ms = None
         if self._has_source():
             self._had_source_ms = now_ms
-        return self._state_at(now_ms)
-
-    def _state_at(self, now_ms: int) -> RepairState:
-        partition, found = self.partition, self._found()
+        self.has_turn = False
         if found and partition.leader in self._sources():
             if not self._has_room():
                 return RepairState.NO_SPACE
+            self.has_turn = is_turn_free
             # The leader would wait for a member of its ISR while that fetches old records.
             has_left = found.directory_of(partition.node_id) == DAMAGED
-            if has_left or not has_directories(self._image.metadata_version):
+            if self.has_turn and (has_left or not has_directories(self._image.metadata_version)):
                 return RepairState.COPYING
         may_come = len(partition.replicas) > 1 and now_ms - self._had_source_ms < _NO_COPY_MS
         return RepairState.WAITING if may_come or self._has_source() else RepairState.NO_COPY

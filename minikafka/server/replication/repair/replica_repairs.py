@@ -6,7 +6,8 @@
 3. The broker assigns the replica back, and the replica catches up and rejoins the ISR.
 
 Without an intact replica, the damaged one keeps its role and serves the records that it still has.
-Without room for a copy, it stays in the ISR as a follower if `min.insync.replicas` needs it.
+While it waits for its turn or for room, it stays in the ISR as a follower if `min.insync.replicas`
+needs it.
 
 See docs/design/replication.md#damage-and-repair.
 """
@@ -47,7 +48,8 @@ if TYPE_CHECKING:
 
 _LOG = logging.getLogger("minikafka.replicas")
 
-_RETRY_S = 1.0
+_REVIEW_INTERVAL_S = 1.0
+_RETRY_S = 0.5
 
 
 class Replicas(Protocol):
@@ -63,12 +65,15 @@ class Replicas(Protocol):
     ) -> None: ...
 
 
-def _lost_start_of_only_copy(partition: Partition) -> range:
+def _lost_start_of_only_copy(damaged: DamagedReplica) -> range:
     """Return the offsets to skip, because their files were deleted and no replica has them."""
-    if partition.retired or len(partition.replicas) > 1:
-        return range(0)
-    lost = partition.log.find_removed_start()
-    return lost if lost.stop <= partition.high_watermark else range(0)
+    partition, log = damaged.partition, damaged.partition.log
+    if partition.retired or not damaged.is_only_copy_below(partition.high_watermark):
+        return range(0)  # This saves most replicas from accessing the disk.
+    # A start with other replicas has recreated the missing segments as empty files.
+    lost = log.find_removed_start() or range(log.log_start_offset, damaged.first_remaining_offset)
+    is_lost = lost.stop <= partition.high_watermark and damaged.is_only_copy_below(lost.stop)
+    return lost if is_lost else range(0)
 
 
 class ReplicaRepairs:
@@ -85,6 +90,7 @@ class ReplicaRepairs:
         self._peers: PeerReports | None = None
         self._task: asyncio.Task[None] | None = None
         self._changed = asyncio.Event()
+        self._attempt: tuple[DamagedReplica, asyncio.Task[None]] | None = None
         # This is the copy in progress, its leader epoch, and the timeout that can interrupt it.
         self._copying: tuple[Partition, int, asyncio.Timeout] | None = None
         self.repaired_count = 0
@@ -99,12 +105,14 @@ class ReplicaRepairs:
 
     async def stop(self) -> None:
         """Cancel the repair in progress, and discard its copy."""
-        task, self._task, self._context = self._task, None, None
+        tasks = [each for each in (self._task, self._attempt and self._attempt[1]) if each]
+        self._task = self._attempt = self._context = None
         if self._peers is not None:
             self._peers.close()
-        if task is not None:
+        for task in tasks:
             task.cancel()
-            await asyncio.wait([task])
+        if tasks:
+            await asyncio.wait(tasks)
 
     def check(self, partition: Partition | None) -> None:
         """Start repairing a replica if it is being served and its log is damaged."""
@@ -129,16 +137,10 @@ class ReplicaRepairs:
         return damaged is not None and damaged.should_step_aside()
 
     def unfit_leaders(self) -> Iterator[tuple[UUID, int]]:
-        """Yield the topic id and index of each preferred replica that would hand over at once.
-
-        A replica that is being repaired is left out. It is not in the ISR anyway, and the
-        controller would go on skipping it until the first heartbeat after the repair.
-        """
+        """Yield the topic id and index of each preferred replica that would hand over at once."""
         for damaged in self:
-            partition = damaged.partition
-            is_preferred = partition.replicas[0] == partition.node_id
-            if is_preferred and damaged.is_stuck(loop_time_ms()) and damaged.has_better_replica():
-                yield partition.topic_id, partition.index
+            if damaged.is_unfit_leader():
+                yield damaged.partition.topic_id, damaged.partition.index
 
     def has_lost_all_before(self, partition: Partition | None, offset: int) -> bool:
         """Return whether all replicas are known to lack the records below `offset`."""
@@ -150,7 +152,7 @@ class ReplicaRepairs:
         damaged = self._damaged.get(partition)
         if error.code is not ErrorCode.CORRUPT_MESSAGE or damaged is None:
             return error
-        if damaged.has_better_replica() or _lost_start_of_only_copy(partition):
+        if damaged.has_better_replica() or _lost_start_of_only_copy(damaged):
             return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
         return error
 
@@ -181,28 +183,46 @@ class ReplicaRepairs:
         try:
             while self._damaged and self._context is not None:
                 self._changed.clear()
-                for damaged in list(self._damaged.values()):
-                    await self._advance(damaged, context)
+                self._review(context)
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(_RETRY_S):
+                    async with asyncio.timeout(_REVIEW_INTERVAL_S):
                         await self._changed.wait()
         finally:
             self._task = None
 
-    async def _advance(self, damaged: DamagedReplica, context: FetcherContext) -> None:
-        partition = damaged.partition
-        self._skip_lost_start(partition, context)
-        if not partition.retired and partition.log.damage:
-            state = damaged.next_state(loop_time_ms())
-            if state is RepairState.COPYING:
-                await self._repair(damaged, context)
+    def _review(self, context: FetcherContext) -> None:
+        """Update each replica's state, and give a free turn to the first one that can use it."""
+        busy = self._attempt[0] if self._attempt else None
+        is_turn_free = busy is None
+        for partition, damaged in list(self._damaged.items()):
+            if damaged is busy:
+                continue
+            self._skip_lost_start(damaged, context)
+            if partition.retired or not partition.log.damage:  # Retention also removes damage.
+                del self._damaged[partition]
+                for callback in self.on_intact:
+                    callback(partition)
             else:
-                self._enter(damaged, state)
-        if partition.retired or not partition.log.damage:  # Retention also removes damage.
-            del self._damaged[partition]
-            for callback in self.on_intact:
-                callback(partition)
-        self._replicas.on_misplaced(partition.topic, partition.index)
+                state = damaged.next_state(loop_time_ms(), is_turn_free=is_turn_free)
+                is_turn_free = is_turn_free and not damaged.has_turn
+                if state is RepairState.COPYING:
+                    attempt = self._use_turn(damaged, partition.leader_epoch, context)
+                    self._attempt = damaged, context.scope.spawn(attempt, "copy a replica")
+                else:
+                    self._enter(damaged, state)
+            self._replicas.on_misplaced(partition.topic, partition.index)
+
+    async def _use_turn(self, damaged: DamagedReplica, epoch: int, context: FetcherContext) -> None:
+        """Try to repair a replica, unless the leader `epoch` has ended before this task began."""
+        partition = damaged.partition
+        try:
+            if not partition.retired and partition.leader_epoch == epoch:
+                await self._repair(damaged, context)
+        finally:
+            self._attempt = None
+            self._changed.set()
+        # It moves to the end of the queue, so that a copy that keeps failing blocks no other.
+        self._damaged[partition] = self._damaged.pop(partition)
 
     def _enter(self, damaged: DamagedReplica, state: RepairState, details: str = "") -> None:
         """Change a replica's state, and log that unless it only alternates between two attempts."""
@@ -234,6 +254,7 @@ class ReplicaRepairs:
         except (ChannelError, KafkaError) as error:
             level = logging.ERROR if _is_corrupt(error) else logging.INFO
             _LOG.log(level, "%s: cannot copy from broker %d: %s", partition.name, source, error)
+            await asyncio.sleep(_RETRY_S)
         self._enter(damaged, RepairState.WAITING)
 
     async def _copy(
@@ -272,9 +293,10 @@ class ReplicaRepairs:
         finally:
             self._copying, damaged.is_copying = None, False
 
-    def _skip_lost_start(self, partition: Partition, context: FetcherContext) -> None:
+    def _skip_lost_start(self, damaged: DamagedReplica, context: FetcherContext) -> None:
+        partition = damaged.partition
         try:
-            if lost := _lost_start_of_only_copy(partition):
+            if lost := _lost_start_of_only_copy(damaged):
                 partition.log.skip_lost_start(lost)
         except OSError as error:
             directory = context.log_manager.directory_of(partition.topic, partition.index)

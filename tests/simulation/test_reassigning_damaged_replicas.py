@@ -1,0 +1,149 @@
+"""Reassignments never delete a partition's only intact replica, and get past a lost start."""
+
+import asyncio
+
+import pytest
+from simulation.damage_world import COUNT, VALUES, run
+from simulation.test_hopeless_repairs import SETTINGS, damaged, delete_oldest_segments
+
+from minikafka.operations import OperationError, Survey, rounds
+from minikafka.operations.reassignments import (
+    Move,
+    cancel_moves,
+    moves_to,
+    plan_moves,
+    read_replica_state,
+    start_moves,
+)
+from minikafka.operations.retirement import plan_retirement
+from minikafka_client import Admin, NewTopic, TopicPartition
+
+WHERE = TopicPartition("t", 0)
+ALL_NEEDED = {"min.insync.replicas": "3"}
+
+
+async def reassign(world, replicas, *, wait=True):
+    async with Admin(world.cluster.bootstrap) as admin:
+        await admin.alter_partition_reassignments({WHERE: replicas})
+    if wait:
+        await world.until(lambda: world.partition.replicas == replicas)
+    await asyncio.sleep(1)
+
+
+def delete_first_segment(world, node_id):
+    """Delete a segment of a running node, and return the first remaining offset."""
+    world.log(node_id).segments.all[0].close()  # An open file would stay readable.
+    world.nodes[node_id].disk.mount().unlink(world.segment(node_id, 0))
+    return world.log(node_id).segments.base_offsets[1]
+
+
+def test_plans_keep_the_intact_replica_or_are_refused():
+    async def scenario(world, first, second, third):
+        brokers = [first, second, third]
+        for node_id in (first, third):
+            await delete_oldest_segments(world, node_id, 1)
+        await world.until(lambda: len(world.partition.isr) == 3)
+        async with Admin(world.cluster.bootstrap) as admin:
+            now = await read_replica_state(survey := Survey(admin))
+            for balance in (False, True):
+                (move,) = plan_moves(survey, now, {WHERE: 1}, brokers, balance=balance)
+                assert move.after == [second]
+            reason = f"only on brokers {first}, {third}, .* its intact data on broker {second} "
+            with pytest.raises(OperationError, match=reason):
+                moves_to(survey, now, {WHERE: [first, third]})
+            with pytest.raises(OperationError, match=reason):
+                plan_retirement(survey, now, [second], allow_fewer_replicas=True)
+            assert moves_to(survey, now, {WHERE: [third, first, second]})
+            await world.stop(second)
+            now = await read_replica_state(survey)
+            with pytest.raises(OperationError, match=f"may be intact on broker {second} "):
+                moves_to(survey, now, {WHERE: [first]})
+
+    run(scenario, SETTINGS, ALL_NEEDED)
+
+
+def test_later_round_notices_damage_that_appeared_after_the_planning(monkeypatch):
+    async def scenario(world, first, second, third):
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.create_topic(NewTopic("other", assignments={0: [second, third]}))
+            await asyncio.sleep(1)
+            now = await read_replica_state(survey := Survey(admin))
+            moves = moves_to(survey, now, {TopicPartition("other", 0): [third], WHERE: [first]})
+            await delete_oldest_segments(world, first, 1)
+            with pytest.raises(OperationError, match="t-0 cannot be reassigned"):
+                await rounds.PlanRun(survey, now, moves, None, print).run(
+                    [], lambda: asyncio.sleep(0.01)
+                )
+        assert await world.read() == VALUES
+
+    monkeypatch.setattr(rounds, "BATCH_PARTITIONS", 1)
+    run(scenario, SETTINGS, ALL_NEEDED)
+
+
+def test_added_replica_that_is_the_only_intact_one_survives_a_change_of_plan():
+    async def scenario(world, first, second, third):
+        await reassign(world, [first])
+        await world.stop(third)
+        await reassign(world, [first, second, third], wait=False)
+        await world.until(lambda: second in world.partition.isr)
+        await delete_oldest_segments(world, first, 1)
+        await world.until(lambda: len(world.partition.isr) == 2)
+        async with Admin(world.cluster.bootstrap) as admin:
+            now = await read_replica_state(survey := Survey(admin))
+            with pytest.raises(OperationError, match="t-0 cannot be cancelled"):
+                await cancel_moves(survey, now.moving.values())
+            await start_moves(survey, [Move(WHERE, [first], [second, first])])
+        await world.until(lambda: world.partition.replicas == [second, first])
+        assert await world.read() == VALUES
+
+    run(scenario, SETTINGS)
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_only_replica_that_has_lost_its_start_can_be_moved(is_restarted):
+    async def scenario(world, first, second, third):
+        await reassign(world, [first])
+        await world.stop(second)
+        await reassign(world, [second], wait=False)
+        offset = delete_first_segment(world, first)
+        if is_restarted:
+            await world.stop(first)
+            await world.start(first)
+            await asyncio.sleep(3)
+            assert world.log(first).log_start_offset == 0, "the offline replica may have a copy"
+        await world.start(second)
+        await world.until(lambda: world.partition.replicas == [second])
+        assert world.log(second).log_start_offset == offset
+        assert await world.read(offset, COUNT) == VALUES[offset:]
+
+    run(scenario, SETTINGS)
+
+
+def test_lost_start_is_kept_for_an_added_replica_that_has_it_and_is_offline():
+    async def scenario(world, first, second, third):
+        await reassign(world, [first])
+        await world.stop(third)
+        await reassign(world, [first, second, third], wait=False)
+        await world.until(lambda: second in world.partition.isr)
+        await world.stop(second)
+        delete_first_segment(world, first)
+        await world.start(third)
+        await asyncio.sleep(5)
+        assert damaged(world, first)
+        assert world.log(first).log_start_offset == 0
+        await world.start(second)
+        await world.assert_all_intact()
+
+    run(scenario, SETTINGS | {"min.insync.replicas": "1"})
+
+
+def test_replica_that_becomes_the_only_one_skips_the_segments_that_it_has_recreated():
+    async def scenario(world, first, second, third):
+        offset = await delete_oldest_segments(world, first, 2)
+        await world.until(lambda: len(world.partition.isr) == 3)
+        await reassign(world, [first])
+        await world.until(lambda: not damaged(world, first))
+        assert world.log(first).lost_offsets == [range(offset)]
+        assert await world.read(offset, COUNT) == VALUES[offset:]
+
+    run(scenario, SETTINGS, ALL_NEEDED)
