@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant, Plant
 
+from minikafka.operations import reassignments
 from minikafka.server.controller_core.replicas import alter_partition
 from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.coordinators.group.consumer import migration
@@ -269,6 +270,18 @@ def step_aside_without_a_remedy(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(DamagedReplica, "should_step_aside", DamagedReplica.has_better_replica)
 
 
+def trust_the_isr(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(reassignments, "damaged_replicas", lambda _: {})
+
+
+def wait_outside_the_isr(patch: pytest.MonkeyPatch) -> None:
+    def step_aside_for_room(self: DamagedReplica) -> bool:
+        return original(self) or (self.has_better_replica() and self._has_room())
+
+    original = DamagedReplica.should_step_aside
+    patch.setattr(DamagedReplica, "should_step_aside", step_aside_for_room)
+
+
 def keep_lost_start(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(log_loader, "skip_lost_start", lambda *_, **__: iter(()))
 
@@ -379,6 +392,12 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "replicas step aside without a remedy": mutant(
         step_aside_without_a_remedy, "delete old segments", WRITABLE, topology="1+3"
+    ),
+    "planner takes a damaged replica for a complete one": mutant(
+        trust_the_isr, "fewer replicas", *LOST, topology="1+3"
+    ),
+    "needed replica waits outside the ISR": mutant(
+        wait_outside_the_isr, "second topic, queued repairs", WRITABLE, topology="1+3"
     ),
     "lost start of an only replica is damage": mutant(
         keep_lost_start, "delete old segments", NO_FALSE_ALARM

@@ -15,6 +15,7 @@ from minikafka.sim.combined import (
     idle,
     lasting_faults,
     name_faults,
+    needed_replicas,
     operations,
     readers,
     redeployments,
@@ -287,6 +288,12 @@ FAULTS: Final = {
     # Operators' actions on files
     "delete old segments": FaultSpec(
         partial(afterwards, file_actions.delete_old_segments), weight=1.5, at_most=1
+    ),
+    "fewer replicas": FaultSpec(
+        partial(afterwards, needed_replicas.lower_replication_factor), (PEERS,), at_most=1
+    ),
+    "queued repairs": FaultSpec(
+        partial(afterwards, needed_replicas.queue_repairs), (PEERS, "second topic"), at_most=1
     ),
     "backup over backup": FaultSpec(
         partial(afterwards, file_actions.copy_over_older_backup), at_most=1

@@ -127,7 +127,7 @@ async def delete_old_segments(world: World, random: Random) -> None:
     offsets = _choose_offsets(world, random, victims)
     is_cramped = len(world.brokers) > 1 and "large values" not in world.parts and random() < 0.7
     cramped: list[BrokerNode] = []
-    cramping = world.loop.create_task(_keep_near_reserve(cramped))
+    cramping = world.loop.create_task(keep_near_reserve(cramped))
     first_offsets: dict[TopicPartition, list[int]] = {where: [] for where in offsets}
     for node_id in victims:
         async with stopped(world, [node_id]):
@@ -175,7 +175,7 @@ def _delete_from_replica(
     return [first_offset]
 
 
-async def _keep_near_reserve(nodes: list[BrokerNode]) -> None:
+async def keep_near_reserve(nodes: list[BrokerNode]) -> None:
     """Leave room for producers, but not for the copy of a log."""
     while True:
         for node in nodes:
