@@ -293,7 +293,7 @@ async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
                 del targets[move.topic_partition]
         unsafe = await _unsafe_cancellations(survey, replaced)
         replaced = [move for move in replaced if move.topic_partition not in unsafe]
-        await _cancel(survey, replaced)
+        await cancel_moves(survey, replaced, check=False)
         try:
             await _submit(survey, targets, "started")
         except ClientError as error:
@@ -303,17 +303,18 @@ async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
             raise
 
 
-async def cancel_moves(survey: Survey, moves: Collection[Move]) -> None:
+async def cancel_moves(survey: Survey, moves: Collection[Move], *, check: bool = True) -> None:
     """Cancel reassignments, which restores the partitions' original replicas.
 
-    Raises OperationError, and cancels nothing, if that would delete the only intact replica of a
-    partition.
+    With `check`, ask the brokers about damage first. Raises OperationError, and cancels nothing, if
+    a partition would lose its only intact replica.
     """
-    for topic_partition, loss in (await _unsafe_cancellations(survey, moves)).items():
+    if check and (unsafe := await _unsafe_cancellations(survey, moves)):
+        topic_partition, loss = min(unsafe.items())
         raise OperationError(
             f"the reassignment of {partition_name(topic_partition)} cannot be cancelled: {loss}"
         )
-    await _cancel(survey, moves)
+    await _submit(survey, dict.fromkeys(move.topic_partition for move in moves), "cancelled")
 
 
 async def _unsafe_cancellations(
@@ -327,10 +328,6 @@ async def _unsafe_cancellations(
     now = await read_replica_state(survey)
     undone = [m._replace(after=m.before) for m in moves if m.topic_partition in now.states]
     return {m.topic_partition: loss for m in undone if (loss := _loss_of_intact_replicas(now, m))}
-
-
-async def _cancel(survey: Survey, moves: Iterable[Move]) -> None:
-    await _submit(survey, dict.fromkeys(move.topic_partition for move in moves), "cancelled")
 
 
 async def _submit(

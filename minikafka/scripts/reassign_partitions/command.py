@@ -231,7 +231,10 @@ class _Actions:
         moving = {p: move for p, move in (await list_moves(self._survey)).items() if p in targets}
         # A broker that is down must not prevent the cancellation of a move to that broker.
         locations = await Locations.read(self._survey, directories)
-        await cancel_moves(self._survey, moving.values())
+        # A client of the controller cannot ask the brokers about damage.
+        await cancel_moves(
+            self._survey, moving.values(), check="bootstrap-controller" not in options
+        )
         if moving:
             print(f"Successfully cancelled partition reassignment{_s(moving)} for:", _names(moving))
         else:

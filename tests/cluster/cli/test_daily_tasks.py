@@ -260,7 +260,7 @@ def reassign_partitions(cli: Operator) -> None:
     cli.settled()
     cli.run("partitions", "reassign", "bulk", "-r", 1, "--execute")
     assert "no reassignment to cancel" in cli.run("partitions", "cancel", "bulk").err
-    assert cli.json("partitions", "cancel")["partitions"] == []
+    assert cli.json("partitions", "cancel", "bulk")["partitions"] == []
     assert by_hand in cli.configs("topic", "payments"), "other topics must keep their throttles"
     cli.run("partitions", "reassign", "payments", "-r", 3, "--execute")
     assert by_hand not in cli.configs("topic", "payments"), "a leftover throttle must be removed"
