@@ -59,7 +59,6 @@ async def lower_replication_factor(world: World, random: Random) -> None:
         cramping.cancel()
         leave_free(node, PLENTY_BYTES)
         await admin.alter_partition_reassignments({_WHERE: replicas})
-        await until_healthy(world)
 
 
 async def queue_repairs(world: World, random: Random) -> None:
@@ -76,15 +75,22 @@ async def queue_repairs(world: World, random: Random) -> None:
                 _delete_start(world, victim, topic)
         await require_writes(world, is_node_lost=False)
         await admin.alter_configs(ResourceType.BROKER, victim, {_RATE: None})
-    await until_healthy(world)
+        async with stopped(world, [victim]):
+            world.log_event("the restart interrupts the copy, which would wait for its throttle")
 
 
 @asynccontextmanager
 async def _operator(world: World) -> AsyncIterator[Admin]:
-    """Wait for all repairs, and yield a client that outlasts the failover of a controller."""
+    """Yield a client that outlasts a controller failover. Wait for all repairs before and after.
+
+    The writers pause, because the audit has a time limit for reading the logs.
+    """
     await until_healthy(world)
+    world.is_idle = True
     async with Admin(world.cluster.bootstrap, request_timeout_ms=1_200) as admin:
         yield admin
+    await until_healthy(world)
+    world.is_idle = False
 
 
 @asynccontextmanager
