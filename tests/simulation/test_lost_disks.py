@@ -6,6 +6,7 @@ To run more seeds, use `python -m minikafka.sim --workload disks --nodes any --s
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
+from itertools import combinations
 from uuid import UUID
 
 import pytest
@@ -17,6 +18,7 @@ from minikafka.sim.cluster.metadata_checker import DIRECTORY
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.cluster.watcher import quorum_of
 from minikafka.sim.loop import simulation
+from minikafka.sim.name_service import LookupFault
 from minikafka.sim.node import LOG_DIR, BrokerNode
 from minikafka_client import Admin, NewTopic
 
@@ -102,6 +104,33 @@ def test_voter_from_another_cluster_does_not_stop_other_nodes(is_standalone: boo
         assert is_standalone or "of its quorum does not" in str(foreign_node.failure)
 
     play("3", scenario)
+
+
+@pytest.mark.usefixtures("quiet")
+@pytest.mark.parametrize("topology", ["3", "1+3"])
+def test_running_nodes_survive_names_that_briefly_lead_to_another_cluster(topology: str) -> None:
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        loop, names = nodes[0].loop, [node.host for node in nodes]
+        voters = [plan for plan in TOPOLOGIES[topology] if plan.is_controller]
+        plans = tuple(plan._replace(machine=f"other-{plan.machine}") for plan in voters)
+        others = make_nodes(loop, plans, {}, dynamic_voters=False)
+        for other in others:
+            other.replace_files({})
+            other.cluster_id = "A" * 21 + "g"
+        for node in (*nodes, *others):
+            node.start()
+        await asyncio.sleep(3)
+        stale = {other.host.removeprefix("other-"): other.machine for other in others}
+        with loop.name_service.suffering(LookupFault(stale, names, stale=stale)):
+            for link in combinations(names, 2):
+                loop.network.reset(*link)
+            await asyncio.sleep(3)
+        await asyncio.sleep(3)
+        assert [node.failure for node in nodes] == [None] * len(nodes)
+        async with Admin(nodes[-1].address) as admin:
+            await admin.create_topic(NewTopic("orders", 1, 3))
+
+    play(topology, scenario)
 
 
 @pytest.mark.usefixtures("quiet")

@@ -261,10 +261,9 @@ class RaftDriver:
             return self._history.receive(event)
 
     def _require_same_cluster(self, event: ResponseReceived) -> None:
-        """Stop this node if too few voters share its cluster id to form a majority.
+        """Stop a starting node if too few voters share its cluster id to form a majority.
 
-        Another cluster may have taken over the voters' former addresses. The node therefore stops
-        only if its settings lead to that cluster too.
+        Otherwise the node logs the error and keeps retrying.
         """
         foreign_nodes, voters = self._foreign_nodes, self._node.voters
         if getattr(event.response, "error_code", 0) != ErrorCode.INCONSISTENT_CLUSTER_ID:
@@ -279,7 +278,7 @@ class RaftDriver:
         committed = foreign_nodes[event.node_id] = self._history.committed.end_offset
         if sum(foreign_nodes.get(voter) != committed for voter in voters.ids) >= voters.majority:
             return
-        if not self._node.addresses.is_configured(event.address):
+        if not self._is_misconfigured(event):
             return
         if committed:
             raise HistoryConflictError(
@@ -302,12 +301,20 @@ class RaftDriver:
             "a controller denied access to this node: its principal on the controller listener "
             "must be in super.users or have the CLUSTER_ACTION permission"
         )
-        is_starting = self._node.initial_high_watermark < 0
-        if is_starting and self._node.addresses.is_configured(event.address):
+        if self._is_misconfigured(event):
             raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, reason)
         if event.node_id not in self._refused_by:
             self._refused_by.add(event.node_id)
             _LOG.error("%s", reason)
+
+    def _is_misconfigured(self, rejection: ResponseReceived) -> bool:
+        """Return whether a rejection comes from an address in the settings, during startup.
+
+        Another cluster may have taken over a stored address. And if the settings have worked
+        before, a name may be stale only briefly, but for all nodes at once.
+        """
+        is_starting = self._node.initial_high_watermark < 0
+        return is_starting and self._node.addresses.is_configured(rejection.address)
 
     def step(self, event: Event) -> None:
         """Pass one event to the Raft state machine. Then perform the resulting disk writes, send
