@@ -25,6 +25,7 @@ from minikafka.records.batch import assign_offsets, read_header
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.formats.checkpoints import MetaProperties
+from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.sim.disk import SimDisk
 
 OPTIONS = {
@@ -46,6 +47,7 @@ class Process:
     def __init__(self, disk: SimDisk) -> None:
         self.disk = disk
         self.directory = LogDirectory.open(disk.mount(), "/data", node_id=1)
+        self.directory.index_memory = IndexMemory(0)  # Changes then use the index files too.
         self.log = self.directory.open_log("t", 0, **OPTIONS)
 
     def state(self) -> tuple[int, int, list[Row]]:

@@ -319,6 +319,8 @@ class PartitionLog:
             assign_offsets(batch, 0, NO_EPOCH)
             raise
         self._batch_written(header, base_offset, batch)
+        if segments.active.indexes.has_grown:
+            segments.active.indexes.limit_memory()
         return base_offset
 
     def append_replicated(self, batches: Buffer, wall_ms: int, *, gaps_allowed: bool = True) -> int:
@@ -405,6 +407,8 @@ class PartitionLog:
             if not header.record_count:
                 note_if_empty_marker(segments.active, segments.active.size - len(batch), header)
                 segments.recent_positions.clear()  # Only the general read handles empty batches.
+        if segments.active.indexes.has_grown:
+            segments.active.indexes.limit_memory()
 
     def _batch_written(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
         """Update the indexes, the log end offset and the producer state after a batch's write."""
@@ -414,7 +418,7 @@ class PartitionLog:
             del recent[next(iter(recent))]
         recent[base_offset] = segment.size
         last_offset = base_offset + header.last_offset_delta
-        # This is `segment.batch_appended`, without the extra call.
+        # This is `segment.batch_appended`, without the extra call and without I/O.
         segment.indexes.add(
             last_offset, header.max_timestamp, segment.size, segments.index_interval_bytes
         )

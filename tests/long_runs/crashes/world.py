@@ -12,6 +12,7 @@ from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.sim.disk import CrashTiming, SimDisk
 from minikafka.sim.errors import ProcessGone
@@ -82,6 +83,8 @@ class World:
     def open(self, mount: Mount) -> None:
         """Open the log directory, as a new process would."""
         self.directory = LogDirectory.open(mount, ROOT, node_id=1)
+        if not self.every_append:  # A crash can then also interrupt the appends to the indexes.
+            self.directory.index_memory = IndexMemory(0)
         found = {one.topic: one for one in self.directory.scan(NOW_MS)}
         common = {
             "settings": self.settings,

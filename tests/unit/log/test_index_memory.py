@@ -23,6 +23,7 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.requests import ReadRequest
+from minikafka.server.log.segments import index_file
 from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import FileNode
@@ -189,10 +190,11 @@ async def test_segment_rolls_when_its_index_file_is_full(restart: str) -> None:
     assert [len(data) for data in node.index_files().values()][:4] == 2 * [8 * 200, 12 * 200]
 
 
-async def test_search_in_a_cold_index_does_not_block() -> None:
+async def test_search_in_a_cold_index_does_not_block(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(index_file, "_PREFETCH_BYTES", 4096)  # The files then have several blocks.
     node = Node()
-    node.write(200)
-    for offset in range(0, 200, 23):
+    node.write(2000)
+    for offset in range(0, 2000, 230):
         for each in node.device.names.walk():
             if isinstance(each, FileNode):
                 node.device.cache.evict(each)

@@ -57,16 +57,17 @@ class _Reader:
         self._entry_bytes = entry_bytes
         self._waited = waited
         self.count = file.size // entry_bytes
+        file.pread(0, 0)  # A file without a descriptor would count as cold.
 
     def read(self, start: int, stop: int) -> bytes:
         position, size = start * self._entry_bytes, (stop - start) * self._entry_bytes
         if not size:
             return b""
-        if any(position in each and position + size <= each.stop for each in self._waited):
-            data = self._file.pread(size, position)
-        elif len(data := self._file.pread_cached(size, position)) < size:
+        has_waited = any(position in each and position + size <= each.stop for each in self._waited)
+        if not has_waited and not self._file.is_cached(position, size):
             first = position - position % _PREFETCH_BYTES
             raise _ColdError(range(first, max(first + _PREFETCH_BYTES, position + size)))
+        data = self._file.pread(size, position)
         if len(data) < size:
             raise FileNotFoundError(ENOENT, "the end of the index is missing", self._file.path)
         return data

@@ -62,6 +62,8 @@ def _index_batches(segment: Segment, reason: str) -> Steps[None]:
                         batch.last_offset, batch.max_timestamp, at, DEFAULT_INDEX_INTERVAL_BYTES
                     )
             end = block.end
+            if new.has_grown:
+                new.limit_memory()
     except CorruptLogError:
         yield from _keep_later_entries(segment, new, end)
         _install(segment, new)

@@ -149,6 +149,8 @@ class Segment:
         """Index a batch that was appended to the `.log` file, and add it to the segment's size."""
         self.indexes.add(last_offset, timestamp, self.size, interval)
         self.size += size
+        if self.indexes.has_grown:
+            self.indexes.limit_memory()
 
     def truncate(self, point: TruncationPoint) -> None:
         """Hide the batches from `point` on. The caller truncates the files afterwards."""

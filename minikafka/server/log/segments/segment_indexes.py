@@ -33,7 +33,8 @@ class SegmentIndexes:
 
     `offsets` and `times` are None unless they are loaded. `is_written` is true if their files are
     complete, and are flushed or listed for a flush. `is_rebuilt` is true if they were derived from
-    the batches after a mismatch. `memory` is the node's limit for the entries in memory.
+    the batches after a mismatch. `memory` is the node's limit for the entries in memory. `add`
+    does no I/O, so its caller must call `limit_memory` once `has_grown` is true.
 
     `largest` holds the largest timestamp and the last offset of the batch that contains it, or (-1,
     -1). `first_timestamp` is the timestamp of the first batch, from which `segment.ms` is measured.
@@ -49,6 +50,7 @@ class SegmentIndexes:
         "_files",
         "entries_max",
         "first_timestamp",
+        "has_grown",
         "has_timestamps",
         "is_rebuilt",
         "is_written",
@@ -68,7 +70,7 @@ class SegmentIndexes:
         self.memory = memory
         self.offsets: IndexFile[OffsetIndex] | None = None
         self.times: IndexFile[TimeIndex] | None = None
-        self.is_written = self.is_rebuilt = False
+        self.is_written = self.is_rebuilt = self.has_grown = False
         self.largest, self.first_timestamp = _NO_TIME_ENTRY, NO_TIMESTAMP
         self.has_timestamps = not segment_size
         self.entries_max = MAX_RELATIVE_OFFSET
@@ -108,11 +110,12 @@ class SegmentIndexes:
             if count >= self.entries_max:
                 self.last_offset_limit = last_offset
             if not count % self.memory.step_entries:
-                self._limit_memory()
+                self.has_grown = True
         self.is_written = False
 
-    def _limit_memory(self) -> None:
+    def limit_memory(self) -> None:
         """Write the new entries to the files, unless the node has memory for them."""
+        self.has_grown = False
         offsets = self.loaded()[0]
         if not self.memory.may_postpone(self._files, len(offsets) - offsets.written_count):
             with tolerating_shortage():  # The entries stay in memory until the next attempt.
@@ -160,4 +163,5 @@ class SegmentIndexes:
 
     def forget(self) -> None:
         self.release_memory()
-        self.offsets, self.times, self.is_rebuilt = None, None, False
+        self.offsets = self.times = None
+        self.is_rebuilt = self.has_grown = False
