@@ -140,7 +140,9 @@ def _segments_lost(node: str, lost_offsets: Mapping[tuple[str, str], str]) -> It
         f"{node} has lost records of {named('partition', names)}, because segment files were "
         f"missing or ended early, and no other replica existed. {names[0]} lacks offsets "
         f"{next(iter(lost_offsets.values()))}. Consumers can read the remaining records.",
-        "If you need the lost records, restore a backup. Otherwise, dismiss this finding with "
+        "If you need the lost records, stop the node, copy their segment files back into the "
+        "partition's directory without replacing newer segments, and start it. Its log says "
+        "whether it serves them again or sets them aside. Otherwise, dismiss this finding with "
         f"`rm {' '.join(notes)}` on that node's machine. To free disk space, lower the retention "
         f"instead of deleting files.{hanging}",
         names,

@@ -10,6 +10,7 @@
                         00000000000000000123.gap         marks a legitimate gap after a segment
                         .segments-0-1                    the first segment, and how many there are
                         lost-offsets-0-99                records that the only replica has lost
+                        .skipped-0-99, .filled-0-99      what is needed to undo such a loss
                         leader-epoch-checkpoint          the start offset of each leader epoch
                         partition.metadata               the topic id
 

@@ -91,7 +91,8 @@ class PartitionLog:
 
     `on_flush_due`, if set, is called when the log should be flushed soon, because a segment was
     sealed or a new log is getting its first batch. `gaps` answers whether offsets may be missing.
-    `lost_offsets` lists what the log has lost while it was the only replica (see `only_copy`).
+    `lost_offsets` lists what the log has lost while it was the only replica (see `only_copy`), and
+    `marks` has what is needed to undo those losses.
     """
 
     __slots__ = (
@@ -105,6 +106,7 @@ class PartitionLog:
         "log_end_offset",
         "log_start_offset",
         "lost_offsets",
+        "marks",
         "on_flush_due",
         "partition",
         "producers",
@@ -136,6 +138,7 @@ class PartitionLog:
         self.log_start_offset = segments.base_offsets[0]
         self.gaps = segments.gaps
         self.lost_offsets = loaded.lost_offsets
+        self.marks = loaded.marks
         self.on_flush_due: Callable[[PartitionLog], None] | None = None
         self._unflushed = UnflushedFiles(disk, directory, segments, self._snapshots)
         self._unflushed.add(*loaded.written_paths)
@@ -242,6 +245,7 @@ class PartitionLog:
         )
         log = PartitionLog(self._disk, path, self.topic, self.partition, segments, loaded)
         log.log_start_offset = self.log_start_offset
+        log.marks.deleted_below = self.marks.deleted_below
         # Closing may have left out the snapshot.
         log.snapshotter.batch_count = self.snapshotter.batch_count
         log._check_invariants()
@@ -616,6 +620,7 @@ class PartitionLog:
         if offset > self.log_start_offset:
             with self._change():
                 self._start_at(offset)
+        self.marks.deleted_below = max(self.marks.deleted_below, offset)
 
     def _start_at(self, offset: int) -> None:
         if offset > self.log_start_offset:
@@ -710,6 +715,7 @@ class PartitionLog:
         if producers is None:
             producers = run_to_completion(self._replay_producers(offset))
         recovery_point = self._recovery_point_after_truncation(offset)
+        self.marks.remove_above(offset)
         with self._change() as pending:
             end_offset = self.log_end_offset = segments.truncate(offset)
             self.log_start_offset = min(self.log_start_offset, end_offset)
@@ -749,6 +755,7 @@ class PartitionLog:
             with suppress(FileNotFoundError):
                 self._disk.unlink(f"{self.directory}/{LEADER_EPOCHS}")
 
+        self.marks.remove_above(offset)
         with self._change():
             self.segments.reset_to(offset, remove_derived_files)
             self.log_start_offset = self.log_end_offset = self.recovery_point = offset
@@ -827,10 +834,13 @@ class PartitionLog:
                 # Roll without the indexes and the producer snapshot, which need space.
                 segments.add(self.log_end_offset)
                 self._unflushed.add(segments.active.files.path(LOG_SUFFIX))
-            segments.delete_oldest(count)
-            self._start_at(segments.base_offsets[0])
-            pending.add(partial(self._snapshots.delete_below, segments.base_offsets[0]))
+            self._delete_oldest(count, pending)
         return counts
+
+    def _delete_oldest(self, count: int, pending: PendingOperations) -> None:
+        self.segments.delete_oldest(count)
+        self._start_at(self.first_stored_offset)
+        pending.add(partial(self._snapshots.delete_below, self.first_stored_offset))
 
     async def purge(self, wall_ms: int, *, at_once: bool = False) -> None:
         """Remove the files of deleted segments after `file.delete.delay.ms`, or `at_once`."""
@@ -954,7 +964,12 @@ class PartitionLog:
         return lost
 
     def skip_lost_start(self, lost: range) -> None:
-        """Report that the partition's only replica has lost its oldest offsets, and skip them."""
-        self.advance_log_start(lost.stop)
+        """Report that the partition's only replica has lost its oldest offsets, and skip them.
+
+        Their segments are dropped at once, or retention would delete the files if they came back.
+        """
+        with self._change() as pending:
+            report_lost_start(self._disk, self.directory, lost)
+            self.marks.add_skipped(lost)
+            self._delete_oldest(self.segments.base_offsets.index(lost.stop), pending)
         self.lost_offsets = [*self.lost_offsets, lost]
-        report_lost_start(self._disk, self.directory, lost)

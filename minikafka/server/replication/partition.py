@@ -389,8 +389,7 @@ class Partition:
             offset = self.high_watermark
         if offset < 0 or offset > self.high_watermark:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
-        if offset > self.log.log_start_offset:
-            self.log.advance_log_start(offset)
+        self.log.advance_log_start(offset)
         return self.log.log_start_offset
 
 

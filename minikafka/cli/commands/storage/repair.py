@@ -19,6 +19,7 @@ from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.damage.offline_repair import LogRepair, Loss
 from minikafka.server.log.directories.directory import LOCK_FILE
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
@@ -28,15 +29,24 @@ from minikafka.server.log.directories.partition_directories import (
 )
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.recovery.restored_files import RestoredFiles
 
 _Found = tuple[FoundPartition, LogRepair, list[Loss]]
 
 _STALE_LINE = "{topic}-{partition}: {file} is stale, because it was merged into {coveredBy}\n"
+_INTACT_TEXT = (
+    "the repair removes intact records that are out of order ({count} at offsets {firstOffset} to "
+    "{lastOffset})"
+)
 _AMBIGUOUS_LINES = """\
 {topic}-{partition}: left unchanged, because the last batch of {file} reaches into {overlapped}
   If a backup was copied over an older one, the batch is intact. Pass --overlap stale to keep it
   and set the overlapped segments aside. Otherwise, its offset is wrong. Pass --overlap corrupt to
   skip it and keep those segments.
+"""
+_RESTORED_LINES = """\
+{topic}-{partition}: left unchanged, because the files of lost offsets have been restored
+  Start the node, which serves these files again, or sets them aside and logs the reason.
 """
 
 
@@ -44,6 +54,7 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
     """Find the corrupt batches in the given log directories or partition directories, and change
     the logs so that readers skip those batches. Set stale segments aside. Nothing is changed with
     `--dry-run`, or if the user declines. A log with an ambiguous overlap needs `--overlap`.
+    A log whose lost files were restored is left to the node.
 
     Return exit status 1 if any damage remains. Raises ToolError, LogDirectoryError or OSError if a
     directory cannot be used.
@@ -51,12 +62,17 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
     with ExitStack() as stack:
         disk = stack.enter_context(closing(LocalDisk()))
         examined: list[_Found] = []
+        restored: list[dict[str, Any]] = []
         for log_directory, names in _by_log_directory(paths).items():
             try:
                 stack.callback(disk.lock(f"{log_directory}/{LOCK_FILE}").release)
             except BlockingIOError:
                 raise ToolError(f"{log_directory} is in use; stop the node first") from None
-            examined += _examine(disk, log_directory, names, options.overlap == "stale")
+            for partition, log in _examine(disk, log_directory, names, options.overlap == "stale"):
+                if log is None:
+                    restored.append({"topic": partition.topic, "partition": partition.partition})
+                else:
+                    examined.append((partition, log, log.find_losses()))
         found, ambiguous = (examined, []) if options.overlap else _without_ambiguous(examined)
         losses = [_describe(partition, loss) for partition, _, own in found for loss in own]
         stale = [each for partition, log, _ in found for each in _describe_stale(partition, log)]
@@ -64,6 +80,7 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
         output.writelines(_STALE_LINE.format_map(each) for each in stale)
         output.writelines(f"{line}\n" for loss in losses for line in _lines(loss))
         output.writelines(_AMBIGUOUS_LINES.format_map(each) for each in ambiguous)
+        output.writelines(_RESTORED_LINES.format_map(each) for each in restored)
         output.flush()
         has_faults = bool(losses or stale)
         is_repaired = has_faults and not options.dry_run and (not losses or _is_wanted(options))
@@ -71,17 +88,18 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
         if is_repaired or not (has_faults or options.dry_run):
             cleared_count = _apply(found, losses, stale)
     if options.json:
-        counts = {"partitions": len(examined), "losses": losses, "repaired": is_repaired}
-        optional = {"staleSegments": stale, "ambiguousOverlaps": ambiguous}
+        count = len(examined) + len(restored)
+        counts = {"partitions": count, "losses": losses, "repaired": is_repaired}
+        optional = {"staleSegments": stale, "ambiguousOverlaps": ambiguous, "restored": restored}
         print_json(counts | {name: each for name, each in optional.items() if each})
     elif is_repaired:
         sys.stdout.writelines(_summary(losses, stale))
-    elif has_faults or not ambiguous:
+    elif has_faults or not (ambiguous or restored):
         nothing = f"No damage was found. Partitions checked: {len(found)}."
         if cleared_count:
             nothing += f" Outdated .damaged files removed: {cleared_count}."
         sys.stdout.write("Nothing was changed.\n" if has_faults else f"{nothing}\n")
-    return OK if (is_repaired or not has_faults) and not ambiguous else FAILED
+    return OK if (is_repaired or not has_faults) and not (ambiguous or restored) else FAILED
 
 
 def _without_ambiguous(examined: list[_Found]) -> tuple[list[_Found], list[dict[str, Any]]]:
@@ -160,7 +178,8 @@ def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
 
 def _examine(
     disk: Disk, log_directory: str, names: set[str], is_restored: bool
-) -> Iterator[_Found]:
+) -> Iterator[tuple[FoundPartition, LogRepair | None]]:
+    """Yield the chosen partitions, each with its repair unless its lost files were restored."""
     was_clean = disk.exists(f"{log_directory}/{CLEAN_SHUTDOWN}")
     checkpoints = DirectoryCheckpoints(disk, log_directory, {})
     # After a clean shutdown, each intact recovery point is the end offset of its log.
@@ -173,13 +192,23 @@ def _examine(
     for name, partition in partitions.items():
         if names & {"", name}:
             key = partition.topic, partition.partition
-            expected = checkpoints.expectations(key, is_only_copy=False)
-            log = LogRepair(disk, partition.path, ends.get(key), expected, is_restored=is_restored)
-            yield partition, log, log.find_losses()
+            files = RestoredFiles(
+                disk, partition.path, checkpoints.offsets_of(key).log_start_offset
+            )
+            log, expected = None, checkpoints.expectations(key, is_only_copy=False)
+            if not run_to_completion(files.exist()):
+                end = ends.get(key)
+                log = LogRepair(disk, partition.path, end, expected, is_restored=is_restored)
+            yield partition, log
 
 
 def _describe(partition: FoundPartition, loss: Loss) -> dict[str, Any]:
     count = max(loss.end_offset - loss.first_offset, 0)
+    intact = {
+        "count": loss.intact.record_count,
+        "firstOffset": loss.intact.first_offset,
+        "lastOffset": loss.intact.last_offset,
+    }
     return {
         "topic": partition.topic,
         "partition": partition.partition,
@@ -192,7 +221,7 @@ def _describe(partition: FoundPartition, loss: Loss) -> dict[str, Any]:
         "reason": loss.damage.reason,
         "openProducers": list(loss.open_producers),
         "keptIn": None,
-    }
+    } | ({"intactRecords": intact} if loss.intact.record_count else {})
 
 
 def _describe_stale(partition: FoundPartition, log: LogRepair) -> Iterator[dict[str, Any]]:
@@ -209,7 +238,10 @@ def _describe_stale(partition: FoundPartition, log: LogRepair) -> Iterator[dict[
 
 def _lines(loss: dict[str, Any]) -> Iterator[str]:
     lost = "offsets {firstOffset} to {lastOffset} are" if loss["offsets"] else "no offset is"
-    yield f"{{topic}}-{{partition}}: {lost} lost".format_map(loss)
+    findings = [f"{lost} lost".format_map(loss)]
+    if intact := loss.get("intactRecords"):
+        findings = [*(findings if loss["offsets"] else ()), _INTACT_TEXT.format_map(intact)]
+    yield f"{loss['topic']}-{loss['partition']}: {', and '.join(findings)}"
     where = "{size} bytes starting at byte {position}" if loss["size"] else "after byte {position}"
     yield f"  {{file}}: {where}: {{reason}}".format_map(loss)
     for producer in loss["openProducers"]:

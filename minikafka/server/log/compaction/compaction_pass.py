@@ -168,6 +168,7 @@ class Compaction:
         self._wall_ms = wall_ms
         self._transactions = CleanedTransactionMetadata()
         self._last_expired_marker = -1
+        self._has_expired = False
         self._oversized = oversized
         self._is_after_oversized = False
         oversized.forget_deleted()
@@ -277,6 +278,8 @@ class Compaction:
         assert self.cleaned is not None, "`rewrite` must be called before `swap`"
         old = [segment for segment, _ in group]
         self._log.snapshotter.delete_through(self._last_expired_marker)
+        if self._has_expired:
+            self._log.marks.note_expiry()
         self._log.replace_segments(old, self.cleaned)
         self.cleaned = None
 
@@ -314,6 +317,7 @@ class Compaction:
             yield HEADER_BYTES
             return None
         batch = yield from read_batch(segment, position, header)
+        self._has_expired |= header.has_delete_horizon and header.base_timestamp <= self._wall_ms
         horizon_ms = None
         if self._job.may_expire(header.last_offset):
             horizon_ms = self._wall_ms + self._log.settings.delete_retention_ms

@@ -26,7 +26,7 @@ from minikafka.server.log.formats.segment_files import (
     TIME_INDEX_SUFFIX,
 )
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
-from minikafka.server.log.recovery.cut_files import CutFiles
+from minikafka.server.log.recovery.cut_files import CutBytes, CutFiles, examine_range
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
 from minikafka.server.log.recovery.loss_detection import (
     Expectations,
@@ -50,7 +50,8 @@ class Loss(NamedTuple):
 
     `open_producers` lists the producers with an open transaction at that point, whose commit
     markers may have been lost. `replacement` holds the batches that replace the damaged bytes.
-    The size of `damage` is 0 if the data is missing.
+    The size of `damage` is 0 if the data is missing. `intact` describes the batches in the range
+    that have a valid CRC, but whose offsets or leader epochs are out of order.
     """
 
     segment: Segment
@@ -59,6 +60,7 @@ class Loss(NamedTuple):
     end_offset: int
     open_producers: tuple[int, ...]
     replacement: bytes
+    intact: CutBytes
 
 
 class LogRepair:
@@ -218,7 +220,13 @@ class LogRepair:
             else:
                 batches.append(_abort_marker(last, first, self._epoch))
         producers = tuple(self._open_transactions) if offsets else ()
-        return Loss(segment, damage, offsets.start, offsets.stop, producers, b"".join(batches))
+        replacement, intact = b"".join(batches), CutBytes(damage.position)
+        if damage.size:
+            read, end = segment.open_file().pread, damage.position + damage.size
+            intact = run_to_completion(
+                examine_range(read, damage.position, end, segment.base_offset)
+            )
+        return Loss(segment, damage, offsets.start, offsets.stop, producers, replacement, intact)
 
     def set_aside_stale(self, wall_ms: int) -> list[str]:
         """Rename the stale segments to `.cut` files, and return their paths. Call this first."""

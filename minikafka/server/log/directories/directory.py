@@ -45,13 +45,13 @@ from minikafka.server.log.formats.checkpoints import (
     decode_clean_shutdown,
     encode_clean_shutdown,
 )
-from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
+from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX
 from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
-from minikafka.server.log.segments.discovery import offsets_of
+from minikafka.server.log.recovery.restore_hazards import Circumstances
+from minikafka.server.log.recovery.restored_files import RestoredFiles
 from minikafka.server.log.segments.index_memory import IndexMemory
-from minikafka.server.log.segments.inventory import has_unlisted_segments
 from minikafka.server.log.segments.log_segments import grace_period
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.topic import TopicSettings
@@ -246,14 +246,8 @@ class LogDirectory:
         key = (topic, partition)
         assert key not in self.logs, f"the log of {topic}-{partition} is already open"
         self._remove_marker()
+        files = yield from self._settle_restored_files(key, settings, wall_ms, is_only_copy)
         saved = self.checkpoints.offsets_of(key)
-        if self.checkpoints.has_lost_starts and not saved.log_start_offset:
-            # Deleted records must stay deleted. The first leader epoch begins at the log start.
-            epochs = read_leader_epochs(self.disk, self.log_path(topic, partition))
-            for _, start_offset in epochs.entries()[:1] if epochs else ():
-                saved = saved._replace(log_start_offset=min(start_offset, saved.recovery_point))
-        if saved.first_dirty and _has_regained_segments(self.disk, self.log_path(topic, partition)):
-            self.checkpoints.restart_compaction(key)  # Loading corrects the inventory.
         log = yield from PartitionLog.open_in_steps(
             self.disk,
             self.log_path(topic, partition),
@@ -264,13 +258,16 @@ class LogDirectory:
             clean=self.was_clean,
             producer_expiration_ms=producer_expiration_ms,
             recovery_point=saved.recovery_point,
-            log_start_offset=saved.log_start_offset,
+            log_start_offset=files.log_start_offset,
             gaps_allowed=key in self.checkpoints.gaps_allowed,
             expected=self.checkpoints.expectations(key, is_only_copy=is_only_copy),
             random=random,
             index_memory=self.index_memory,
         )
         try:
+            log.marks.deleted_below = files.start_offset
+            if is_only_copy:
+                files.mark_unexplained_start(log.marks, log.log_start_offset)
             if not log.gaps.are_recorded:
                 self.checkpoints.gaps_unrecorded.add(key)
                 with tolerating_shortage():
@@ -285,6 +282,31 @@ class LogDirectory:
         self._unrecovered.discard(key)
         self.add(log)
         return log
+
+    def _settle_restored_files(
+        self, key: TopicPartition, settings: TopicSettings, wall_ms: int, is_only_copy: bool
+    ) -> Steps[RestoredFiles]:
+        """Decide where a log starts, and what becomes of the files that were put back into it."""
+        checkpoints, path = self.checkpoints, self.log_path(*key)
+        saved = checkpoints.offsets_of(key)
+        start_offset = saved.log_start_offset
+        if is_guessed := checkpoints.has_lost_starts and not start_offset:
+            # Deleted records must stay deleted. The first leader epoch begins at the log start.
+            epochs = read_leader_epochs(self.disk, path)
+            for _, epoch_start in epochs.entries()[:1] if epochs else ():
+                start_offset = min(epoch_start, saved.recovery_point)
+        files = RestoredFiles(self.disk, path, start_offset)
+        has_regained_segments = files.has_unlisted_segments  # Loading corrects the inventory.
+        known = Circumstances(
+            is_only_copy,
+            is_compacted=key in checkpoints.gaps_allowed or "compact" in settings.cleanup_policy,
+            retained_since_ms=wall_ms - settings.delete_retention_ms,
+        )
+        store_start = partial(checkpoints.store_start, key)
+        yield from files.settle(known, wall_ms, store_start, is_start_guessed=is_guessed)
+        if has_regained_segments or files.need_recovery:
+            checkpoints.restart_compaction(key)
+        return files
 
     def add(self, log: PartitionLog) -> None:
         self.logs[log.topic, log.partition] = log
@@ -514,9 +536,3 @@ class LogDirectory:
                 await self.disk.replace_atomically(marker, encode_clean_shutdown(broker_epoch))
         finally:
             self._lock.release()
-
-
-def _has_regained_segments(disk: Disk, path: str) -> bool:
-    """Return whether a log has more segments than it lists, as after a backup was copied in."""
-    names = disk.listdir(path) if disk.exists(path) else []
-    return has_unlisted_segments(names, len(offsets_of(names, LOG_SUFFIX)))

@@ -1,7 +1,7 @@
 """Keeps the offsets that a log directory stores for each of its logs correct.
 
 recovery-point-offset-checkpoint    the offset up to which each log has been flushed
-log-start-offset-checkpoint         the start offset of each log that does not start at 0
+log-start-offset-checkpoint         the start offsets that DeleteRecords and retention have set
 replication-offset-checkpoint       the high watermarks
 cleaner-offset-checkpoint           the first dirty offset of each log that may have offset gaps
 
@@ -164,6 +164,16 @@ class DirectoryCheckpoints:
             with tolerating_shortage():  # The log must open, and a later write catches up.
                 self._cleaner.write_now()
 
+    def store_start(self, key: TopicPartition, offset: int) -> None:
+        """Replace the start offset of a log that is not open. This blocks until it is durable."""
+        previous = dict(self._log_starts.offsets)
+        self._log_starts.offsets[key] = offset
+        try:
+            self._log_starts.write_now()
+        except OSError:
+            self._log_starts.offsets = previous
+            raise
+
     def assume_gaps(self, key: TopicPartition) -> None:
         """Accept gaps in a log that is about to be loaded or compacted. This writes no file."""
         self._cleaner.offsets.setdefault(key, 0)
@@ -265,10 +275,11 @@ class DirectoryCheckpoints:
         """Write the start offset of each log to disk. Kafka does this every 60 seconds.
 
         Kafka omits logs that start at the base of their first segment. minikafka includes them,
-        because a power failure may restore recently deleted segments.
+        because a power failure may restore recently deleted segments. A skipped start is not
+        stored (see `loss_marks`).
         """
         file = self._log_starts
-        starts = file.offsets | {key: log.log_start_offset for key, log in self._logs.items()}
+        starts = file.offsets | {key: _final_start(log) for key, log in self._logs.items()}
         file.offsets = {key: offset for key, offset in starts.items() if offset}
         await file.write()
 
@@ -278,7 +289,7 @@ class DirectoryCheckpoints:
         """
         wanted = list(partitions)
         while any(
-            self._logs[key].log_start_offset > self._log_starts.durable.get(key, 0)
+            _final_start(self._logs[key]) > self._log_starts.durable.get(key, 0)
             for key in wanted
             if key in self._logs
         ):
@@ -294,6 +305,10 @@ class DirectoryCheckpoints:
         """Write the given and the noted high watermarks. Kafka does this every 5 seconds."""
         self.note_high_watermarks(offsets)
         await self._high_watermarks.write()
+
+
+def _final_start(log: PartitionLog) -> int:
+    return log.marks.final_start(log.log_start_offset)
 
 
 def _may_have_lost_end(log: PartitionLog, flushed_end: int) -> bool:

@@ -159,11 +159,11 @@ def replace_log(
         # Compaction has removed the last batches, whose offsets must not be assigned again.
         future.roll(wall_ms, source.log_end_offset)
     future.advance_log_start(source.log_start_offset)
+    source.marks.copy_to(future.marks)
     disk.sync_paths_now(future.close(clean=True, finish_snapshots=False))
     first_dirty = min(first_dirty, future.segments.active.base_offset)
-    offsets = LogOffsets(
-        future.log_end_offset, future.log_start_offset, high_watermark, first_dirty
-    )
+    start_offset = future.marks.final_start(future.log_start_offset)
+    offsets = LogOffsets(future.log_end_offset, start_offset, high_watermark, first_dirty)
     has_gaps = source.gaps.are_allowed or future.gaps.are_allowed
     directory.checkpoints.replace((topic, partition), offsets, gaps_allowed=has_gaps)
     path = directory.log_path(topic, partition)

@@ -1,4 +1,4 @@
-"""The files that belong to one segment. Kafka has them too, except `.txncrc` and `.damaged`.
+"""The files that belong to one segment. Kafka has no `.txncrc`, `.damaged` or `.recover` files.
 
 00000000000000000000.log           the 20-digit base offset and the file type
 00000000000000000000.log.deleted   deleted, and removed after `file.delete.delay.ms`
@@ -6,6 +6,7 @@
 00000000000000000000.log.swap      fully compacted, and replaces its sources after a crash
 00000000000000000000.index.*.tmp   being rebuilt, and removed after a crash
 00000000000000000000.damaged       describes the damage that was found in the segment
+00000000000000000000.recover       the log must be recovered from this segment on
 """
 
 from collections.abc import Iterator
@@ -23,6 +24,7 @@ TRANSACTION_INDEX_SUFFIX = ".txnindex"
 CHECKSUM_SUFFIX = ".txncrc"
 KINDS = (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, CHECKSUM_SUFFIX)
 DAMAGE_SUFFIX = ".damaged"
+RECOVER_SUFFIX = ".recover"
 
 DELETED_SUFFIX = ".deleted"
 CLEANED_SUFFIX = ".cleaned"

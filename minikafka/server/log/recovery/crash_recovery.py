@@ -53,7 +53,8 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
                     raise CorruptLogError(segment.files.path(LOG_SUFFIX), 0, reason)
                 yield from _drop_from(cut_files, segments, at, reason)
                 break
-            yield from _seal(loaded, segments[at - 1], segment.base_offset)
+            yield from seal(loaded, segments[at - 1], segment.base_offset)
+            yield from recovery.read_flushed_aborts(segment)
             _reset(segment)
         next_base, following = None, None
         if at + 1 < len(segments):
@@ -76,7 +77,7 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
     loaded.log_end_offset = end
     loaded.has_lost_end = loaded.gaps.is_loss(end, options.flushed_end)
     if recovery.has_lost_tail or loaded.has_lost_end:
-        yield from _seal(loaded, segments[-1], end)
+        yield from seal(loaded, segments[-1], end)
     if recovery.has_lost_tail:
         loaded.continue_at(end, options.wall_ms)
 
@@ -117,7 +118,7 @@ def _reset(segment: Segment) -> None:
     segment.size = 0
 
 
-def _seal(loaded: LoadedLog, segment: Segment, next_base: int) -> Steps[None]:
+def seal(loaded: LoadedLog, segment: Segment, next_base: int) -> Steps[None]:
     """Write the files that a roll writes, because the next recovery may start after `segment`."""
     loaded.written_paths += [*write_indexes(segment), loaded.snapshots.path(next_base)]
     segment.forget_indexes()

@@ -6,7 +6,8 @@ time of its removal in milliseconds:
     00000000000000000123.1767225600000.cut
 
 Both minikafka and Apache Kafka ignore these files, and retention does not count them. The files of
-the last five removals are kept. `minikafka dump-log` can read them.
+the last five removals are kept. So are all restored files that could not be taken back, which have
+`restored-` before the time. `minikafka dump-log` can read them.
 
 See docs/design/replication.md#offline-repair.
 """
@@ -20,7 +21,7 @@ from minikafka.runtime.disk import DataFile, Disk
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments
-from minikafka.server.log.segments.scan_past_damage import WholeBatch, scan_for_damage
+from minikafka.server.log.segments.scan_past_damage import Read, WholeBatch, scan_for_damage
 
 CUT_SUFFIX: Final = ".cut"
 _CUTS_KEPT: Final = 5
@@ -49,8 +50,14 @@ class CutBytes(NamedTuple):
 
 def examine_cut(file: DataFile, position: int, base_offset: int) -> Steps[CutBytes]:
     """Summarize a segment file from `position` on, ignoring trailing zeros from preallocation."""
-    found = CutBytes((yield from _written_end(file, position)))
-    for part in scan_for_damage(file.pread, position, found.end, base_offset):
+    end = yield from _written_end(file, position)
+    return (yield from examine_range(file.pread, position, end, base_offset))
+
+
+def examine_range(read: Read, position: int, end: int, base_offset: int) -> Steps[CutBytes]:
+    """Summarize the bytes of a segment file between `position` and `end`."""
+    found = CutBytes(end)
+    for part in scan_for_damage(read, position, end, base_offset):
         if isinstance(part, WholeBatch):
             header = part.header
             first_offset = header.base_offset if found.first_offset < 0 else found.first_offset
@@ -85,7 +92,10 @@ def _written_end(file: DataFile, position: int) -> Steps[int]:
 class CutFiles:
     """Saves the data that one recovery or repair removes from the log in `directory`."""
 
-    def __init__(self, disk: Disk, directory: str, wall_ms: int) -> None:
+    def __init__(
+        self, disk: Disk, directory: str, wall_ms: int, *, is_permanent: bool = False
+    ) -> None:
+        self._is_permanent = is_permanent
         self._disk = disk
         self._directory = directory
         self._wall_ms = wall_ms
@@ -153,6 +163,8 @@ class CutFiles:
         """Return the path for a new `.cut` file, and delete the `.cut` files of all but the last
         five recoveries or repairs.
         """
+        if self._is_permanent:  # The operator may have moved the only copy here.
+            return f"{self._directory}/{offset:020d}.restored-{self._wall_ms}{CUT_SUFFIX}"
         times = {}
         for name in self._disk.listdir(self._directory):
             if name.endswith(CUT_SUFFIX):

@@ -8,6 +8,7 @@ from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.recovery.loss_detection import Expectations
+from minikafka.server.log.recovery.loss_marks import LossMarks
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.server.log.segments.inventory import Inventory
@@ -50,6 +51,7 @@ class LoadedLog:
         segments: list[Segment],
         gaps: Gaps,
         inventory: Inventory,
+        marks: LossMarks,
         leader_epochs: LeaderEpochs,
         producers: ProducerStates,
         snapshots: ProducerSnapshots,
@@ -58,6 +60,7 @@ class LoadedLog:
         self.segments = segments
         self.gaps = gaps
         self.inventory = inventory
+        self.marks = marks
         self.leader_epochs = leader_epochs
         self.producers = producers
         self.snapshots = snapshots
@@ -69,7 +72,7 @@ class LoadedLog:
         self.written_paths: list[str] = []
 
     def continue_at(self, offset: int, wall_ms: int) -> None:
-        """Add an empty segment at `offset`, because the last one has lost the records before it."""
+        """Add an empty segment at `offset`, because nothing may be appended to the last one."""
         files = self.segments[-1].files
         directory = files.path(LOG_SUFFIX).rpartition("/")[0]
         self.segments.append(Segment.create(files.disk, directory, offset, wall_ms))

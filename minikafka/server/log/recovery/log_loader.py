@@ -11,7 +11,7 @@
    with `resumption`, and saves a damaged tail with `cut_files` before it truncates that tail.
 4. If flushed records are damaged or missing, nothing is truncated. The segment is marked as damaged
    instead (see `loss_detection`). A partition's only replica skips a lost start or end (see
-   `only_copy`).
+   `only_copy`). If `restored_files` has undone that, recovery starts in the restored segments.
 5. `leader_epoch_recovery` checks the leader epoch checkpoint against the remaining batches.
 
 minikafka is stricter than Kafka in two cases where Kafka silently loses data. An invalid log tail
@@ -28,13 +28,13 @@ from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.loss_notes import noted_losses
-from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX, RECOVER_SUFFIX
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.log.producers.snapshots import ProducerSnapshots, is_resumable
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.recovery.crash_recovery import recover
+from minikafka.server.log.recovery.crash_recovery import recover, seal
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import (
     read_leader_epochs,
@@ -47,6 +47,7 @@ from minikafka.server.log.recovery.loss_detection import (
     restore_missing_segments,
     with_known_damage,
 )
+from minikafka.server.log.recovery.loss_marks import LossMarks
 from minikafka.server.log.recovery.only_copy import expect_lost_end, fill_lost_end, skip_lost_start
 from minikafka.server.log.recovery.stale_segments import set_aside_stale_segments
 from minikafka.server.log.segments.discovery import (
@@ -79,14 +80,37 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
     while True:
         names = list_files(disk, directory)
         options = yield from _settle_files(disk, directory, names, options)
+        if changed := offsets_of(names, RECOVER_SUFFIX):
+            first = min(options.recovery_point, *changed)
+            options = options._replace(clean=False, recovery_point=first)
         loaded = yield from _load_files(disk, directory, names, options)
         if not loaded.has_lost_end:
             loaded.lost_offsets = noted_losses(names)
+            yield from _finish_losses(disk, directory, loaded, changed, options.wall_ms)
             return loaded
         for segment in loaded.segments:
             segment.close()
         fill_lost_end(disk, directory, loaded, options.flushed_end, options.wall_ms)
         options = options._replace(clean=False)
+
+
+def _finish_losses(
+    disk: Disk, directory: str, loaded: LoadedLog, changed: list[int], wall_ms: int
+) -> Steps[None]:
+    """Flush what was derived from restored files, and start a new segment after a filler.
+
+    The restored files may overwrite or replace the filler, so it must not hold newer records.
+    """
+    last = loaded.segments[-1]
+    if is_filler := loaded.marks.is_filler(last.base_offset, last.size):
+        yield from seal(loaded, last, loaded.log_end_offset)
+    if is_filler or changed:  # The next recovery may start after these segments.
+        disk.sync_paths_now([f"{directory}/{name}" for name in disk.listdir(directory)])
+        disk.fsync_dir_now(directory)
+    for offset in changed:
+        disk.unlink(f"{directory}/{offset:020d}{RECOVER_SUFFIX}")
+    if is_filler:
+        loaded.continue_at(loaded.log_end_offset, wall_ms)
 
 
 def _settle_files(
@@ -139,6 +163,7 @@ def _load_files(
         segments,
         _gaps(disk, directory, names, options),
         Inventory(disk, directory, find_listed(names)),
+        LossMarks(disk, directory, names),
         epochs or LeaderEpochs(),
         ProducerStates(options.producer_expiration_ms),
         ProducerSnapshots(disk, directory, offsets_of(names, SNAPSHOT_SUFFIX)),
@@ -196,7 +221,8 @@ def load_moved(
     run_to_completion(read_checksums(segments, names))
     gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), are_recorded=True)
     inventory = Inventory(disk, directory, find_listed(names))
-    return LoadedLog(segments, gaps, inventory, epochs, producers, snapshots, end_offset)
+    marks = LossMarks(disk, directory, names)
+    return LoadedLog(segments, gaps, inventory, marks, epochs, producers, snapshots, end_offset)
 
 
 def _mark_damaged_segments(

@@ -17,6 +17,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
+from minikafka.server.log.recovery.loss_marks import skipped_end
 from minikafka.server.log.segments.discovery import offsets_of
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.inventory import find_listed, has_inventory
@@ -77,8 +78,10 @@ def _first_offset(names: dict[str, FileStatus], expected: Expectations) -> int |
     if (listed := find_listed(names)) is not None:
         return listed.first_offset
     # The inventory may have been deleted with the segments. Only an empty log needs none.
-    start = expected.start_offset
-    return start if start is not None and start < expected.flushed_end else None
+    if expected.start_offset is None:
+        return None
+    start = max(expected.start_offset, skipped_end(names))
+    return start if start < expected.flushed_end else None
 
 
 def with_known_damage(names: dict[str, FileStatus], expected: Expectations) -> Expectations:

@@ -4,7 +4,8 @@ No other replica has those records, so an error would only keep consumers from t
 Corrupt bytes and a hole in the middle still count as damage.
 
 Each loss is noted before the files change, and a start that is interrupted finds the same loss
-again. Only the batches that fill a lost end need free space.
+again. Only the batches that fill a lost end need free space. `loss_marks` keeps what is needed to
+undo the loss.
 
 See docs/design/replication.md#partitions-with-one-replica.
 """
@@ -28,6 +29,7 @@ from minikafka.server.log.producers.snapshots import decode_snapshot
 from minikafka.server.log.producers.state import BROKEN_SEQUENCE
 from minikafka.server.log.recovery.loaded_log import LoadedLog
 from minikafka.server.log.recovery.loss_detection import Expectations, missing_segments
+from minikafka.server.log.recovery.loss_marks import LossMarks
 from minikafka.server.log.segments.discovery import offsets_of, refresh_files, remove_file
 from minikafka.server.log.segments.gaps import GAP_SUFFIX
 from minikafka.server.log.segments.inventory import Inventory, find_listed
@@ -60,6 +62,7 @@ def skip_lost_start(
         for offset in offsets_of(names, SNAPSHOT_SUFFIX):
             remove_file(disk, directory, names, f"{offset:020d}{SNAPSHOT_SUFFIX}")
     disk.open(f"{directory}/{lost.stop:020d}{LOG_SUFFIX}").close()  # The log needs one segment.
+    LossMarks(disk, directory, names).add_skipped(lost)
     for base in reversed([base for base in sizes if base < lost.stop]):
         yield from _remove_segment(disk, directory, names, base)
     # The count stays too high, so that the loader looks for a further hole.
@@ -100,11 +103,12 @@ def fill_lost_end(
     offsets with an empty batch. It appears atomically, so that a crash cannot separate the two.
     """
     start = loaded.log_end_offset
-    _report(disk, directory, range(start, flushed_end), "Consumers skip these offsets")
     epoch = max(loaded.leader_epochs.latest, 0)
     batches = list(_abort_transactions(directory, loaded, epoch, wall_ms))
     if rest := range(start + len(batches), min(flushed_end, start + MAX_RELATIVE_OFFSET)):
         batches.append(placeholder(rest, epoch))
+    loaded.marks.add_filled(range(start, flushed_end), b"".join(batches))
+    _report(disk, directory, range(start, flushed_end), "Consumers skip these offsets")
     # The next recovery starts in the new segment, and relies on everything before it.
     last = loaded.segments[-1]
     disk.sync_paths_now([*loaded.written_paths, last.files.path(LOG_SUFFIX)])

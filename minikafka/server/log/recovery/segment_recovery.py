@@ -58,9 +58,7 @@ class SegmentRecovery:
         """
         snapshots, producers = self._loaded.snapshots, self._loaded.producers
         base_offset = segment.base_offset
-        if base_offset < self._flushed_end and segment.transaction_index.exists:
-            yield segment.files.prefetch(TRANSACTION_INDEX_SUFFIX)
-            self._flushed_aborts.data += segment.files.read(TRANSACTION_INDEX_SUFFIX)
+        yield from self.read_flushed_aborts(segment)
         if not is_resumable(segment) or snapshots.newest(recovery_point) <= base_offset:
             return base_offset
         offset = yield from snapshots.restore(producers, recovery_point, wall_ms)
@@ -80,6 +78,14 @@ class SegmentRecovery:
         yield from restore_transaction_index(segment, offset, producers)
         self._epoch = epoch
         return offset
+
+    def read_flushed_aborts(self, segment: Segment) -> Steps[None]:
+        """Keep the transaction index of a segment that is about to be recovered."""
+        if segment.base_offset < self._flushed_end:
+            self._flushed_aborts = AbortedEntries()
+            if segment.transaction_index.exists:
+                yield segment.files.prefetch(TRANSACTION_INDEX_SUFFIX)
+                self._flushed_aborts.data += segment.files.read(TRANSACTION_INDEX_SUFFIX)
 
     def run(
         self, segment: Segment, end: int, next_base: int | None, following: BatchHeader | None
@@ -154,7 +160,7 @@ class SegmentRecovery:
         A crash cannot tear flushed data, so the segment is marked as damaged instead of truncated.
         """
         limit = _LAST_OFFSET_LIMIT if next_base is None else next_base
-        while (yield from self._is_damage(segment, end, is_last=next_base is None)):
+        while (yield from self._is_damage(segment, end, fault, next_base)):
             lost_end = self._flushed_end if next_base is None else next_base
             if fault is None:
                 mark_offsets_lost(segment, end, lost_end)
@@ -174,11 +180,15 @@ class SegmentRecovery:
             yield from self._keep_flushed_aborts(segment)
         return end, fault
 
-    def _is_damage(self, segment: Segment, end: int, *, is_last: bool) -> Steps[bool]:
+    def _is_damage(
+        self, segment: Segment, end: int, fault: str | None, next_base: int | None
+    ) -> Steps[bool]:
         """Return whether the segment must be marked because its valid batches stop at `end`."""
+        if next_base is not None and next_base < self._flushed_end:  # See `restored_files`.
+            return fault is not None or self._loaded.gaps.is_loss(end, next_base)
         if self._expected is None or not self._loaded.gaps.is_loss(end, self._flushed_end):
             return False
-        if is_last and self._expected.may_end_early and not segment.damage:
+        if next_base is None and self._expected.may_end_early and not segment.damage:
             return not (yield from is_cut_short(segment, range(end, self._flushed_end)))
         return True
 

@@ -34,10 +34,14 @@ def has_inventory(names: Iterable[str]) -> bool:
     return bool(_inventories(names))
 
 
+def inventory_names(names: Iterable[str]) -> list[str]:
+    return [each[0] for each in _inventories(names)]
+
+
 def conflicting_inventories(names: Iterable[str]) -> list[str]:
     """Return the inventories among `names` if there are several, as after copying over a backup."""
-    found = _inventories(names)
-    return [each[0] for each in found] if len(found) > 1 else []
+    found = inventory_names(names)
+    return found if len(found) > 1 else []
 
 
 def has_unlisted_segments(names: Iterable[str], segment_count: int) -> bool:
