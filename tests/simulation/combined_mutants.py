@@ -23,6 +23,8 @@ from minikafka.server.log.directories.directory_checkpoints import DirectoryChec
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.recovery import log_loader, loss_detection
+from minikafka.server.log.recovery.loss_marks import LossMarks
+from minikafka.server.log.recovery.restored_files import RestoredFiles
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.index_file import IndexFile
 from minikafka.server.log.segments.indexing import entries_at_position
@@ -47,6 +49,7 @@ from minikafka.sim.combined.idle import WHILE_IDLE
 from minikafka.sim.combined.lasting_faults import WRITABLE
 from minikafka.sim.combined.ledger import NONE_SKIPPED, ONCE, ONLY_COMMITTED
 from minikafka.sim.combined.readers import BOUNDED
+from minikafka.sim.combined.returned_files import SERVED_AGAIN
 from minikafka.sim.combined.workload import run_combined
 from minikafka.sim.combined.world import NO_FALSE_ALARM
 from minikafka_client.consumer.committer import OffsetCommitter
@@ -326,6 +329,14 @@ def judge_each_absence_alone(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(QuorumController, "_can_fail_over", lambda _: True)
 
 
+def store_skipped_start(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(LossMarks, "final_start", lambda _, log_start_offset: log_start_offset)
+
+
+def keep_filler(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(RestoredFiles, "_settle_end", lambda *_: iter(()))
+
+
 MUTANTS: dict[str, Mutant] = {
     "shared network failure counts as deaths": mutant(
         judge_each_absence_alone, "long sessions, gateway outage", NOBODY_FENCED, topology="1+3"
@@ -423,6 +434,12 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "start moves up without the inventory": mutant(
         rely_on_the_inventory, "delete old segments", NOT_DELETED, topology="1+3"
+    ),
+    "skipped start deletes restored files": mutant(
+        store_skipped_start, "put files back", SERVED_AGAIN
+    ),
+    "filler hides restored records": mutant(
+        keep_filler, "put files back", SERVED_AGAIN, NO_FALSE_ALARM
     ),
     "stale segments are damage": mutant(
         keep_stale_segments, "compaction, many keys, backup over backup", NO_FALSE_ALARM

@@ -20,6 +20,7 @@ from minikafka.sim.combined import (
     readers,
     redeployments,
     restored_cluster,
+    returned_files,
     storage_faults,
     windows,
     writers,
@@ -302,6 +303,7 @@ FAULTS: Final = {
         partial(afterwards, file_actions.set_one_broker_back), (PEERS,), at_most=1
     ),
     restored_cluster.FAULT: FaultSpec(at_most=1),
+    returned_files.FAULT: FaultSpec(weight=2, at_most=1),
     # Faults that do not end
     "lasting full disk": FaultSpec(on_one_node(lasting_faults.full), (PEERS,), 2, at_most=1),
     "lasting stall": FaultSpec(on_one_node(lasting_faults.stalled), (PEERS,), 0.5, at_most=1),
@@ -319,6 +321,9 @@ EXCLUSIONS: Final = {
     ],
     "a replica that is away for longer than delete.retention.ms misses tombstones and markers": [
         Exclusion(("tombstones expire",), given=(PEERS,))
+    ],
+    "only a partition's only replica skips lost files, and takes them back": [
+        Exclusion((returned_files.FAULT,), given=(PEERS,))
     ],
     "a broker notices lost records only if its recovery points or indexes tell of them": [
         Exclusion(("damage checkpoints", "delete derived files"), given=(damaging,))

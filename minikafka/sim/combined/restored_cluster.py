@@ -154,36 +154,44 @@ class RestoredCluster(Part):
                         world.log_event(f"{found.transactional_id} is restarted")
 
     async def _write_and_read(self) -> None:
-        """Write a record to each partition, read up to it with read_committed, and commit."""
         world = self._world
-        bootstrap, got = world.cluster.bootstrap, set()
-        options: dict[str, Any] = TIMEOUTS | {"start": "earliest", "on_out_of_range": "earliest"}
-        options |= {"isolation_level": "read_committed", "api_timeout_ms": API_TIMEOUT_MS}
-        async with (
-            asyncio.timeout(RECOVERY_TIMEOUT_S / 2),
-            Producer(bootstrap, **TIMEOUTS) as producer,
-            Consumer(bootstrap, group="restored", **options) as consumer,
-        ):
-            for index in await consumer.partitions(MAIN):
-                where, headers = TopicPartition(MAIN, index), [(ID_HEADER, _PROBE)]
-                sent = await producer.send(MAIN, b".", key=_PROBE, partition=index, headers=headers)
-                consumer.assign([where])
-                consumer.seek_to_start(where)
-                while await consumer.position(where) <= sent.offset:
-                    for record in await consumer.poll(timeout_ms=500):
-                        got.add(record_id := id_of(record))
-                        is_visible = not world.ledger.is_aborted(record_id)
-                        world.findings.require(is_visible, ONLY_COMMITTED, f"{record} is aborted")
-                await consumer.commit({where: sent.offset})
-            starts = await consumer.beginning_offsets(
-                [(MAIN, index) for index in await consumer.partitions(MAIN)]
-            )
+        got, starts = await write_and_read(world)
         for entry in filter(world.ledger.must_be_read, self._committed):
             if (
                 entry.id not in got
                 and entry.offset >= starts[TopicPartition(MAIN, entry.log.key[1])]
             ):
                 world.findings.violate(NONE_SKIPPED, f"the restored cluster lacks {entry}")
+
+
+async def write_and_read(world: World) -> tuple[set[bytes], dict[TopicPartition, int]]:
+    """Write a record to each partition, read up to it with read_committed, and commit.
+
+    Return the ids of the records that were read, and the start offsets of the partitions.
+    """
+    bootstrap, got = world.cluster.bootstrap, set()
+    options: dict[str, Any] = TIMEOUTS | {"start": "earliest", "on_out_of_range": "earliest"}
+    options |= {"isolation_level": "read_committed", "api_timeout_ms": API_TIMEOUT_MS}
+    async with (
+        asyncio.timeout(RECOVERY_TIMEOUT_S / 2),
+        Producer(bootstrap, **TIMEOUTS) as producer,
+        Consumer(bootstrap, group="restored", **options) as consumer,
+    ):
+        for index in await consumer.partitions(MAIN):
+            where, headers = TopicPartition(MAIN, index), [(ID_HEADER, _PROBE)]
+            sent = await producer.send(MAIN, b".", key=_PROBE, partition=index, headers=headers)
+            consumer.assign([where])
+            consumer.seek_to_start(where)
+            while await consumer.position(where) <= sent.offset:
+                for record in await consumer.poll(timeout_ms=500):
+                    got.add(record_id := id_of(record))
+                    is_visible = not world.ledger.is_aborted(record_id)
+                    world.findings.require(is_visible, ONLY_COMMITTED, f"{record} is aborted")
+            await consumer.commit({where: sent.offset})
+        starts = await consumer.beginning_offsets(
+            [(MAIN, index) for index in await consumer.partitions(MAIN)]
+        )
+    return got, starts
 
 
 def _repair(node: BrokerNode, log: PartitionLog) -> None:

@@ -14,7 +14,14 @@ from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters, between, pick
 from minikafka.sim.cluster.schedule import TARGETS, Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES
-from minikafka.sim.combined import catalog, damage, file_actions, redeployments, windows
+from minikafka.sim.combined import (
+    catalog,
+    damage,
+    file_actions,
+    redeployments,
+    returned_files,
+    windows,
+)
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import EXCLUSIONS, FAULTS, PARTS, PEERS, QUORUM
 from minikafka.sim.combined.restored_cluster import RestoredCluster
@@ -28,6 +35,7 @@ BRANCHES: Final = (
     *windows.BRANCHES,
     *damage.BRANCHES,
     *file_actions.BRANCHES,
+    *returned_files.BRANCHES,
     "fault inside a rare change",
     "follower cut its log",
     "partitions added",
@@ -147,7 +155,12 @@ def _make_parts(names: set[str], cluster: SimCluster) -> list[Part]:
         if fault.action is not None:
             world.add_action(kind, fault.action)
     drawn = [spec.make(world) for spec in specs if spec.make]
-    checks = damage.Repairs(world), Audit(world), RestoredCluster(world)
+    checks = (
+        damage.Repairs(world),
+        Audit(world),
+        returned_files.ReturnedFiles(world),
+        RestoredCluster(world),
+    )
     return [world, *drawn, redeployments.ListenerChoice(world), *checks]
 
 

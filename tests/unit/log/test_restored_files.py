@@ -36,6 +36,10 @@ def put_back(node, files, *bases):
     node.disk.sync_paths_now([f"/d/t-0/{name}" for name in node.names("")] + ["/d/t-0"])
 
 
+def bases_of(lost):
+    return [base for base in (0, 4, 8) if lost.start < base + 4 and base < lost.stop]
+
+
 async def restart(node, *, clean=True, is_only_copy=True):
     await node.stop(clean=clean)
     node.start(is_only_copy=is_only_copy)
@@ -80,9 +84,9 @@ def assert_set_aside(node, caplog, reason):
 async def test_restored_files_are_served_with_the_newer_records(kind, clean, caplog):
     node, files = await after_loss(LOSSES[kind][0])
     append(node.log, batch(producer=(9, 0, 0)), 3)
-    await restore(node, files, 0, 4, 8, clean=clean)
+    await restore(node, files, *bases_of(LOSSES[kind][1]), clean=clean)
     assert "are served again" in caplog.text
-    assert node.names("lost") + node.names(".cut") == []
+    assert node.names("lost") + node.names(".restored-") == []
     assert node.log.leader_epochs.entries() == [(0, 0), (3, END)]
     assert node.log.producers.entries[7].batches[-1].last_offset == 7
     assert node.log.producers.check(read_header(batch(producer=(9, 0, 0)))) == DuplicateBatch(
@@ -191,6 +195,7 @@ async def test_start_of_retention_survives_a_crash_and_a_skip():
 )
 async def test_incomplete_files_are_set_aside(lose, bases, spoil, reason, caplog):
     node, files = await after_loss(lose)
+    node.log.roll(NOW_MS)
     append(node.log, batch())
     records, name = node.records(), f"{bases[0]:020}.log"
     await restore(node, files | ({name: spoil(files[name])} if spoil else {}), *bases)
@@ -215,7 +220,7 @@ async def test_records_after_a_truncation_do_not_look_restored():
         node.log.truncate_to(offset)
         node.replicate(*range(offset, END + 1), epoch=2)
         await restart(node, is_only_copy=False)
-        assert (node.records()[-2:], node.names(".cut")) == ([11, END], [])
+        assert (node.records()[-2:], node.names(".restored-")) == ([11, END], [])
 
 
 @pytest.mark.parametrize("kind", ABORTING_ENDS)
@@ -293,7 +298,7 @@ async def test_files_that_overlap_newer_records_are_set_aside(newer_count, caplo
     newer = [append(node.log, batch(size=20)) for _ in range(newer_count)]
     await restore(node, files)
     assert_set_aside(node, caplog, "overlap newer records")
-    assert sum(map(len, copy(node, ".cut").values())) == 6 * SIZE
+    assert sum(map(len, copy(node, ".restored-").values())) == 6 * SIZE
     await assert_lasting(node, [0, 1, *newer], caplog)
 
 
@@ -364,7 +369,7 @@ async def test_loss_with_a_note_of_version_0_6_is_undone(kind, is_restored_first
     if not is_restored_first:
         node.start(is_only_copy=True)
         await node.stop(clean=True)
-    put_back(node, files, 0, 8)
+    put_back(node, files, *bases_of(LOSSES[kind][1]))
     assert run_to_completion(RestoredFiles(node.disk, "/d/t-0", 4 * is_restored_first).exist())
     node.start(is_only_copy=True)
     await assert_lasting(node, [*COMMITTED, END], caplog)
@@ -403,7 +408,7 @@ async def test_crashes_during_the_restore_do_not_change_the_result(kind, is_old,
             node, files = await after_loss(LOSSES[kind][0])
             newer = append(node.log, batch())
             await node.stop(clean=True)
-        put_back(node, files, 0, 4, 8)
+        put_back(node, files, *bases_of(LOSSES[kind][1]))
         has_crashed = node.start_and_crash(operation, power=power, is_only_copy=True)
         node.start(is_only_copy=True)
         records = COMMITTED[:6] if kind in ABORTING_ENDS else COMMITTED

@@ -102,7 +102,7 @@ def hazard_at_start(
     if end > start:
         return _OVERLAP
     if restored.is_torn or (end < start and end not in known.gap_starts):
-        return _incomplete(end)
+        return restored.fault or _incomplete(end)
     if fault := (yield from _common_hazard(restored, newer, start, known)):
         return fault
     undecided = set(restored.open_producers)
@@ -128,7 +128,7 @@ def hazard_at_end(
         if header.is_control and (not is_aborted or producer_id in restored.open_producers):
             return _OUTCOME.format(producer_id)
     if end < start or (restored.is_torn and newer):
-        return _incomplete(end)
+        return restored.fault or _incomplete(end)
     if newer and end > max(start, newer[0].base_offset):
         return _OVERLAP
     if fault := (yield from _common_hazard(restored, newer, start, known)):
