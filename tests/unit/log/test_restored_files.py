@@ -3,7 +3,9 @@
 See docs/design/replication.md#files-that-come-back.
 """
 
+import asyncio
 from itertools import count
+from uuid import UUID
 
 import pytest
 from unit.log.compacting import clean as compact
@@ -12,8 +14,14 @@ from unit.log.making import NOW_MS, append, batch, marker, settings
 from unit.log.stored_node import SIZE, Node, segment
 from unit.log.test_only_copy import COMMITTED, END, LOSSES, remove, shorten, stopped_node
 
+from minikafka.cli.main import main
 from minikafka.records.batch import read_header
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.directories.future_log import (
+    copy_next_batches,
+    create_future_log,
+    replace_log,
+)
 from minikafka.server.log.producers.state import DuplicateBatch
 from minikafka.server.log.recovery.restored_files import RestoredFiles
 
@@ -188,6 +196,8 @@ async def test_start_of_retention_survives_a_crash_and_a_skip():
         (remove(0, 4, 8), [0, 8], None, "lack offset 4"),
         (remove(0), [0], lambda data: data[:-1], "lack offset 3"),
         (remove(0), [0], lambda data: data[:-1] + b"?", "corrupt at offset 3"),
+        (remove(0), [0], lambda data: data + bytes(99), "corrupt at offset 4"),
+        (remove(0), [0], lambda data: data + data[-SIZE:], "overlap each other at offset 3"),
         (remove(4, 8), [4], None, "lack offset 8"),
         (remove(4, 8), [8], None, "lack offset 4"),
         (shorten(8, -1), [8], lambda data: data[:-1], "lack offset 11"),
@@ -302,6 +312,48 @@ async def test_files_that_overlap_newer_records_are_set_aside(newer_count, caplo
     await assert_lasting(node, [0, 1, *newer], caplog)
 
 
+async def test_copy_of_a_running_node_loses_only_its_torn_batch(caplog):
+    node, files = await longer_copy()
+    name = f"{6:020}.log"
+    await restore(node, files | {name: files[name][:-1]})
+    await assert_lasting(node, list(range(7)), caplog)
+
+
+async def test_moved_log_can_still_be_restored(caplog):
+    node, files = await after_loss(remove(0))
+    target = Node()
+    target.options = node.options
+    target.directory.schedule_delete("t", 0, UUID(int=1), wall_ms=NOW_MS, delay_ms=0)
+    future = create_future_log(target.directory, node.log, UUID(int=5 << 80), UUID(int=2), NOW_MS)
+    while copy_next_batches(node.log, future, NOW_MS):
+        pass
+    target.log = replace_log(
+        target.directory, future, node.log, NOW_MS, high_watermark=END, first_dirty=0
+    )
+    await restore(target, files, 0)
+    await assert_lasting(target, COMMITTED, caplog)
+
+
+@pytest.mark.parametrize("is_noted", [True, False])
+async def test_storage_repair_does_not_quietly_cut_restored_records(is_noted, tmp_path, capsys):
+    node, files = await noted_by_version_0_6("end inside the last batch")
+    put_back(node, files, 8)
+    if not is_noted:
+        node.disk.unlink("/d/t-0/lost-offsets-11-11")
+    (tmp_path / "t-0").mkdir()
+    for name in [*node.disk.listdir("/d"), *(f"t-0/{name}" for name in node.names(""))]:
+        if name != "t-0":
+            (tmp_path / name).write_bytes(node.disk.read_bytes(f"/d/{name}"))
+    status = await asyncio.to_thread(main, ["storage", "repair", "--yes", str(tmp_path)])
+    output = capsys.readouterr().out
+    assert "no offset is lost" not in output
+    if is_noted:
+        assert (status, (tmp_path / f"t-0/{8:020}.log").read_bytes()) == (1, files[f"{8:020}.log"])
+        assert "Start the node" in output
+    else:
+        assert "removes intact records that are out of order (1 at offsets 11 to 11)" in output
+
+
 async def compacted_node(lose):
     node = Node()
     await node.directory.checkpoints.record_gaps(node.log)
@@ -388,7 +440,14 @@ async def test_start_of_version_0_6_stays_without_a_matching_note(change):
     assert node.log.log_start_offset == 4
 
 
-@pytest.mark.parametrize("power", [True, False])
+async def test_note_that_version_0_6_has_outlived_changes_nothing(caplog):
+    node = await stopped_node()
+    put_back(node, {"lost-offsets-0-3": b""})
+    node.start(is_only_copy=True)
+    assert (node.records(), node.names(".skipped"), caplog.text) == (COMMITTED, [], "")
+
+
+@pytest.mark.parametrize("power", [pytest.param(False, marks=pytest.mark.slow), True])
 @pytest.mark.parametrize(
     ("kind", "is_old"),
     [

@@ -166,6 +166,8 @@ class RestoredFiles:
         skips: list[range] = []
         fillers = {}
         bases = offsets_of(self._names, LOG_SUFFIX)
+        listed = [find_listed([name]) for name in inventory_names(self._names)]
+        firsts = [each.first_offset for each in listed if each and is_only_copy]
         for lost in reversed(self._marks.unmarked_notes(self._names)):
             if lost.stop < self.start_offset and not (skips and lost.stop == skips[0].start):
                 continue
@@ -175,7 +177,8 @@ class RestoredFiles:
                 skips[:0] = [lost] * (lost.stop == skips[0].start)
             # That version could crash before it had checkpointed the skip.
             elif lost.stop in bases and (
-                self.start_offset == lost.stop or (is_only_copy and self.start_offset in lost)
+                self.start_offset == lost.stop
+                or (self.start_offset in lost and lost.stop in firsts)
             ):
                 skips.append(lost)
         return skips, fillers
@@ -227,7 +230,10 @@ class RestoredFiles:
         if not filler:
             return None
         segments, end = self._segments(), filler_end(filler)
-        segments = segments[index_of_segment(segments, lost.start - 1) :]
+        at = index_of_segment(segments, lost.start - 1)
+        if at and (yield from _end_offset(segments[at - 1])) > segments[at].base_offset:
+            return None  # Compaction has replaced this segment, which `stale_segments` handles.
+        segments = segments[at:]
         own = next((each for each in segments if each.base_offset == lost.start), None)
         if own and not _begins_with(own, filler) and (yield from _has_originals(own, lost)):
             own = None
