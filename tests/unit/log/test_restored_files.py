@@ -319,6 +319,16 @@ async def test_copy_of_a_running_node_loses_only_its_torn_batch(caplog):
     await assert_lasting(node, list(range(7)), caplog)
 
 
+async def test_end_can_be_lost_and_restored_again(caplog):
+    node = await stopped_node()
+    for _ in range(2):
+        _, files = await after_loss(shorten(8, -1), node)
+        assert node.records() == COMMITTED[:-1]
+        await restore(node, files, 8)
+        await assert_lasting(node, COMMITTED, caplog)
+        await node.stop(clean=True)
+
+
 async def test_moved_log_can_still_be_restored(caplog):
     node, files = await after_loss(remove(0))
     target = Node()

@@ -275,9 +275,9 @@ class RestoredFiles:
         batches = yield from _read(restored, lost, known)
         if restored[0].base_offset > lost.start:
             batches.fault = f"they are incomplete, and lack offset {lost.start}"
-        needless = [
-            each for each in newer if not each.size and each.base_offset < batches.end_offset
-        ]
+        # These were added after the filler, and the restored log ends or continues without them.
+        limit = batches.end_offset + (len(newer) == 1)
+        needless = [each for each in newer if not each.size and each.base_offset < limit]
         newer = [each for each in newer if each not in needless]
         try:
             hazard = yield from hazard_at_end(batches, filler, newer, known)
