@@ -11,6 +11,7 @@ import asyncio
 from typing import Final
 
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN
+from minikafka.server.log.recovery.cut_files import CUT_SUFFIX
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
 from minikafka.sim.cluster.log_files import intact_batches, segments
 from minikafka.sim.cluster.parameters import Random, pick
@@ -66,9 +67,11 @@ class ReturnedFiles(Part):
                 )
             world.log_event(f"{node.machine.name} regains {list(files)}")
             file_actions.write_files(node, files)
+            cut_before = _cut_files(node)
         await asyncio.sleep(2)  # Retention and compaction run.
         await self._use_cluster()
-        self._judge(node, "lost start" if is_start else "lost end")
+        is_set_aside = bool(_cut_files(node) - cut_before)
+        self._judge("lost start" if is_start else "lost end", is_set_aside=is_set_aside)
 
     async def _use_cluster(self) -> None:
         world = self._world
@@ -86,15 +89,13 @@ class ReturnedFiles(Part):
         world.loop.machine(world.unique("returned")).start(use)
         await world.cluster.until(RECOVERY_TIMEOUT_S, lambda: self._obstacle)
 
-    def _judge(self, node: BrokerNode, loss: str) -> None:
+    def _judge(self, loss: str, *, is_set_aside: bool) -> None:
         world, log, start = self._world, self._world.log_of(_WHERE), self._start_offset
         findings, ledger = world.findings, world.ledger
         findings.require(
             start >= log.deletion_confirmed, STAYS_DELETED, f"the log starts at {start}"
         )
-        if any(
-            ".restored-" in name for name in node.disk.mount().listdir(node.partition_dir(_NAME))
-        ):
+        if is_set_aside:
             findings.reach("restored files set aside")
             is_compacted = log.key[0] in world.cluster.partitions.ever_compacted
             has_reason = is_compacted or "transactor" in world.parts
@@ -109,6 +110,11 @@ class ReturnedFiles(Part):
                 findings.require(not is_needed, SERVED_AGAIN, f"a consumer lacks {entry}")
             elif newest.id not in self._got:
                 findings.violate(LAST_VALUE, f"{entry} is back without {newest}")
+
+
+def _cut_files(node: BrokerNode) -> set[str]:
+    names = node.disk.mount().listdir(node.partition_dir(_NAME))
+    return {name for name in names if name.endswith(CUT_SUFFIX)}
 
 
 def _take_start(world: World, node: BrokerNode, random: Random) -> Files:
