@@ -231,9 +231,7 @@ class RestoredFiles:
             return None
         segments, end = self._segments(), filler_end(filler)
         at = index_of_segment(segments, lost.start - 1)
-        if at and (yield from _end_offset(segments[at - 1])) > segments[at].base_offset:
-            return None  # Compaction has replaced this segment, which `stale_segments` handles.
-        segments = segments[at:]
+        earlier, segments = segments[:at], segments[at:]
         own = next((each for each in segments if each.base_offset == lost.start), None)
         if own and not _begins_with(own, filler) and (yield from _has_originals(own, lost)):
             own = None
@@ -249,6 +247,9 @@ class RestoredFiles:
                 restored += [segment] * is_restored
         if not restored:
             return None
+        for segment in earlier:
+            if (yield from _end_offset(segment)) > restored[0].base_offset:
+                return None  # Compaction has replaced them, so `stale_segments` sets them aside.
         if own and (yield from self._is_split(own, end)):
             with closing(own):
                 own.size, _ = yield from _seek(own, end)
