@@ -235,16 +235,7 @@ class RestoredFiles:
         own = next((each for each in segments if each.base_offset == lost.start), None)
         if own and not _begins_with(own, filler) and (yield from _has_originals(own, lost)):
             own = None
-        restored: list[Segment] = []
-        newer: list[Segment] = []
-        for segment in segments:
-            if segment is not own and segment.base_offset < end:
-                if own is None and not restored:  # Compaction may have merged the filler into it.
-                    is_restored = yield from _has_originals(segment, lost)
-                else:
-                    is_restored = yield from _reaches(segment, lost.start)
-                    is_restored |= segment.base_offset > lost.start
-                restored += [segment] * is_restored
+        restored = yield from _restored_before(end, segments, own, lost)
         if not restored:
             return None
         for segment in earlier:
@@ -253,6 +244,7 @@ class RestoredFiles:
         if own and (yield from self._is_split(own, end)):
             with closing(own):
                 own.size, _ = yield from _seek(own, end)
+        newer: list[Segment] = []
         restored_end = yield from _end_offset(restored[-1])
         own_end = max(end, (yield from _end_offset(own))) if own else end
         for segment in segments:
@@ -408,6 +400,25 @@ def _before_skips(offset: int, skips: Sequence[range]) -> int:
         if offset == lost.stop:
             offset = lost.start
     return offset
+
+
+def _restored_before(
+    end: int, segments: Sequence[Segment], own: Segment | None, lost: range
+) -> Steps[list[Segment]]:
+    """Return the segments that begin before a filler's `end`, and have come back into its range."""
+    restored: list[Segment] = []
+    for segment in segments:
+        if segment is own or segment.base_offset >= end:
+            continue
+        if own is None and not restored:  # Compaction may have merged the filler into it.
+            is_restored = yield from _has_originals(segment, lost)
+        else:
+            is_restored = segment.base_offset > lost.start or (
+                yield from _reaches(segment, lost.start)
+            )
+        if is_restored:
+            restored.append(segment)
+    return restored
 
 
 def _read(segments: Sequence[Segment], lost: range, known: Circumstances) -> Steps[RestoredBatches]:
