@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from typing import NamedTuple
 
-from minikafka.runtime.disk import Disk
+from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import tolerating_shortage
 from minikafka.server.log.formats.indexes import OffsetIndex
@@ -83,7 +83,7 @@ class RestoredFiles:
         self._disk = disk
         self._directory = directory
         self.start_offset = start_offset
-        self._names = list_files(disk, directory) if disk.exists(directory) else {}
+        self._names = disk.listdir(directory) if disk.exists(directory) else []
         self._marks = LossMarks(disk, directory, self._names)
 
     @property
@@ -140,7 +140,8 @@ class RestoredFiles:
         marks = self._marks
         if not (marks.skipped or marks.filled or noted_losses(self._names)):
             return
-        yield from remove_leftovers(self._disk, self._directory, self._names)
+        yield from remove_leftovers(self._disk, self._directory, self._files())
+        self._refresh()
         with tolerating_shortage():  # The next start tries again.
             if is_start_guessed:
                 self._start_at(_before_skips(self.start_offset, marks.skipped), store_start)
@@ -386,10 +387,13 @@ class RestoredFiles:
         cut_files.flush()
 
     def _refresh(self) -> None:
-        self._names = list_files(self._disk, self._directory)
+        self._names = self._disk.listdir(self._directory)
+
+    def _files(self) -> dict[str, FileStatus]:
+        return list_files(self._disk, self._directory)
 
     def _segments(self) -> list[Segment]:
-        return attach_segments(self._disk, self._directory, self._names)
+        return attach_segments(self._disk, self._directory, self._files())
 
     def _path(self, offset: int, suffix: str) -> str:
         return f"{self._directory}/{offset:020d}{suffix}"
