@@ -25,7 +25,7 @@ from minikafka.records.batch import assign_offsets, read_header
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.formats.checkpoints import MetaProperties
-from minikafka.server.log.segments.index_memory import IndexMemory
+from minikafka.server.log.index_memory import IndexMemory
 from minikafka.sim.disk import SimDisk
 
 OPTIONS = {

@@ -48,7 +48,7 @@ NOT_IN_KAFKA = {
     "minikafka.early.fencing.enable": "simulation/test_vanished_brokers.py",
     "minikafka.log.check.bytes.per.second": "simulation/test_log_checker.py",
     "minikafka.log.format": "unit/node/test_process_logging.py",
-    "minikafka.log.index.memory.bytes": "simulation/test_index_memory_limit.py",
+    "minikafka.log.index.memory.bytes": "simulation/test_log_index_memory.py",
     "minikafka.log.level": "cluster/node/test_upgrade_while_running.py",
     "minikafka.max.request.elements": "cluster/wire/test_wide_requests.py",
     "minikafka.memory.limit.bytes": "cluster/node/test_memory_limit.py",

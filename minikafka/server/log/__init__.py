@@ -43,6 +43,8 @@ import-linter enforces this order.
 
     segments/       a segment with its indexes, the list of segments, its gaps, and retention
 
+    index_memory    the memory limit that the indexes of all logs share
+
     formats/        the names and the encodings of the files
     leader_epochs   the start offset of each leader epoch
     log_state       a log's offsets, as its parts and its directory see them

@@ -42,6 +42,7 @@ from minikafka.server.log.formats.batches import begins_with_batch, with_max_tim
 from minikafka.server.log.formats.checkpoints import LEADER_EPOCHS
 from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.producers.replay import has_producer_batches, rebuild_producers
@@ -55,7 +56,6 @@ from minikafka.server.log.recovery.loss_detection import Expectations
 from minikafka.server.log.recovery.only_copy import report_lost_start
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.gaps import end_of_batches
-from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.server.log.segments.indexing import (
     find_offset,
     load_indexes,
@@ -241,7 +241,7 @@ class PartitionLog:
             settings,
             None,
             wall_ms,
-            self.segments.index_memory,
+            self.index_memory,
         )
         log = PartitionLog(self._disk, path, self.topic, self.partition, segments, loaded)
         log.log_start_offset = self.log_start_offset

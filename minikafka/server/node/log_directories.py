@@ -20,7 +20,7 @@ from minikafka.runtime.jobs import Job
 from minikafka.runtime.slices import in_slices
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
-from minikafka.server.log.segments.index_memory import IndexMemory
+from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.metadata.directory_ids import DAMAGED, NO_SPACE, is_real_directory
 from minikafka.server.metadata.record_versions import has_directories
 from minikafka.server.node.formatting.directories import format_directory, lock_directory

@@ -11,8 +11,8 @@ from minikafka.records.batch import BatchHeader, has_valid_crc, read_header, wal
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
+from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.sim.disk import CrashTiming, SimDisk
 from minikafka.sim.errors import ProcessGone

@@ -21,10 +21,10 @@ from unit.log.making import (
 from minikafka.runtime.slices import in_slices, run_to_completion
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
+from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.requests import ReadRequest
 from minikafka.server.log.segments import index_file
-from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import FileNode
 

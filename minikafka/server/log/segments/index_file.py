@@ -16,7 +16,7 @@ from minikafka.runtime.disk import DataFile
 from minikafka.runtime.slices import ResultT, Steps
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeIndex, used_count
 from minikafka.server.log.formats.segment_files import SegmentFiles
-from minikafka.server.log.segments.index_memory import IndexMemory
+from minikafka.server.log.index_memory import IndexMemory
 
 EntriesT = TypeVar("EntriesT", OffsetIndex, TimeIndex)
 

@@ -17,9 +17,9 @@ from minikafka.server.log.formats.segment_files import (
     SegmentFiles,
 )
 from minikafka.server.log.formats.transaction_index import TRANSACTION_FILES
+from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.segments.gaps import Gaps
-from minikafka.server.log.segments.index_memory import IndexMemory
 from minikafka.server.log.segments.indexing import find_offset, load_indexes, truncation_point
 from minikafka.server.log.segments.inventory import Inventory
 from minikafka.server.log.segments.pending_operations import PendingOperations

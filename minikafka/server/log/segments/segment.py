@@ -21,7 +21,7 @@ from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX, SegmentFiles
 from minikafka.server.log.formats.transaction_index import TransactionIndex
-from minikafka.server.log.segments.index_memory import IndexMemory
+from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.segments.segment_indexes import SegmentIndexes, TruncationPoint
 from minikafka.server.log.segments.verified_ranges import VerifiedRanges
 

@@ -6,8 +6,8 @@ from minikafka.records.batch import NO_TIMESTAMP, BatchHeader
 from minikafka.server.log.errors import tolerating_shortage
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.server.log.formats.segment_files import SegmentFiles
+from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.segments.index_file import IndexFile, Window
-from minikafka.server.log.segments.index_memory import IndexMemory
 
 MAX_RELATIVE_OFFSET = 2**31 - 1
 _NOT_LOADED = "the indexes must be loaded"
