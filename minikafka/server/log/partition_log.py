@@ -241,7 +241,7 @@ class PartitionLog:
             settings,
             None,
             wall_ms,
-            self.index_memory,
+            self.segments.index_memory,
         )
         log = PartitionLog(self._disk, path, self.topic, self.partition, segments, loaded)
         log.log_start_offset = self.log_start_offset
