@@ -302,7 +302,7 @@ class LogDirectory:
             is_compacted=key in checkpoints.gaps_allowed or "compact" in settings.cleanup_policy,
             retained_since_ms=wall_ms - settings.delete_retention_ms,
         )
-        store_start = partial(checkpoints.store_start, key)
+        store_start = partial(checkpoints.log_starts.store_now, key)
         yield from files.settle(known, wall_ms, store_start, is_start_guessed=is_guessed)
         if has_regained_segments or files.need_recovery:
             checkpoints.restart_compaction(key)

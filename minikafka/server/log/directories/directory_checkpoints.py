@@ -50,13 +50,13 @@ class DirectoryCheckpoints:
     def __init__(self, disk: Disk, path: str, logs: Mapping[TopicPartition, PartitionLog]) -> None:
         self._logs = logs
         self.recovery_points = OffsetCheckpoint(disk, path, RECOVERY_POINTS)
-        self._log_starts = OffsetCheckpoint(disk, path, LOG_START_OFFSETS)
+        self.log_starts = OffsetCheckpoint(disk, path, LOG_START_OFFSETS)
         self._high_watermarks = OffsetCheckpoint(disk, path, HIGH_WATERMARKS)
         self._cleaner = OffsetCheckpoint(disk, path, CLEANER_OFFSETS)
         # These are in the order of the fields of `LogOffsets`.
-        self._files = (self.recovery_points, self._log_starts, self._high_watermarks, self._cleaner)
+        self._files = (self.recovery_points, self.log_starts, self._high_watermarks, self._cleaner)
         self.gaps_unrecorded: set[TopicPartition] = set()
-        starts = self._log_starts
+        starts = self.log_starts
         self.has_lost_starts = starts.is_verified is False or (
             bool(self.recovery_points.is_verified) and not starts.is_verified
         )
@@ -164,16 +164,6 @@ class DirectoryCheckpoints:
             with tolerating_shortage():  # The log must open, and a later write catches up.
                 self._cleaner.write_now()
 
-    def store_start(self, key: TopicPartition, offset: int) -> None:
-        """Replace the start offset of a log that is not open. This blocks until it is durable."""
-        previous = dict(self._log_starts.offsets)
-        self._log_starts.offsets[key] = offset
-        try:
-            self._log_starts.write_now()
-        except OSError:
-            self._log_starts.offsets = previous
-            raise
-
     def assume_gaps(self, key: TopicPartition) -> None:
         """Accept gaps in a log that is about to be loaded or compacted. This writes no file."""
         self._cleaner.offsets.setdefault(key, 0)
@@ -278,7 +268,7 @@ class DirectoryCheckpoints:
         because a power failure may restore recently deleted segments. A skipped start is not
         stored (see `loss_marks`).
         """
-        file = self._log_starts
+        file = self.log_starts
         starts = file.offsets | {key: _final_start(log) for key, log in self._logs.items()}
         file.offsets = {key: offset for key, offset in starts.items() if offset}
         await file.write()
@@ -289,7 +279,7 @@ class DirectoryCheckpoints:
         """
         wanted = list(partitions)
         while any(
-            _final_start(self._logs[key]) > self._log_starts.durable.get(key, 0)
+            _final_start(self._logs[key]) > self.log_starts.durable.get(key, 0)
             for key in wanted
             if key in self._logs
         ):

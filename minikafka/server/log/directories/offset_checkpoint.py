@@ -65,6 +65,15 @@ class OffsetCheckpoint:
         with self._writing() as data:
             self._disk.replace_atomically_now(self.path, data)
 
+    def store_now(self, partition: TopicPartition, offset: int) -> None:
+        """Replace one offset and call `write_now`. After an `OSError`, `offsets` is unchanged."""
+        previous, self.offsets = self.offsets, self.offsets | {partition: offset}
+        try:
+            self.write_now()
+        except OSError:
+            self.offsets = previous
+            raise
+
     @contextmanager
     def _writing(self) -> Iterator[bytes]:
         """Provide the data for one write, and track what the file may hold because of it."""
