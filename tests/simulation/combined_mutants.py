@@ -11,9 +11,8 @@ import pytest
 from simulation.mutant import Mutant, Plant
 
 from minikafka.operations import reassignments
+from minikafka.server.controller_core.nodes.unreachable import UnreachableBrokers
 from minikafka.server.controller_core.replicas import alter_partition
-from minikafka.server.controller_runtime.liveness import BrokerLiveness
-from minikafka.server.controller_runtime.quorum_controller import QuorumController
 from minikafka.server.coordinators.group.consumer import migration
 from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
 from minikafka.server.log.compaction.compaction_pass import Compaction
@@ -325,8 +324,8 @@ def keep_lost_end(patch: pytest.MonkeyPatch) -> None:
 
 
 def judge_each_absence_alone(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(BrokerLiveness, "lone_absences", lambda liveness: liveness.absences)
-    patch.setattr(QuorumController, "_can_fail_over", lambda _: True)
+    patch.setattr(UnreachableBrokers, "lone_absences", lambda brokers: brokers.absences)
+    patch.setattr(UnreachableBrokers, "can_fail_over", lambda *_: True)
 
 
 def store_skipped_start(patch: pytest.MonkeyPatch) -> None:

@@ -67,7 +67,7 @@ class Scene:
                 self.network.heal(*link)
         await asyncio.sleep(6)
 
-    async def refuse_connections(self, nodes, for_s):
+    async def refuse_connections(self, nodes, for_s, apart_s=0.6, then_s=5):
         """Close the nodes' connections, and refuse new ones. The nodes return one by one."""
         names, servers = [node.machine.name for node in nodes], self.network.servers
         for (name, _), server in servers.items():
@@ -79,8 +79,8 @@ class Scene:
         for name in names:
             for (host, _), server in servers.items():
                 server.is_suspended &= host != name
-            await asyncio.sleep(0.6)
-        await asyncio.sleep(5)
+            await asyncio.sleep(apart_s)
+        await asyncio.sleep(then_s)
 
     async def fenced_after_s(self, broker_id, limit_s=16):
         began_s = self.loop.now
@@ -187,6 +187,18 @@ def test_gateway_that_refuses_all_connections_fences_nobody(topology, for_s):
     assert run(topology, scenario) == set()
 
 
+@pytest.mark.parametrize(("for_s", "between_s"), [(0.5, 0.5), (1, 0.6), (1, 1.4)])
+def test_gateway_that_refuses_all_connections_twice_fences_nobody(for_s, between_s):
+    """The controller has reached some brokers again only just, or not yet."""
+
+    async def scenario(scene):
+        for then_s in (between_s, 3):
+            await scene.refuse_connections(scene.cluster.nodes.values(), for_s, 0.2, then_s)
+        return scene.ever_fenced
+
+    assert run("1+3", scenario) == set()
+
+
 @pytest.mark.parametrize(("settings", "fenced"), [({}, {1, 2}), (TURNED_OFF, set())])
 def test_only_the_setting_protects_against_refusals_for_some_brokers(settings, fenced):
     async def scenario(scene):
@@ -264,7 +276,8 @@ def test_broker_whose_name_does_not_resolve_stays_unfenced_while_its_heartbeats_
         with scene.loop.name_service.suffering(fault):
             scene.close_connections(scene.broker)
             assert await scene.fenced_after_s(scene.broker_id, limit_s=10) is None
-            assert scene.broker_id in scene.controller.broker._controller_server.liveness.absences
+            liveness = scene.controller.broker._controller_server.liveness
+            assert scene.broker_id in liveness.unreachable.absences
 
     run("1+3", scenario)
 

@@ -25,11 +25,11 @@ def test_restarted_broker_is_no_longer_considered_dead() -> None:
         for _ in range(3):
             machine.start(_serve)
             await asyncio.sleep(2)
-            assert watched.liveness.dead_brokers == {}
+            assert watched.liveness.unreachable.dead == {}
             machine.crash(power=False)
             async with asyncio.timeout(0.2):
                 assert await watched.news.get() == (1, 7)
-            assert watched.liveness.dead_brokers == {1: 7}
+            assert watched.liveness.unreachable.dead == {1: 7}
             await asyncio.sleep(100)
             watched.publish()  # The broker has sent a heartbeat and is unfenced.
         assert watched.news.empty()
@@ -99,11 +99,11 @@ def test_broker_is_absent_from_its_close_until_it_is_reached_again() -> None:
         machine.crash(power=False)
         machine.vanish()
         await asyncio.sleep(3)
-        assert watched.liveness.absences == {1: (7, 2000, 0)}
+        assert watched.liveness.unreachable.absences == {1: (7, 2000, 0)}
         assert watched.news.empty()
         machine.start(_serve)
         await asyncio.sleep(4)
-        assert watched.liveness.absences == {}
+        assert watched.liveness.unreachable.absences == {}
         await scope.close()
 
     with simulation(1) as loop:

@@ -8,14 +8,14 @@ fences a dead broker without waiting for its session to expire, unless that coul
 `minikafka.early.fencing.enable` is false.
 
 A killed container closes its connections, but then its address vanishes, so nothing refuses. Such
-a broker is only *absent*. If it has left alone, `controller_core/nodes/sessions.py` decides whether
-to fence it.
+a broker is only *absent*. `controller_core/nodes/unreachable.py` judges whether it has left alone,
+and `controller_core/nodes/sessions.py` then decides whether to fence it.
 
 A node that is only a broker keeps the same connections if the cluster uses transactions, because
 `DepartedBrokers` must tell an absent broker from a silent one.
 
 A standby remembers dead brokers so that it can fence them if it is elected. It forgets a broker if
-the same incarnation becomes reachable again, and also those that seemed to die together with it.
+the same incarnation becomes reachable again.
 
 A broker accepts no connections until it is unfenced, so every metadata change for a broker triggers
 an immediate reconnect. Until a broker has been reached once, only the expiry of its session shows
@@ -29,13 +29,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
-from math import inf
 from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import is_refusal
 from minikafka.channel.tcp import connect_tcp
 from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka.server.controller_core.nodes.sessions import MIN_ABSENCE_MS, Absence
+from minikafka.server.controller_core.nodes.unreachable import UnreachableBrokers
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -64,12 +64,6 @@ backoff at the beginning of an absence.
 """
 _PAUSE_S = 0.25
 """A tick that is later than this shows that the node was paused."""
-_SAME_FAILURE_MS = MIN_ABSENCE_MS
-"""Connections that close less than this far apart may have a common cause."""
-_RECONNECT_MS = 500
-"""A broker that is reached again within this time has not left. Brokers close idle connections
-regularly, with TLS or SASL every 30 seconds.
-"""
 
 
 class _IdleConnection(asyncio.Protocol):
@@ -91,8 +85,7 @@ class BrokerLiveness:
     registered broker.
 
     `on_dead` is called with the broker's id and epoch when a broker that was reachable refuses two
-    connections in a row. `dead_brokers` maps the id of each dead broker that is still registered to
-    its broker epoch. `absences` has the brokers that are absent, but are not known to be dead.
+    connections in a row. `unreachable` has the brokers that are dead or absent.
     """
 
     def __init__(
@@ -108,36 +101,9 @@ class BrokerLiveness:
         self._scope = scope
         self.on_dead = on_dead
         self._watches: dict[int, tuple[_Watch, asyncio.Task[None]]] = {}
-        self.dead_brokers: dict[int, int] = {}
-        self.absences: dict[int, Absence] = {}
-        self._left_ms: dict[int, int] = {}
-        """When each broker's latest absence began, if it has ended with a return or a death."""
+        self.unreachable = UnreachableBrokers()
         self._has_begun = False
         self._pause_check: asyncio.Task[None] | None = None
-
-    def has_left(self, broker_id: int) -> bool:
-        """Return whether a broker has closed its connection and has not been reached since."""
-        return broker_id in self.absences or broker_id in self.dead_brokers
-
-    def lone_absences(self) -> dict[int, Absence]:
-        """Return the absences of the brokers that did not leave together with another broker.
-
-        Brokers that have returned count too. Otherwise, the last broker to be reached after a
-        network failure would seem to have vanished alone.
-        """
-        return {
-            broker_id: absence
-            for broker_id, absence in self.absences.items()
-            if self._left_around(absence.closed_ms) == {broker_id}
-        }
-
-    def _left_around(self, moment_ms: float) -> set[int]:
-        absent = ((broker_id, each.closed_ms) for broker_id, each in self.absences.items())
-        return {
-            broker_id
-            for broker_id, left_ms in (*absent, *self._left_ms.items())
-            if abs(left_ms - moment_ms) < _SAME_FAILURE_MS
-        }
 
     def begin(self, image: MetadataImage) -> None:
         """Start monitoring the brokers that are registered in the initial metadata image."""
@@ -162,9 +128,7 @@ class BrokerLiveness:
                 return
             task.cancel()
             del self._watches[broker_id]
-            self.dead_brokers.pop(broker_id, None)
-            self.absences.pop(broker_id, None)
-            self._left_ms.pop(broker_id, None)
+            self.unreachable.forget(broker_id)
         if broker is None or endpoint is None or broker_id == self._own_broker_id:
             return
         watch = _Watch(
@@ -174,38 +138,32 @@ class BrokerLiveness:
         self._watches[broker_id] = watch, task
 
     def _reached(self, watch: _Watch) -> None:
-        absence = self.absences.pop(watch.broker_id, None)
-        if absence is not None and _now_ms() - absence.closed_ms >= _RECONNECT_MS:
-            self._left_ms[watch.broker_id] = absence.closed_ms
-        if self.dead_brokers.pop(watch.broker_id, None) is not None:
+        if watch.broker_id in self.unreachable.dead:
             _LOG.info("broker %d (epoch %d) is reachable again", watch.broker_id, watch.epoch)
-            # The refusals were misleading, so those that began at the same time prove nothing.
-            for broker_id in self._left_around(self._left_ms.get(watch.broker_id, inf)):
-                self.dead_brokers.pop(broker_id, None)
+        self.unreachable.reached(watch.broker_id, _now_ms())
 
     def _closed(self, watch: _Watch, absence: Absence) -> None:
-        self.absences[watch.broker_id] = absence
+        self.unreachable.absences[watch.broker_id] = absence
         if self._pause_check is None or self._pause_check.done():
             self._pause_check = self._scope.spawn(self._notice_pauses(_now_ms()), "notice pauses")
 
     async def _notice_pauses(self, checked_ms: int) -> None:
         """Keep the time in which this process does not run from counting against absent brokers."""
-        while self.absences:
+        absences = self.unreachable.absences
+        while absences:
             await asyncio.sleep(_TICK_S)
             before_ms, checked_ms = checked_ms, _now_ms()
             if checked_ms - before_ms > (_TICK_S + _PAUSE_S) * 1000:
-                for broker_id, absence in self.absences.items():
-                    self.absences[broker_id] = absence._replace(resumed_ms=checked_ms)
+                for broker_id, absence in absences.items():
+                    absences[broker_id] = absence._replace(resumed_ms=checked_ms)
 
     def _refused(self, watch: _Watch) -> None:
-        if absence := self.absences.pop(watch.broker_id, None):
-            self._left_ms[watch.broker_id] = absence.closed_ms
         _LOG.info(
             "broker %d (epoch %d) is dead: its listener refuses connections",
             watch.broker_id,
             watch.epoch,
         )
-        self.dead_brokers[watch.broker_id] = watch.epoch
+        self.unreachable.refused(watch.broker_id, watch.epoch)
         self.on_dead(watch.broker_id, watch.epoch)
 
 
@@ -284,14 +242,17 @@ class _Watch:
         self._reached(self)
         is_closed_by_broker = await contact.closed
         absence = Absence(self.epoch, _now_ms())
+        # Report it before the backoff, in which the other brokers would seem to have left alone.
+        if is_closed_by_broker:
+            self._closed(self, absence)
         if loop.time() - reached_at < LAST_RETRY_S:
             await self._pause()  # Avoid a busy loop if the broker closes every connection.
-            absence = absence._replace(resumed_ms=_now_ms())
+            if is_closed_by_broker:
+                self._closed(self, absence._replace(resumed_ms=_now_ms()))
         else:
             self._retry_s = FIRST_RETRY_S
         if is_closed_by_broker:
             self._hurry_until_ms = _now_ms() + MIN_ABSENCE_MS
-            self._closed(self, absence)
 
     async def _pause(self) -> None:
         with suppress(TimeoutError):

@@ -24,6 +24,7 @@ from minikafka.server.controller_core.activation import (
 )
 from minikafka.server.controller_core.commands import COMMANDS, require_permissions, timeout_ms
 from minikafka.server.controller_core.decision import ControllerRequestContext, Decision
+from minikafka.server.controller_core.nodes.unreachable import UnreachableBrokers
 from minikafka.server.controller_runtime.change_log import (
     cause_of,
     describe_changes,
@@ -39,13 +40,12 @@ from minikafka.server.raft_runtime.storage import StorageError, read_bootstrap
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Sequence
 
     from minikafka.protocol.types import Message
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.tasks import Scope
     from minikafka.server.controller_core.controller import ClusterController
-    from minikafka.server.controller_core.nodes.sessions import Absence
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.raft_runtime.manager import RaftManager
     from minikafka.server.raft_runtime.storage import Storage
@@ -90,11 +90,8 @@ class QuorumController:
         self.mutations = Meters(CONTROLLER_MUTATION_RATE, TokenBucket, window)
         self._is_active = False
         self._activation_offset = -1
-        # This maps the id of each dead broker to its epoch, including brokers that died while
-        # another controller was active.
-        self.dead_brokers: Mapping[int, int] = {}
-        self.absences: Mapping[int, Absence] = {}
-        self.lone_absences: Callable[[], Mapping[int, Absence]] = dict
+        self.unreachable = UnreachableBrokers()
+        """The evidence for early fencing. It stays empty if early fencing is turned off."""
         self._postponed: set[int] = set()
         self._periodic_tasks: asyncio.Task[None] | None = None
         controller.state.can_upgrade_kraft_version = lambda level: (
@@ -122,7 +119,7 @@ class QuorumController:
         _LOG.info("became the active controller in epoch %d", epoch)
         self._is_active = True
         self._activation_offset = self._quorum.log_end_offset - 1
-        for broker_id, broker_epoch in self.dead_brokers.items():
+        for broker_id, broker_epoch in self.unreachable.dead.items():
             self.fence_dead_broker(broker_id, broker_epoch)
         self._periodic_tasks = self._scope.spawn(self._run_periodic_tasks(), "periodic tasks")
 
@@ -171,22 +168,14 @@ class QuorumController:
         """Retry the postponed fencings, except for brokers that have shown that they are alive."""
         sessions = self._controller.state.sessions
         postponed, self._postponed = self._postponed, set()
-        for broker_id in sorted(postponed & self.dead_brokers.keys()):
-            broker_epoch = self.dead_brokers[broker_id]
+        for broker_id in sorted(postponed & self.unreachable.dead.keys()):
+            broker_epoch = self.unreachable.dead[broker_id]
             if not sessions.has_session(broker_id, broker_epoch, self._now_ms()):
                 self.fence_dead_broker(broker_id, broker_epoch)
 
     def _can_fail_over(self) -> bool:
-        """Return whether the cluster can work without the brokers that seem dead or absent.
-
-        If it cannot, fencing them early helps no client. It can only do harm, namely if the cause
-        is a network failure (docs/design/quorum.md#shared-failures).
-        """
-        left, voters = self.dead_brokers.keys() | self.absences.keys(), self._quorum.node.voters
-        brokers = self._controller.image.brokers
-        unfenced = {broker_id for broker_id, broker in brokers.items() if not broker.fenced}
-        have_all_left = len(unfenced) > 1 and unfenced <= left
-        return not have_all_left and len(set(voters.ids) - left) >= voters.majority
+        brokers = self._controller.image.brokers.values()
+        return self.unreachable.can_fail_over(brokers, self._quorum.node.voters.ids)
 
     async def _run_periodic_tasks(self) -> None:
         controller = self._controller
@@ -203,7 +192,7 @@ class QuorumController:
             after_catching_up(due_s, caught_up.set)
             await caught_up.wait()
             self._fence_postponed()
-            absences = self.lone_absences() if self._can_fail_over() else {}
+            absences = self.unreachable.lone_absences() if self._can_fail_over() else {}
             sessions.observe(absences, self._quorum.last_leader)
             is_more = True
             while is_more:

@@ -64,9 +64,7 @@ class ControllerServer:
         )
         if settings.minikafka_early_fencing_enable:
             self.liveness.on_dead = self.controller.fence_dead_broker
-            self.controller.dead_brokers = self.liveness.dead_brokers
-            self.controller.absences = self.liveness.absences
-            self.controller.lone_absences = self.liveness.lone_absences
+            self.controller.unreachable = self.liveness.unreachable
         quorum.on_publish(self.liveness.publish)
 
     async def start(

@@ -178,7 +178,7 @@ class BrokerServer:
             replicas.on_started.append(partial(_replica_started, each))
             replicas.repairs.on_intact.append(partial(_replica_intact, each))
         quorum.on_publish(services.channels.publish)
-        services.departed_brokers.has_left = self._liveness.has_left
+        services.departed_brokers.has_left = self._liveness.unreachable.has_left
         quorum.on_publish(services.departed_brokers.publish)
         _start_replication(services, lifecycle)
         self._status.enter(Phase.UNFENCING)

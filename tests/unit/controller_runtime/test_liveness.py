@@ -73,7 +73,7 @@ async def test_broker_that_refuses_connections_is_dead(
     contact.close()
     async with asyncio.timeout(30):
         assert await watched.news.get() == (1, 7)
-    assert watched.liveness.dead_brokers == {1: 7}
+    assert watched.liveness.unreachable.dead == {1: 7}
 
 
 async def test_closed_idle_connection_is_reopened(scope: Scope, listener: Listener) -> None:
@@ -83,7 +83,7 @@ async def test_closed_idle_connection_is_reopened(scope: Scope, listener: Listen
         for _ in range(3):
             (await listener.contacts.get()).close()
         await listener.contacts.get()
-    assert watched.liveness.dead_brokers == {}
+    assert watched.liveness.unreachable.dead == {}
 
 
 async def test_one_refusal_is_not_enough(scope: Scope, listener: Listener) -> None:
@@ -126,10 +126,10 @@ async def test_new_incarnation_is_no_longer_considered_dead(
     async with asyncio.timeout(30):
         await watched.news.get()
     watched.publish()  # A change to the same incarnation does not reset its state.
-    assert watched.liveness.dead_brokers == {1: 7}
+    assert watched.liveness.unreachable.dead == {1: 7}
     await listener.up()
     watched.register(9, listener.port)
-    assert watched.liveness.dead_brokers == {}
+    assert watched.liveness.unreachable.dead == {}
     async with asyncio.timeout(30):
         await listener.contacts.get()
 
