@@ -8,11 +8,14 @@ from uuid import UUID
 import pytest
 from unit.coordinators.shards import RecordingWaiter, ShardEnvironment, commit
 
+from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from minikafka.protocol.messages.initialize_share_group_state import PartitionData
 from minikafka.protocol.records.metadata.partition_record import PartitionRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.consumer.heartbeat import heartbeat
 from minikafka.server.coordinators.runtime import coordinator_loader, latest_records
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
@@ -32,7 +35,8 @@ async def environment(tmp_path, monkeypatch):
     monkeypatch.setattr(latest_records, "UNDECODED_BYTES_MAX", 2048)
     made = ShardEnvironment(tmp_path)
     replay_record(made.broker.image, TopicRecord(name="queue", topic_id=TOPIC_ID))
-    replay_record(made.broker.image, PartitionRecord(partition_id=0, topic_id=TOPIC_ID))
+    for index in range(50):
+        replay_record(made.broker.image, PartitionRecord(partition_id=index, topic_id=TOPIC_ID))
     yield made
     made.log.close(clean=False)
 
@@ -42,6 +46,28 @@ def offsets(environment):
         commit(context, 5, partitions=100, group_id=f"group-{number}")
 
     return SimpleNamespace(make_shard=environment.make_shard, write=write, count=40)
+
+
+def consumer_groups(environment):
+    for number in range(50):
+        topic_id = UUID(int=2**127 + number)
+        replay_record(environment.broker.image, TopicRecord(name=f"t{number}", topic_id=topic_id))
+        replay_record(environment.broker.image, PartitionRecord(topic_id=topic_id))
+
+    def write(context, number):
+        request = ConsumerGroupHeartbeatRequest(
+            group_id=f"group-{number}",
+            member_id="m",
+            rebalance_timeout_ms=60_000,
+            subscribed_topic_names=[f"t{each}" for each in range(50)],
+            topic_partitions=[],
+        )
+        waiter, client = RecordingWaiter(), Client("c", "/127.0.0.1", 1)
+        context.write(
+            waiter, lambda shard, *rest: heartbeat(shard.state, request, client, waiter, *rest)
+        )
+
+    return SimpleNamespace(make_shard=environment.make_shard, write=write, count=20)
 
 
 def transactions(environment):
@@ -56,7 +82,7 @@ def transactions(environment):
         context.shard.state.previous_epochs.clear()  # These are not loaded.
 
     return SimpleNamespace(
-        make_shard=lambda: TransactionCoordinatorShard(rules), write=write, count=600
+        make_shard=lambda: TransactionCoordinatorShard(rules), write=write, count=1200
     )
 
 
@@ -64,14 +90,18 @@ def share_partitions(environment):
     environment.config = environment.config._replace(is_compacted=False)
 
     def write(context, number):
-        key = SharePartitionKey(f"group-{number}", UUID(int=TOPIC_ID.int), 0)
-        data = PartitionData(start_offset=5)
-        context.write(RecordingWaiter(), lambda shard, *rest: shard.initialize(key, data, *rest))
+        def initialize(shard, *rest):
+            group_id = f"group-{number}"
+            for index in range(50):
+                key = SharePartitionKey(group_id, TOPIC_ID, index)
+                shard.initialize(key, PartitionData(partition=index), *rest)
+
+        context.write(RecordingWaiter(), initialize)
 
     return SimpleNamespace(
         make_shard=lambda: ShareCoordinatorShard(environment.settings, environment.broker.image),
         write=write,
-        count=600,
+        count=40,
     )
 
 
@@ -95,7 +125,7 @@ def traced(work):
         tracemalloc.stop()
 
 
-@pytest.mark.parametrize("make_kind", [offsets, transactions, share_partitions])
+@pytest.mark.parametrize("make_kind", [offsets, consumer_groups, transactions, share_partitions])
 async def test_loading_an_uncompacted_log_needs_at_most_a_quarter_more(environment, make_kind):
     kind = make_kind(environment)
     kind.write(load(environment, kind.make_shard), 0)
@@ -108,7 +138,7 @@ async def test_loading_an_uncompacted_log_needs_at_most_a_quarter_more(environme
     _, running_bytes, _ = traced(write_all)
     write_all()
     loaded, _, peak_bytes = traced(lambda: load(environment, kind.make_shard))
-    assert len(loaded.shard.tables()[0]) == kind.count
+    assert [*map(len, loaded.shard.tables())] == [*map(len, writer.shard.tables())]
     assert peak_bytes < 1.25 * running_bytes
 
 

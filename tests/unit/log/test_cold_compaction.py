@@ -2,13 +2,14 @@
 
 from types import SimpleNamespace
 
+import pytest
 from unit.log.compacting import clean
 from unit.log.making import NOW_MS, marker
 from unit.log.test_read_work import OldLog
 
 from minikafka.protocol.coordinator_records import GROUP
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
-from minikafka.server.coordinators.group.records import offset_commit
+from minikafka.server.coordinators.group.records import offset_commit, offset_tombstone
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.server.coordinators.runtime.partition_writer import build_batches
 
@@ -41,3 +42,28 @@ async def test_a_loading_coordinator_waits_for_cold_data():
     while not await old.run(loader.load_piece()):
         pass
     assert offsets == [49]
+
+
+@pytest.mark.parametrize("kept", [[], [1, 3, 5, 7]])
+@pytest.mark.parametrize("piece_count", range(8))
+async def test_a_coordinator_loads_while_the_cleaner_removes_records(piece_count, kept):
+    """The cleaner can run during either read of the log, and may leave no record at all."""
+    old, offsets = OldLog(), {}
+    values = [OffsetCommitValue(offset=offset, metadata="x" * 30_000) for offset in range(9)]
+    records = [offset_commit("g", "t", index, value) for index, value in enumerate(values)]
+    records += [offset_tombstone("g", "t", index) for index in range(9) if index not in kept]
+    old.write(next(build_batches([each], NOW_MS, codec=0, max_bytes=40_000))[1] for each in records)
+    old.log.settings.cleanup_policy = frozenset({"compact"})
+    shard = SimpleNamespace(
+        schemas=GROUP, replay=lambda record, _: offsets.update({record.key.partition: record.value})
+    )
+    loader = CoordinatorLoader(old.log, shard)
+    for number in range(20):
+        if number == piece_count:
+            await clean(old.mount, old.log)
+            await clean(old.mount, old.log, wall_ms=NOW_MS + 10**9)  # The tombstones expire.
+        if await old.run(loader.load_piece()):
+            break
+    else:
+        pytest.fail("loading does not end")
+    assert [value.offset for value in offsets.values() if value] == kept

@@ -57,6 +57,9 @@ def _replay_modern_group(state: GroupsState, record: CoordinatorRecord) -> None:
         # Compaction may have removed the tombstone of a classic group with the same id.
         state.groups.pop(key.group_id, None)
         group = state.modern_groups[key.group_id] = wanted(key.group_id)
+    for name in ("topic_partitions", "assigned_partitions"):
+        for each in getattr(record.value, name, ()):
+            each.topic_id = state.topic_ids.setdefault(each.topic_id, each.topic_id)
     group.replay(record)
     if record.value is None and type(key) is group.kind.records.member_key:
         state.connections.forget(key.group_id, key.member_id)

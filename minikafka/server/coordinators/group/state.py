@@ -112,7 +112,7 @@ class GroupsState:
         self.modern_groups: dict[str, ModernGroup[Any]] = {}
         self.offsets: dict[str, Offsets] = {}
         self.topic_ids: dict[UUID, UUID] = {}
-        """Interned topic ids, so that all offsets of a topic share one UUID object."""
+        """Interned topic ids, so that a topic's offsets and assignments share one UUID object."""
         self.last_commit_ms = 0
         """The timestamp of the offset that was stored last."""
         self.pending_offsets = PendingOffsets()

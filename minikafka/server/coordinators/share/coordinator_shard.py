@@ -7,6 +7,7 @@ state. The group coordinator sets the *state epoch* each time it initializes the
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.protocol.coordinator_records import SHARE
@@ -26,7 +27,7 @@ from minikafka.server.coordinators.share.state import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
+    from collections.abc import Callable, Collection, Iterator
 
     from minikafka.protocol.messages import initialize_share_group_state, write_share_group_state
     from minikafka.server.coordinators.decision import (
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.settings.broker import BrokerSettings
 
+_SHARED_VALUES_MAX: Final = 64
 _NO_STATE: Final = ShareState(
     snapshot_epoch=-1,
     state_epoch=0,
@@ -57,7 +59,7 @@ class ShareCoordinatorShard:
     index or epoch.
     """
 
-    __slots__ = ("_image", "_next_offset", "_settings", "states")
+    __slots__ = ("_image", "_next_offset", "_settings", "_shared", "states")
 
     schemas = SHARE
     has_sessions = False
@@ -66,6 +68,10 @@ class ShareCoordinatorShard:
         self._settings = settings
         self._image = image
         self._next_offset = 0
+        self._shared: Callable[[Any], Any] = lru_cache(_SHARED_VALUES_MAX)(lambda value: value)
+        """Returns a recent equal object. The partitions of one request share their ids and
+        timestamps, and decoded copies would make a loaded state half as large again.
+        """
         self.states: dict[SharePartitionKey, ShareState] = {}
 
     # -- the log ----------------------------------------------------------------------------------
@@ -79,6 +85,10 @@ class ShareCoordinatorShard:
         key = SharePartitionKey(about.group_id, about.topic_id, about.partition)
         self._next_offset = record.offset + 1
         if isinstance(value, ShareSnapshotValue):
+            shared = self._shared
+            value.create_timestamp = shared(value.create_timestamp)
+            value.write_timestamp = shared(value.write_timestamp)
+            key = SharePartitionKey(shared(key.group_id), shared(key.topic_id), key.partition)
             self.states[key] = records.state_of(value, record.offset)
         elif isinstance(value, ShareUpdateValue):
             if key in self.states:  # Otherwise its snapshot was pruned and a newer one follows.
