@@ -113,6 +113,12 @@ class Broker:
         delta.changed_partitions.add((TOPIC, index))
         self.runtime.publish(self.image, delta)
 
+    def close(self) -> None:
+        self.runtime.close()
+        self.clock.close()
+        for environment in self.environments:
+            environment.log.close(clean=False)
+
     async def loaded(self) -> None:
         await eventually(lambda: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS not in self.groups())
 
@@ -130,10 +136,7 @@ class Broker:
 async def broker(tmp_path: Path) -> AsyncIterator[Broker]:
     made = Broker(tmp_path)
     yield made
-    made.runtime.close()
-    made.clock.close()
-    for environment in made.environments:
-        environment.log.close(clean=False)
+    made.close()
 
 
 async def test_shards_are_created_with_the_topic(broker: Broker) -> None:

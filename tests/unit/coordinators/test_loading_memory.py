@@ -6,7 +6,8 @@ from types import SimpleNamespace
 from uuid import UUID
 
 import pytest
-from unit.coordinators.shards import RecordingWaiter, ShardEnvironment, commit
+from unit.coordinators.shards import ME, RecordingWaiter, ShardEnvironment, commit
+from unit.coordinators.test_coordinator_runtime import Broker
 
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
@@ -28,11 +29,15 @@ from minikafka.server.metadata.replay import replay_record
 TOPIC_ID = UUID(int=7)
 
 
-@pytest.fixture
-async def environment(tmp_path, monkeypatch):
+@pytest.fixture(autouse=True)
+def small_buffers(monkeypatch):
     """Shrink the loader's fixed buffers, so that a small state shows what grows with it."""
     monkeypatch.setattr(coordinator_loader, "_PIECE_BYTES", 2048)
     monkeypatch.setattr(latest_records, "UNDECODED_BYTES_MAX", 2048)
+
+
+@pytest.fixture
+async def environment(tmp_path):
     made = ShardEnvironment(tmp_path)
     replay_record(made.broker.image, TopicRecord(name="queue", topic_id=TOPIC_ID))
     for index in range(50):
@@ -151,3 +156,21 @@ async def test_deleted_offsets_cost_little_while_loading(environment):
     loaded, _, peak_bytes = traced(lambda: load(environment, environment.make_shard))
     assert not loaded.shard.state.offsets
     assert peak_bytes < 4000 * 100
+
+
+async def test_a_new_leader_epoch_does_not_hold_the_state_twice(tmp_path):
+    broker = Broker(tmp_path)
+    broker.create_topic()
+    broker.runtime.start()
+    tracemalloc.start()
+    try:
+        for number in range(40):
+            commit(next(broker.runtime.contexts()), 5, partitions=100, group_id=str(number))
+        running_bytes, _ = tracemalloc.get_traced_memory()
+        broker.environments[0].lead([ME], epoch=1)
+        broker.moved(0)
+        await broker.loaded()
+        assert tracemalloc.get_traced_memory()[1] < 1.25 * running_bytes
+    finally:
+        tracemalloc.stop()
+        broker.close()
