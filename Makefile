@@ -35,7 +35,7 @@ unexport PYTHONDONTWRITEBYTECODE
 unexport PYTEST_ADDOPTS PYTHONOPTIMIZE PYTHONPATH PYTHONWARNINGS
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format docs constraints search sdk-pythons foreign interop other-clients sdk-on-kafka browser console robustness trials sdk-failovers soak simulate cluster-kills network-outages exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format docs constraints search sdk-pythons foreign interop other-clients sdk-on-kafka browser console robustness small-host trials sdk-failovers soak simulate cluster-kills network-outages exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -60,7 +60,7 @@ check: $(VENV)/.check $(VENV)/.docs  ## check formatting, lint, types, import la
 	$(call MYPY_FOR,darwin)
 	$(call MYPY_FOR,win32)
 	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
-		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison property_search metrics upstream pypy)
+		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison property_search metrics upstream pypy small_host)
 	$(MYPY_FOR_SITE)
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks
@@ -126,6 +126,9 @@ robustness: $(VENV)/.test  ## send 100,000 malformed requests across all APIs
 
 wide-requests: $(VENV)/.test  ## fill each array of each API up to its limit and far beyond; under a cap on memory
 	PYTHONPATH=tests $(BIN)/python -m long_runs.wide_requests $(WIDE_ARGS)
+
+small-host: $(VENV)/.test  ## run and restart a full node under 128 MiB, and measure the memory of its state; needs root
+	PYTHONPATH=tests $(BIN)/python -m long_runs.small_host $(SMALL_HOST_ARGS)
 
 trials: $(VENV)/.test  ## kill, pause or disconnect the broker during every awaitable call of the SDK
 	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_trials --trials 67 $(TRIALS_ARGS)
