@@ -3,7 +3,6 @@
 import os
 import struct
 from collections.abc import Iterator
-from itertools import islice
 
 from harness.protocol.peer import NOW_MS, Peer
 from harness.waiting import wait_until
@@ -20,6 +19,7 @@ from minikafka.server.log.producers.snapshots import encode_snapshot
 
 _KEYED_TOPIC = "keyed"
 _KEYED_SEGMENT_BYTES = 4 << 20
+_KEYS_PER_BATCH = 10_000
 _TOPIC_RESOURCE = 2
 _OLD_MS = NOW_MS - 3_600_000
 _LOAD_RECORDS = 10
@@ -99,9 +99,10 @@ def write_keys(peer: Peer, count: int) -> None:
     """Write `count` keys, of which a tenth has an older value, and then seal their segments."""
     peer.create_topic(_KEYED_TOPIC, 1, {"segment.bytes": str(_KEYED_SEGMENT_BYTES)})
     for value, numbers in ((b"old", range(9, count, 10)), (b"new", range(count))):
-        records = ((NOW_MS, b"%036d" % number, value, ()) for number in numbers)
-        chunks = iter(lambda records=records: list(islice(records, 10_000)), [])
-        append(peer, _KEYED_TOPIC, ({0: build_batch(chunk)} for chunk in chunks))
+        for start in range(0, len(numbers), _KEYS_PER_BATCH):
+            keys = (b"%036d" % number for number in numbers[start : start + _KEYS_PER_BATCH])
+            batch = build_batch([(NOW_MS, key, value, ()) for key in keys])
+            append(peer, _KEYED_TOPIC, [{0: batch}])
     filler = build_batch([(NOW_MS, b"filler", bytes(_KEYED_SEGMENT_BYTES // 8), ())])
     append(peer, _KEYED_TOPIC, [{0: filler}] * 9)
 

@@ -1,4 +1,7 @@
-"""Compares the peak memory of a start with the memory that the node had before it was killed."""
+"""Compares the peak memory of a start with the memory that the node had before it was killed.
+
+The log cleaner is off. It has its own budget, and its timer would decide which side it adds to.
+"""
 
 from collections.abc import Iterator
 
@@ -65,7 +68,7 @@ def run() -> Iterator[str]:
 def _compare(
     name: str, add: states.Action, check: states.Action, count: int, partition_count: int
 ) -> Iterator[str]:
-    with running(coordinator_partitions=partition_count) as node:
+    with running(coordinator_partitions=partition_count, has_cleaner=False) as node:
         with node.connect() as peer:
             peer.create_topic(states.TOPIC, states.PARTITIONS)
             add(peer, range(count))

@@ -62,6 +62,7 @@ class LatestRecords:
     """
 
     __slots__ = (
+        "_highest_offset",
         "_layout_records",
         "_layouts",
         "_offsets",
@@ -73,6 +74,7 @@ class LatestRecords:
 
     def __init__(self, key_count: int = 0) -> None:
         self._offsets = PackedOffsets(key_count)
+        self._highest_offset = NO_OFFSET
         self._unindexed: list[bytes] = []
         """The batches whose keys `index_keys` has yet to add to `_offsets`."""
         self._undecoded: dict[tuple[bytes, ...], tuple[int, bytes, _Layout | None]] = {}
@@ -153,11 +155,15 @@ class LatestRecords:
         Raises `CorruptRecordError` if a batch is malformed.
         """
         offsets, count = self._offsets, 0
-        while self._unindexed:
-            for record in decode_batch(self._unindexed.pop(), STORED_LIMITS):
-                key = record.key or b""
-                if offsets.get(key, NO_OFFSET) < record.offset:
-                    offsets.put(key, record.offset)
+        batches, self._unindexed = self._unindexed, []
+        for batch in batches:
+            for record in decode_batch(batch, STORED_LIMITS):
+                key, offset = record.key or b"", record.offset
+                if offset > self._highest_offset:  # This spares most records the lookup.
+                    self._highest_offset = offset
+                    offsets.put(key, offset)
+                elif offsets.get(key, NO_OFFSET) < offset:
+                    offsets.put(key, offset)
                 count += 1
                 if not count % _KEYS_PER_STEP:
                     yield
