@@ -1,5 +1,6 @@
 """Counts the work of reads in old logs. No step may grow with the segment or wait for the disk."""
 
+import tracemalloc
 from collections.abc import Iterable
 from itertools import zip_longest
 from pathlib import Path
@@ -110,6 +111,22 @@ async def test_entry_that_starts_too_early_does_not_hide_committed_records(old: 
     old.write(transactions({512}))
     old.disk.flip(FIRST + ".txnindex", 16, 4)  # The first offset changes from 1024 to 0.
     assert (await old.run(old.locate(0, aborted=True))).aborted == []
+
+
+def test_a_paused_verification_holds_no_headers(old: OldLog, monkeypatch) -> None:
+    """A wide fetch has many paused reads, and headers take more memory than small batches."""
+    old.write(batch() for _ in range(COUNT))
+    monkeypatch.setattr(segment_module, "BLOCK_BYTES", 64 << 10)
+    segment = old.log.segments.all[0]
+    segment.open_file().pread(segment.size, 0)  # This fills the page cache.
+    tracemalloc.start()
+    try:
+        steps = old.log.reader.verifier.intact_size(segment, 0, segment.size)
+        held_bytes = [tracemalloc.get_traced_memory()[0] for _ in steps]
+    finally:
+        tracemalloc.stop()
+    assert len(held_bytes) > 1
+    assert max(held_bytes) < 50_000
 
 
 async def test_whole_range_is_prefetched_even_if_it_needs_no_verification(old: OldLog) -> None:

@@ -48,6 +48,7 @@ class BatchVerifier:
             position = yield from _check_crcs(segment, block, start)
             if position < block.end:
                 return position - start
+            del block  # Otherwise every paused read of a wide fetch would hold its headers.
         return size
 
     def check_headers(self, segment: Segment, start: int, end: int) -> Steps[None]:
