@@ -24,6 +24,7 @@ THROUGH_OTHERS = {
     "listener.security.protocol.map",  # Listener.security_protocol
     "security.inter.broker.protocol",  # inter.broker.listener.name
     "log.dir",  # log.dirs
+    "queued.max.request.bytes",  # memory_budgets
     "metadata.log.segment.bytes",  # TopicSettings.for_metadata_log
     "metadata.log.segment.ms",
     "group.share.record.lock.duration.ms",  # DeliveryConfig
@@ -52,7 +53,7 @@ RECONFIGURED = {
 #: The modules that may read the startup value of a dynamic key, because changes do not matter.
 STARTED_WITH = {
     ("doctor/observing/certificates.py", "listeners"),  # it applies the stored configs first
-    ("doctor/observing/stalls.py", "listeners"),  # to find the metrics port
+    ("doctor/observing/metrics.py", "listeners"),  # to find the metrics port
     ("server/api/discovery/endpoints.py", "listeners"),  # the ports of the controllers
     ("server/metrics/endpoint.py", "listeners"),  # its port stays where it is
     (
