@@ -209,6 +209,35 @@ def test_small_requests_pass_while_memory_is_short(loop_name: str) -> None:
 
 
 @on_both_loops
+def test_requests_that_wait_for_a_follower_leave_memory_for_its_fetch(loop_name: str) -> None:
+    """Only the fetch, which is too long for one read, can free the memory of the producers."""
+
+    async def main() -> None:
+        unreplicated: list[Exchange] = []
+
+        def serve(exchange: Exchange, frame: memoryview) -> None:
+            if frame == b"acks=all":
+                unreplicated.append(exchange)
+                return
+            while unreplicated:
+                unreplicated.pop().answer((b"replicated",))
+            exchange.answer((b"%d" % len(frame),))
+
+        async with (
+            serving(serve, request_max_bytes=MIB, queued_max_bytes=MIB) as (server, port),
+            client(port) as producer,
+            client(port) as follower,
+        ):
+            await producer.send(framed(b"acks=all") + framed(bytes(500_000)))
+            await eventually(lambda: server.memory.held_bytes == 500_000)
+            assert await follower.ask(bytes(20_000)) == b"20000"
+            assert await producer.answer() == b"replicated"
+            assert await producer.answer() == b"500000"
+
+    run(loop_name, main())
+
+
+@on_both_loops
 def test_idle_partial_frame_is_dropped_and_its_memory_is_reused(loop_name: str) -> None:
     async def main() -> None:
         limits = {"request_max_bytes": MIB, "queued_max_bytes": MIB}

@@ -18,6 +18,9 @@ a time, the `overdraft_owner`, may exceed the shared part until its request has 
 request within `socket.request.max.bytes` therefore completes as long as its client keeps sending.
 While connections wait for memory, the idle check closes stalled clients within seconds.
 
+**The express lane.** The requests that hold the memory may be waiting for a small one, such as a
+follower's fetch. Requests up to 32 KiB therefore have a further 1 MiB, for which they do not queue.
+
 Bytes that have already been read are always charged, even if they exceed the budget. This applies
 to pipelined requests and to the start of a request for which no memory is left. The budget can
 therefore be exceeded by one scratch buffer. After that, all connections read 4 KiB at a time, so
@@ -36,6 +39,7 @@ PREFIX_BYTES: Final = 4
 SCRATCH_BYTES: Final = 256 << 10
 _NARROW_BYTES: Final = 4 << 10
 _SMALL_BYTES: Final = 32 << 10
+_EXPRESS_BYTES: Final = 1 << 20
 _FIRST_GRANT_BYTES: Final = 64 << 10
 _GROWTH: Final = 4
 _SPARE_BYTES_EACH: Final = 16 << 20
@@ -57,10 +61,11 @@ class RequestBuffer:
 
     `filled` of the request's `size` bytes have arrived. The memory pool has so far allowed the
     connection to read up to `granted` bytes. `charged` is the amount that counts against
-    `queued.max.request.bytes`. `view` spans the whole request.
+    `queued.max.request.bytes`. `view` spans the whole request. `is_express` is true if the request
+    uses the pool's express lane.
     """
 
-    __slots__ = ("charged", "filled", "granted", "mapping", "size", "view")
+    __slots__ = ("charged", "filled", "granted", "is_express", "mapping", "size", "view")
 
     def __init__(self, memory: "bytearray | mmap.mmap", size: int, filled: int) -> None:
         self.mapping = memory if isinstance(memory, mmap.mmap) else None
@@ -69,6 +74,7 @@ class RequestBuffer:
         self.filled = filled
         self.granted = filled
         self.charged = filled
+        self.is_express = False
 
     def window(self) -> memoryview:
         """Return the unfilled part of the request buffer that the connection may read into next."""
@@ -107,6 +113,7 @@ class MemoryPool:
         self.capacity = max(budget_bytes, request_max_bytes)
         self._common_bytes = self.capacity - request_max_bytes
         self.held_bytes = 0
+        self._express_bytes = 0
         self._spares: list[mmap.mmap] = []
         self._spare_bytes = 0
         self._waiting: dict[MemoryOwner, int] = {}
@@ -130,8 +137,10 @@ class MemoryPool:
         """
         filled = len(head)
         if size <= _SMALL_BYTES:
-            if self._try_common(size):
+            is_common = self._try_common(size)
+            if is_common or self._try_express(size):
                 buffer = RequestBuffer(bytearray(size), size, filled)
+                buffer.is_express = not is_common
                 buffer.granted = buffer.charged = size
                 buffer.view[:filled] = head
                 return buffer
@@ -184,6 +193,8 @@ class MemoryPool:
             self._spare_bytes += len(mapping)
         elif mapping is not None:
             release_pages(mapping)
+        if buffer.is_express:
+            self._express_bytes -= buffer.size
         self._waiting.pop(owner, None)
         if self.overdraft_owner is owner:
             self.overdraft_owner = None
@@ -216,6 +227,14 @@ class MemoryPool:
         if self.used_bytes + size > self._common_bytes:
             self.drop_spares()
         self.held_bytes += size
+        return True
+
+    def _try_express(self, size: int) -> bool:
+        """Try to reserve `size` bytes in the express lane, and return whether that succeeded."""
+        if self._express_bytes + size > _EXPRESS_BYTES:
+            return False
+        self._express_bytes += size
+        self.charge(size)
         return True
 
     def _serve_waiting(self) -> None:

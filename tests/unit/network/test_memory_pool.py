@@ -142,6 +142,21 @@ def test_small_request_waits_behind_a_large_one() -> None:
     small.finish()
 
 
+def test_express_lane_is_bounded_and_reused() -> None:
+    memory = MemoryPool(2 * MIB, 2 * MIB)
+    overdrawing = Owner(memory, 2 * MIB)
+    overdrawing.fill_all()
+    for _ in range(2):
+        small = [Owner(memory, 32 * KIB) for _ in range(40)]
+        for owner in small:
+            owner.fill_all()
+        assert [owner.waits for owner in small] == [False] * 32 + [True] * 8
+        for owner in small:
+            owner.finish()
+    overdrawing.finish()
+    assert memory.held_bytes == 0
+
+
 def test_closed_connection_is_removed_from_the_wait_queue() -> None:
     memory = MemoryPool(2 * MIB, 2 * MIB)
     overdrawing = Owner(memory, 2 * MIB)
