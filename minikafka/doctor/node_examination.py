@@ -32,8 +32,12 @@ from minikafka.doctor.observations import Address, Host, Probe, Voter
 from minikafka.doctor.observing.certificates import observe_own_certificates
 from minikafka.doctor.observing.controllers import observe_controller_addresses
 from minikafka.doctor.observing.host import User, observe_host
-from minikafka.doctor.observing.memory import observe_memory
-from minikafka.doctor.observing.metrics import read_metrics
+from minikafka.doctor.observing.memory import memory_in, observe_memory
+from minikafka.doctor.observing.metrics import (
+    container_metrics_address,
+    metrics_address,
+    read_metrics,
+)
 from minikafka.doctor.observing.probes import (
     CLIENT_ID,
     Connector,
@@ -97,7 +101,7 @@ async def examine_node(
         settings = loaded.settings(system_properties(os.environ))
     except (SettingError, TextFileError) as error:
         return Report.of([_wrong_setting(start.file, error)])
-    metrics = await read_metrics(settings, timeout_s)
+    metrics = await read_metrics(metrics_address(settings), timeout_s)
     report = Report.of(judge_stalls(await observe_stalls(settings, metrics)))
     if report.findings:  # Reading the directories could block the doctor too.
         return report + Report(unseen=(_UNSEEN_WHILE_STALLED,))
@@ -144,6 +148,12 @@ async def examine_node(
         )
     of_brokers = await _examine_inter_broker_listener(settings, host, bootstrap, timeout_s)
     return report + Report.of(_not_in(of_client, of_brokers), unseen) + of_client
+
+
+async def examine_container(timeout_s: float) -> Report:
+    """Check the memory of the node in this container, which usually has no settings file."""
+    metrics = await read_metrics(container_metrics_address(), timeout_s)
+    return Report.of(judge_memory(memory_in(metrics)))
 
 
 def _not_in(report: Report, findings: Iterable[Finding]) -> list[Finding]:

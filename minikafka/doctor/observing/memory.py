@@ -19,11 +19,18 @@ if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings
 
 
-def observe_memory(settings: BrokerSettings, metrics: Metrics, host: Host) -> Memory | None:
-    """Return the memory of a running node, or None if it is not visible."""
+def memory_in(metrics: Metrics) -> Memory | None:
+    """Return the memory that a node's metrics show, if they do."""
     if (used := metrics["memory_used_bytes"]) and (limit := metrics["memory_limit_bytes"]):
         counts = {kind: int(count) for kind, count in metrics["memory_objects"].items()}
         return Memory(MemoryUsage(int(used[""]), int(limit[""])), counts)
+    return None
+
+
+def observe_memory(settings: BrokerSettings, metrics: Metrics, host: Host) -> Memory | None:
+    """Return the memory of a running node, or None if it is not visible."""
+    if (memory := memory_in(metrics)) is not None:
+        return memory
     if (process := host.process) is None:
         return None
     used_bytes, found = private_memory_bytes(process.pid), memory_limit(pid=process.pid)

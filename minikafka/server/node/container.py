@@ -19,16 +19,12 @@ from minikafka.server.node.image_secrets import image_secrets
 from minikafka.server.node.process import Announcement
 from minikafka.server.node.volumes import is_writable, stored_properties
 from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.environment import HEALTH_FILE
 from minikafka.server.settings.environment.bitnami import CONFIG
 from minikafka.server.settings.environment.data_directory import BITNAMI_DATA, DataDirectory
 from minikafka.server.settings.environment.mounts import MOUNT_TABLE
 from minikafka.server.settings.environment.translation import Sources, Translation, translate
 from minikafka.text_file import TextFileError
-
-HEALTH_FILE: Final = "/dev/shm/minikafka-health"
-"""The file from which the image's health check reads the address of /readyz. Its directory is
-writable even in a read-only container, and is emptied when the container restarts.
-"""
 
 _NAMES_PER_LINE: Final = 40
 

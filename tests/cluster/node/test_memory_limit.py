@@ -11,6 +11,7 @@ from harness.brokers.metrics import Samples
 from harness.protocol.peer import Peer
 from harness.waiting import eventually
 
+from minikafka.doctor.node_examination import examine_container
 from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from minikafka.runtime.memory_limit import memory_limit
 from minikafka_client import Admin, NewTopic, Producer, TopicPartition
@@ -59,6 +60,16 @@ async def test_node_above_its_limit_reports_it_and_keeps_serving(tmp_path):
             assert text in problem
         (warning,) = re.findall("memory is short.*", broker.output_file.read_text())
         assert warning.startswith("memory is short (starting: ")
+
+
+async def test_doctor_in_a_container_needs_no_settings_file(tmp_path, monkeypatch):
+    port, health_file = free_port(), tmp_path / "health"
+    with RunningBroker(tmp_path, TOO_SMALL | {"minikafka.metrics.port": str(port)}):
+        health_file.write_text(f"127.0.0.1:{port}\n")
+        monkeypatch.setattr("minikafka.doctor.observing.metrics.HEALTH_FILE", str(health_file))
+        assert not (await examine_container(60)).findings
+        monkeypatch.setenv("MINIKAFKA_IMAGE", "1")
+        assert [each.code for each in (await examine_container(60)).findings] == ["memory-short"]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="The doctor needs /proc to see the process.")

@@ -19,7 +19,7 @@ from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import FAILED, OK, UsageError
 from minikafka.cli.terminal.output import print_json
 from minikafka.doctor import Finding, Report, examine_addresses
-from minikafka.doctor.node_examination import NodeStart, examine_node
+from minikafka.doctor.node_examination import NodeStart, examine_container, examine_node
 from minikafka.doctor.observing.host import User
 from minikafka.runtime.printable import printable
 
@@ -42,7 +42,8 @@ def run(options: Namespace) -> int:
 
     async def work() -> int:
         if options.file is None:
-            report = await examine_addresses(bootstrap, arguments, **limits)
+            report = await examine_container(options.timeout)
+            report += await examine_addresses(bootstrap, arguments, **limits)
         else:
             start = NodeStart(options.file, options.overrides, options.cluster_id, _user(options))
             named = None if isinstance(bootstrap, DefaultBootstrap) else bootstrap

@@ -13,6 +13,10 @@ IN_IMAGE: Final = "MINIKAFKA_IMAGE"
 """The variable that the Dockerfile sets. It selects the directories and ports of a container."""
 FORMAT_VARIABLE: Final = "STORAGE_FORMAT_ARGS"
 """The variable with the options of `kafka-storage format` for a new node."""
+HEALTH_FILE: Final = "/dev/shm/minikafka-health"
+"""The file that gives the image's health check and the doctor the address of /readyz and /metrics.
+Its directory is writable even in a read-only container, and is emptied when the container restarts.
+"""
 
 _PREFIXES: Final = ("KAFKA_", "CONFLUENT_", "BITNAMI_", "JMX_", "LOG4J_")
 _OTHERS: Final = (
