@@ -312,7 +312,9 @@ async def cancel_moves(survey: Survey, moves: Collection[Move], *, check: bool =
     if check and (unsafe := await _unsafe_cancellations(survey, moves)):
         topic_partition, loss = min(unsafe.items())
         raise OperationError(
-            f"the reassignment of {partition_name(topic_partition)} cannot be cancelled: {loss}"
+            f"the reassignment of {partition_name(topic_partition)} cannot be cancelled: {loss}. "
+            "Nothing was cancelled. To end this reassignment, start another one that keeps an "
+            "intact replica"
         )
     await _submit(survey, dict.fromkeys(move.topic_partition for move in moves), "cancelled")
 

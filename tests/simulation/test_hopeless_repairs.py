@@ -10,6 +10,8 @@ import pytest
 from simulation.damage_world import CONFIGS, COUNT, NO_CHECK, VALUES, run
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.server.log.damage.background_check import SegmentCheck
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.repair.damaged_replica import (
     DamagedReplica,
@@ -313,3 +315,24 @@ def test_needed_replicas_leave_the_isr_one_at_a_time():
 
 def test_broker_with_many_damaged_replicas_asks_less_often():
     assert [pause_after_report_s(count) for count in (1, 200, 10_000)] == [0.2, 1, 5]
+
+
+@pytest.mark.parametrize("unreadable_count", [2, 3])
+def test_copy_that_meets_an_unreadable_segment_takes_no_directory_offline(unreadable_count):
+    async def scenario(world, leader, follower, third):
+        for node_id in (leader, follower, third)[:unreadable_count]:
+            fault = Fault("pread", world.segment(node_id, 1), errno.EIO, 0, None)
+            world.nodes[node_id].disk.faults.append(fault)
+        # The follower's background check is the first to get there.
+        with pytest.raises(CorruptLogError):
+            await anext(
+                SegmentCheck(log := world.log(follower), log.segments.base_offsets[1]).blocks()
+            )
+        await asyncio.sleep(10)
+        assert all(node.is_serving for node in world.nodes.values())
+        await asyncio.wait_for(world.write([b"later"]), 1)
+        assert world.replicas(leader).repairs.repaired_count or damaged(world, leader)
+        if unreadable_count == 2:
+            assert await world.read() == VALUES
+
+    run(scenario, SETTINGS)

@@ -1,10 +1,11 @@
 """Reassignments never delete a partition's only intact replica, and get past a lost start."""
 
 import asyncio
+from contextlib import suppress
 
 import pytest
 from simulation.damage_world import COUNT, VALUES, run
-from simulation.test_hopeless_repairs import SETTINGS, damaged, delete_oldest_segments
+from simulation.test_hopeless_repairs import SETTINGS, THROTTLED, damaged, delete_oldest_segments
 
 from minikafka.operations import OperationError, Survey, rounds
 from minikafka.operations.reassignments import (
@@ -16,10 +17,11 @@ from minikafka.operations.reassignments import (
     start_moves,
 )
 from minikafka.operations.retirement import plan_retirement
-from minikafka_client import Admin, NewTopic, TopicPartition
+from minikafka_client import Admin, BrokerError, NewTopic, ResourceType, TopicPartition
 
 WHERE = TopicPartition("t", 0)
 ALL_NEEDED = {"min.insync.replicas": "3"}
+RATE = "follower.replication.throttled.rate"
 
 
 async def reassign(world, replicas, *, wait=True):
@@ -147,3 +149,50 @@ def test_replica_that_becomes_the_only_one_skips_the_segments_that_it_has_recrea
         assert await world.read(offset, COUNT) == VALUES[offset:]
 
     run(scenario, SETTINGS, ALL_NEEDED)
+
+
+async def begin_throttled_move(world, source, target):
+    """Move the only replica, and return while the throttle holds the copy after one segment."""
+    await reassign(world, [source])
+    async with Admin(world.cluster.bootstrap) as admin:
+        await admin.alter_configs(ResourceType.TOPIC, "t", {THROTTLED: "*"})
+        await admin.alter_configs(ResourceType.BROKER, str(target), {RATE: "1"})
+    await reassign(world, [target], wait=False)
+    assert world.log(target).log_end_offset == world.log(source).segments.base_offsets[1]
+
+
+async def finish_move(world, target):
+    async with Admin(world.cluster.bootstrap) as admin:
+        await admin.alter_configs(ResourceType.TOPIC, "t", {THROTTLED: ""})
+    await world.until(lambda: world.partition.replicas == [target])
+
+
+def test_lost_start_is_kept_for_an_added_replica_that_has_not_acknowledged_it_yet():
+    async def scenario(world, first, second, third):
+        await begin_throttled_move(world, first, second)
+        delete_first_segment(world, first)
+        with suppress(BrokerError, TimeoutError):
+            await asyncio.wait_for(world.read(), 2)
+        assert damaged(world, first)
+        await finish_move(world, second)
+        assert world.log(second).log_start_offset == 0
+        assert await world.read() == VALUES
+
+    run(scenario, SETTINGS)
+
+
+def test_added_replica_saves_its_part_of_a_lost_start():
+    async def scenario(world, first, second, third):
+        await begin_throttled_move(world, first, second)
+        mount = world.nodes[second].disk.mount()
+        copied = mount.read_bytes(world.segment(second, 0))
+        offset = world.log(first).segments.base_offsets[2]
+        world.log(first).segments.all[1].close()
+        world.nodes[first].disk.mount().unlink(world.segment(first, 1))
+        delete_first_segment(world, first)
+        await finish_move(world, second)
+        assert await world.read(offset, COUNT) == VALUES[offset:]
+        saved = [name for name in mount.listdir("/data/t-0") if name.endswith(".cut")]
+        assert [mount.read_bytes(f"/data/t-0/{name}") for name in saved] == [copied]
+
+    run(scenario, SETTINGS)

@@ -1,8 +1,8 @@
 """Exceptions for problems with log files and log directories."""
 
+import errno
 from collections.abc import Iterator
 from contextlib import contextmanager
-from errno import EDQUOT, ENOSPC
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.descriptors import lacks_descriptors
@@ -80,7 +80,13 @@ class BatchAroundStartError(Exception):
 
 def is_shortage(error: OSError) -> bool:
     """Return whether `error` is a temporary lack of disk space or file descriptors."""
-    return error.errno in (ENOSPC, EDQUOT) or lacks_descriptors(error)
+    return error.errno in (errno.ENOSPC, errno.EDQUOT) or lacks_descriptors(error)
+
+
+def is_unreadable(error: OSError) -> bool:
+    """Return whether the `error` of a read can mean that only this file is lost or damaged."""
+    unclean = getattr(errno, "EUCLEAN", errno.EIO)
+    return error.errno in (errno.EIO, errno.ENOENT, errno.EBADMSG, unclean)
 
 
 @contextmanager

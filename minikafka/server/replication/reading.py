@@ -15,8 +15,10 @@ from typing import TYPE_CHECKING, Final
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
-from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.errors import CorruptLogError, is_unreadable
+from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.reading.requests import NoBatches, ReadRequest
+from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.replication.fetched_partitions import CONSUMER
 from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
@@ -261,16 +263,28 @@ class PartitionReader:
                     return found
                 records, aborted = found.for_fetch(), found.aborted
         except OSError as error:
+            if is_unreadable(error) and self._is_repairing(partition, params.replica_id):
+                # Nobody has asked for a repair, so it must not take whole directories offline.
+                fault = NoBatchError(0, str(error))
+                raise log.segments.at(offset).mark_damaged(fault) from error
             self.replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
         except CorruptLogError as error:
             if params.replica_id != CONSUMER:
+                partition.followers[params.replica_id].blocked_offset = offset
                 raise
             raise self.replicas.repairs.error_for_client(partition, error) from None
         size = len(records) if isinstance(records, bytes) else records.size
         high_watermark = partition.high_watermark
         stable = log.last_stable_offset(high_watermark)
         return PartitionRead(records, size, high_watermark, stable, log.log_start_offset, aborted)
+
+    def _is_repairing(self, partition: Partition, replica_id: int) -> bool:
+        """Return whether a fetch comes from a replica that has stepped aside to copy the log."""
+        found = self._image.partition(partition.topic, partition.index)
+        if found is None or replica_id not in found.replicas:
+            return False
+        return found.directory_of(replica_id) == DAMAGED
 
 
 def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple[int, int] | None:

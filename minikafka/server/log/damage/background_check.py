@@ -1,11 +1,11 @@
 """Reads a whole log from the storage device in order to find damage before a reader does."""
 
-import errno
 from collections.abc import AsyncGenerator
 
 from minikafka.records.batch import ATTRIBUTES_AT, compute_crc
 from minikafka.records.crc import crc32c
 from minikafka.runtime.slices import Steps, in_slices
+from minikafka.server.log.errors import is_unreadable
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
@@ -15,8 +15,6 @@ from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
-
-_UNREADABLE = (errno.EIO, errno.ENOENT, errno.EBADMSG, getattr(errno, "EUCLEAN", errno.EIO))
 
 
 class SegmentCheck:
@@ -69,7 +67,7 @@ async def check_segment(
         try:
             block = await _read_block(segment, position, size)
         except (NoBatchError, OSError) as error:
-            if isinstance(error, OSError) and error.errno not in _UNREADABLE:
+            if isinstance(error, OSError) and not is_unreadable(error):
                 raise
             if segments.version != version:
                 return

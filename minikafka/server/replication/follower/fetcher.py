@@ -267,6 +267,8 @@ class ReplicaFetcher:
                 has_moved = await handle_offset_out_of_range(context, fetch_state, self._leader)
             elif data.error_code:
                 self._log_error(fetch_state, error_code(data.error_code))
+                if data.error_code == ErrorCode.CORRUPT_MESSAGE:
+                    fetch_state.blocked_offset = fetch_state.partition.log.log_end_offset
                 has_moved = False
             elif diverging is not None and diverging.end_offset >= 0:
                 has_moved = await truncate_to_divergence(context, fetch_state, diverging)

@@ -24,6 +24,7 @@ class PartitionFetchState:
     """
 
     __slots__ = (
+        "blocked_offset",
         "disk_turn",
         "failures",
         "has_new_start",
@@ -51,6 +52,8 @@ class PartitionFetchState:
         self.is_in_sync = False
         # Whether the partition has been removed from its fetcher.
         self.is_removed = False
+        # The offset at which a fetch has last failed because the leader's log is damaged.
+        self.blocked_offset: int | None = None
         self.failures = 0
         self.resume_ms = 0
         # If the partition has outrun the disk, this completes when it may be fetched again.

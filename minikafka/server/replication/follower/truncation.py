@@ -148,9 +148,23 @@ async def handle_offset_out_of_range(
         await truncate(context, fetch_state, leader_end)
         return True
     if leader_start > end_offset:
+        if _may_be_last_copy(context, fetch_state):
+            await _save_committed(context, fetch_state, fetch_state.partition.log.log_start_offset)
         await truncate_fully_and_start_at(context, fetch_state, leader_start)
         return True
     return False
+
+
+def _may_be_last_copy(context: FetcherContext, fetch_state: PartitionFetchState) -> bool:
+    """Return whether a replica that is being added has copied records up to its leader's damage.
+
+    Such a leader skips its lost start, although this replica has a part of it.
+    """
+    partition, log = fetch_state.partition, fetch_state.partition.log
+    if not log.log_start_offset < log.log_end_offset == fetch_state.blocked_offset:
+        return False
+    found = context.image.partition(partition.topic, partition.index)
+    return found is not None and partition.node_id in found.adding_replicas
 
 
 def _directory_of(context: FetcherContext, partition: Partition) -> LogDirectory:

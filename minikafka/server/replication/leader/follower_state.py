@@ -18,10 +18,12 @@ class Follower:
 
     The offsets are -1 until the follower's first fetch. `broker_epoch` also stays -1 if the fetches
     do not include it. Times are on the event loop's clock. `reported_by` is the entry of the Fetch
-    request or fetch session from which these values were last taken.
+    request or fetch session from which these values were last taken. `blocked_offset` is the
+    offset of the last fetch that failed because the leader's log is damaged.
     """
 
     __slots__ = (
+        "blocked_offset",
         "broker_epoch",
         "last_caught_up_ms",
         "last_fetch_leader_end_offset",
@@ -37,6 +39,7 @@ class Follower:
         self.broker_epoch = UNKNOWN
         self.log_start_offset = UNKNOWN
         self.log_end_offset = UNKNOWN
+        self.blocked_offset = UNKNOWN
         self.last_caught_up_ms = last_caught_up_ms
         self.last_fetch_ms = NEVER_MS
         self.last_fetch_leader_end_offset = UNKNOWN

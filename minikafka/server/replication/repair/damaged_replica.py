@@ -157,14 +157,15 @@ class DamagedReplica:
         """Return whether no other replica can have all the records below `offset`.
 
         Any other replica may have them, unless a reassignment is adding it, it is running, and its
-        fetches show that it has not got that far.
+        latest fetch has failed at the damage. A fetch that succeeded proves nothing, because the
+        follower has stored records that it has not acknowledged yet.
         """
         partition, found = self.partition, self._found()
         behind = {
             each
             for each in self.active_peers()
-            if each in partition.followers
-            and 0 <= partition.followers[each].log_end_offset < offset
+            if (follower := partition.followers.get(each))
+            and 0 <= follower.blocked_offset == follower.log_end_offset < offset
         }
         ignored = behind.intersection(found.adding_replicas if found else ())
         return set(partition.replicas) - ignored == {partition.node_id}
