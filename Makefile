@@ -35,7 +35,7 @@ unexport PYTHONDONTWRITEBYTECODE
 unexport PYTEST_ADDOPTS PYTHONOPTIMIZE PYTHONPATH PYTHONWARNINGS
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format docs constraints search sdk-pythons foreign interop other-clients sdk-on-kafka browser console robustness small-host trials sdk-failovers soak simulate cluster-kills network-outages exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format docs constraints search sdk-pythons foreign interop other-clients sdk-on-kafka browser console robustness small-host trials sdk-failovers soak simulate cluster-kills network-outages exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image kubernetes coverage bench answers clean
 
 ##@ Every day
 
@@ -204,6 +204,9 @@ windows: $(VENV)/.test  ## test a Windows Python under Wine; needs micromamba, a
 image: $(VENV)/.test  ## build the container image and run it with public compose files; needs root; ten minutes
 	$(INSTALL) 'pyyaml>=6'
 	PYTHONPATH=tests $(BIN)/python -m long_runs.image $(PYTEST_ARGS)
+
+kubernetes: $(VENV)/.test  ## disrupt container/kubernetes.yaml under load; needs KUBECTL='kubectl --context NAME' and IMAGE=NAME
+	PYTHONPATH=tests $(BIN)/python -m long_runs.kubernetes --kubectl="$(KUBECTL)" --image="$(IMAGE)" $(KUBERNETES_ARGS)
 
 ##@ Measurements
 

@@ -1,0 +1,1 @@
+"""`make kubernetes`: disrupts the pods of `container/kubernetes.yaml` under load."""
