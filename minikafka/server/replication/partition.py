@@ -260,6 +260,8 @@ class Partition:
         """Record a follower's fetch offset. Return whether the high watermark advanced."""
         follower = self.followers[replica_id]
         moved = fetch_offset != follower.log_end_offset
+        if broker_epoch != follower.broker_epoch and replica_id not in self.isr:
+            follower.forget_catching_up()
         follower.broker_epoch = broker_epoch
         follower.log_start_offset = log_start_offset
         follower.update_fetch_state(fetch_offset, self.log.log_end_offset, now_ms)

@@ -151,6 +151,24 @@ def test_high_watermark_waits_for_joining_followers(leader: Partition) -> None:
     assert leader.high_watermark == 2
 
 
+@pytest.mark.parametrize("fetch_offset", [0, 1])
+def test_high_watermark_waits_for_a_restarted_follower_only_once_it_has_caught_up(
+    leader: Partition, fetch_offset: int
+) -> None:
+    append(leader)
+    leader.follower_fetched(3, 1, 10, broker_epoch=33)
+    leader.apply(image(isr=[1, 2], partition_epoch=11), 20)
+    append(leader, 2)
+    leader.follower_fetched(3, fetch_offset, 30, broker_epoch=34)
+    update_joining(leader, 30, LAG_MS)
+    leader.follower_fetched(2, 3, 30)
+    assert leader.high_watermark == 3
+    append(leader)
+    leader.follower_fetched(3, 3, 40, broker_epoch=34)
+    update_joining(leader, 40, LAG_MS)
+    assert leader.joining == {3}
+
+
 @pytest.mark.parametrize(
     ("code", "outcome"),
     [

@@ -60,6 +60,14 @@ class Follower:
         self.last_fetch_ms = now_ms
         self.last_fetch_leader_end_offset = leader_end_offset
 
+    def forget_catching_up(self) -> None:
+        """Forget when the follower was last caught up, because its broker has restarted.
+
+        The new process may have a long backlog or an empty disk. If it counted as about to join the
+        ISR, the high watermark would wait for it for up to `replica.lag.time.max.ms`.
+        """
+        self.last_caught_up_ms = self.last_fetch_ms = NEVER_MS
+
     def is_caught_up(self, leader_end_offset: int, now_ms: int, lag_max_ms: int) -> bool:
         """Return whether the follower has all records now, or had them within the last
         `lag_max_ms`.
