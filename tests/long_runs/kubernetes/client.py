@@ -10,6 +10,7 @@ record. A key consists of the writer's name and the record's number in its parti
 
 import asyncio
 import json
+import logging
 import sys
 import time
 
@@ -73,6 +74,7 @@ async def read(topic: str) -> None:
 
 
 if __name__ == "__main__":
+    logging.basicConfig(level=logging.ERROR)  # Each stopped pod causes warnings.
     match sys.argv[1:]:
         case ["write", topic, name, backlog]:
             asyncio.run(write(topic, name, int(backlog)))
