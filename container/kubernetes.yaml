@@ -40,7 +40,6 @@ metadata: {name: kafka}
 data:
   server.properties: |
     process.roles=broker,controller
-    controller.quorum.voters=0@kafka-0.kafka-nodes:9093,1@kafka-1.kafka-nodes:9093,2@kafka-2.kafka-nodes:9093
     controller.listener.names=CONTROLLER
     listeners=PLAINTEXT://:9092,CONTROLLER://:9093
     log.dirs=/var/lib/kafka/data
@@ -100,9 +99,16 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            # The name includes the namespace, so that clients in other namespaces can resolve it.
+            # With the namespace in this name, clients in other namespaces can resolve it.
             - name: KAFKA_ADVERTISED_LISTENERS
               value: PLAINTEXT://kafka-$(KAFKA_NODE_ID).kafka-nodes.$(NAMESPACE).svc:9092
+            # The cluster id is derived from this list, so each namespace gets its own. A node can
+            # then tell that a reused pod address leads to another cluster.
+            - name: KAFKA_CONTROLLER_QUORUM_VOTERS
+              value: "\
+                0@kafka-0.kafka-nodes.$(NAMESPACE).svc:9093,\
+                1@kafka-1.kafka-nodes.$(NAMESPACE).svc:9093,\
+                2@kafka-2.kafka-nodes.$(NAMESPACE).svc:9093"
           ports:
             - {name: clients, containerPort: 9092}
             - {name: controller, containerPort: 9093}

@@ -38,7 +38,7 @@ def test_voters_and_a_fourth_broker_pass_the_probes(tmp_path):
         return text.replace("/var/lib/kafka/data", f"data-{pod}")
 
     pods = "013"  # Two voters are a majority.
-    advertised = re.search(r"KAFKA_ADVERTISED_LISTENERS\s+value: (.*)", MANIFEST)[1]
+    values = re.findall(r'name: (\w+)\s+value: "?([^"\n]*)', re.sub(r"\\\n *", "", MANIFEST))
     with ExitStack() as stack:
         for pod in pods:
             (tmp_path / pod).write_text(localized(block("server.properties:"), pod))
@@ -48,7 +48,7 @@ def test_voters_and_a_fourth_broker_pass_the_probes(tmp_path):
             variables = {
                 "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
                 "KAFKA_NODE_ID": pod,
-                "KAFKA_ADVERTISED_LISTENERS": localized(advertised, pod),
+                **{name: localized(value, pod) for name, value in values},
             }
             process = subprocess.Popen(
                 ["bash", "-c", script], cwd=tmp_path, env=os.environ | variables

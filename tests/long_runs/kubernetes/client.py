@@ -20,7 +20,7 @@ BOOTSTRAP = "kafka:9092"
 PARTITIONS = 6
 VALUE = bytes(1000)
 RECORDS_PER_SECOND = 60
-_READ_TIMEOUT_S = 180
+_READ_TIMEOUT_S = 90
 
 
 class Load:
@@ -65,12 +65,16 @@ async def write(topic: str, name: str, backlog_count: int) -> None:
 
 
 async def read(topic: str) -> None:
-    async with (
-        asyncio.timeout(_READ_TIMEOUT_S),
-        Consumer(BOOTSTRAP, topic, start="earliest", until="end") as consumer,
-    ):
-        async for record in consumer:
-            sys.stdout.write(f"{record.partition} {(record.key or b'').decode()}\n")
+    try:
+        async with (
+            asyncio.timeout(_READ_TIMEOUT_S),
+            Consumer(BOOTSTRAP, topic, start="earliest", until="end") as consumer,
+        ):
+            async for record in consumer:
+                sys.stdout.write(f"{record.partition} {(record.key or b'').decode()}\n")
+    except (TimeoutError, ClientError) as error:
+        # A partition has no leader if all of its copies are gone.
+        sys.stderr.write(f"the records that could not be read count as lost: {error!r}\n")
 
 
 if __name__ == "__main__":

@@ -76,7 +76,8 @@ class Load:
 
     def verify(self) -> Verdict:
         ledger = Ledger()
-        lines = self._namespace.kubectl("exec", CLIENT_POD, "--", *_CLIENT, "read", TOPIC)
+        command = [*self._namespace.command, "exec", CLIENT_POD, "--", *_CLIENT, "read", TOPIC]
+        lines = subprocess.check_output(command, text=True, timeout=TIMEOUT_S)
         for partition, writer, number in map(str.split, lines.splitlines()):
             ledger.take(writer, int(partition), int(number))
         return ledger.verify(self._acknowledged)
