@@ -21,7 +21,7 @@ from long_runs.kubernetes.steps import STEPS
 MANIFEST = Path(__file__).parents[3] / "container/kubernetes.yaml"
 _PROBE = "/readyz/in-sync"
 _BACKLOG_COUNT = 24_000
-"""The first records. A throttled replica still gets its first fetch, so they must be far more."""
+"""The first records. They must outlast the throttle, which admits one fetch per quota window."""
 
 
 def say(text: str) -> None:

@@ -17,7 +17,7 @@ import time
 from minikafka_client import ClientError, Consumer, Producer
 
 BOOTSTRAP = "kafka:9092"
-PARTITIONS = 6
+PARTITIONS = 3
 VALUE = bytes(1000)
 RECORDS_PER_SECOND = 60
 _READ_TIMEOUT_S = 90

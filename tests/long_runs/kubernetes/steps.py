@@ -12,7 +12,8 @@ from long_runs.kubernetes.namespace import TIMEOUT_S, Namespace
 
 _SET = "statefulset/kafka"
 _PODS = ("kafka-0", "kafka-1", "kafka-2")
-_SIDES = ("leader", "follower")
+_RATE = "leader.replication.throttled.rate"
+"""A throttle on the followers would also hold back in-sync replicas after each change of leader."""
 _THROTTLE_MARGIN_S = 25
 """How much longer than the probe's initial delay a new volume's copy is held back."""
 
@@ -43,25 +44,21 @@ def replace_volumes(namespace: Namespace) -> None:
     A throttle stands in for a large disk. It nearly stops the copy, and is lifted only if the
     budget still refuses the next eviction well after the probe's initial delay.
     """
-    replicas = (f"--set {side}.replication.throttled.replicas=*" for side in _SIDES)
-    namespace.minikafka(f"configs alter topic {TOPIC} {' '.join(replicas)}")
+    namespace.minikafka(
+        f"configs alter topic {TOPIC} --set leader.replication.throttled.replicas=*"
+    )
     for pod, next_pod in zip(_PODS, (*_PODS[1:], _PODS[0]), strict=True):
-        _set_throttle(namespace, "--set {}=1000")
+        namespace.minikafka(f"configs alter broker --set {_RATE}=1000")
         uid = namespace.uid_of(pod)
         namespace.kubectl("delete", "persistentvolumeclaim", f"data-{pod}", "--wait=false")
         _wait(partial(namespace.evict, pod), what=f"the eviction of {pod}")
         started = _wait(partial(_replacement, namespace, pod, uid), what=f"a new {pod}")
         delay_s = started["spec"]["containers"][0]["readinessProbe"]["initialDelaySeconds"]
         if not _may_evict_within(namespace, next_pod, delay_s + _THROTTLE_MARGIN_S):
-            _set_throttle(namespace, "--delete {}")
+            namespace.minikafka(f"configs alter broker --delete {_RATE}")
             _wait(partial(namespace.evict, next_pod, dry_run=True), what="the disruption budget")
-    _set_throttle(namespace, "--delete {}")
+    namespace.minikafka(f"configs alter broker --delete {_RATE}")
     namespace.wait_until_ready(3)
-
-
-def _set_throttle(namespace: Namespace, option: str) -> None:
-    options = (option.format(f"{side}.replication.throttled.rate") for side in _SIDES)
-    namespace.minikafka(f"configs alter broker {' '.join(options)}")
 
 
 def _replacement(namespace: Namespace, name: str, replaced_uid: str) -> Any:
