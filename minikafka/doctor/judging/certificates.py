@@ -49,7 +49,7 @@ def judge_certificates(
 def _remedy(served: Expiry, users: Sequence[ListenerCertificate], how_to_load: str) -> str:
     stored = [e.stored for e in users if e.stored and e.stored.wall_ms > served.wall_ms]
     if len(stored) < len(users):
-        return f"To renew it, replace the key store and make the node load it. {_HOW}"
+        return f"To renew it, replace the store that holds it and make the node load it. {_HOW}"
     return (
         f"The node has not loaded its renewed key store, which is valid until "
         f"{_date(min(stored))}. {how_to_load}. {_HOW}"

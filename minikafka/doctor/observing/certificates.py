@@ -20,8 +20,9 @@ from minikafka.server.node.dynamic_config import stored_settings
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.tls.certificate import read_certificate
 from minikafka.server.security.tls.config import ssl_config
+from minikafka.server.security.tls.contexts import SslContexts
 from minikafka.server.security.tls.der import DerError
-from minikafka.server.security.tls.expiry import Expiry, first_expiry, key_store_expiry
+from minikafka.server.security.tls.expiry import Expiry, first_expiry
 from minikafka.server.security.tls.stores import load_keys, read_stores
 
 if TYPE_CHECKING:
@@ -69,7 +70,7 @@ async def _observe_listener(
         stores = read_stores(config)
         load_keys(context, stores, config)  # The listener may require a client certificate.
         found = found._replace(
-            stored=key_store_expiry(stores.keys), location=config.keystore_location
+            stored=SslContexts(config, stores).expiry, location=config.keystore_location
         )
     if not is_running or not listener.port:
         return found

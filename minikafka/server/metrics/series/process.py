@@ -96,7 +96,7 @@ def write_certificates(out: Exposition, servers: Sequence[Listeners]) -> None:
     """Write when the certificate that each TLS listener currently presents expires."""
     family = out.gauge(
         "minikafka_listener_certificate_expiry_timestamp_seconds",
-        "When the first certificate in the listener's chain expires, in Unix seconds.",
+        "The earliest expiry in the listener's certificate chain, in Unix seconds.",
     )
     for server in servers:
         for name, wall_ms in server.certificate_expiries().items():

@@ -6,11 +6,12 @@ from functools import cached_property
 from typing import Final
 
 from minikafka.protocol.principal import ANONYMOUS, KafkaPrincipal
+from minikafka.runtime.peer_certificates import peer_certificates
 from minikafka.server.security.errors import HandshakeRefused, SecurityConfigError, tls_reason
 from minikafka.server.security.tls.certificate import read_certificate
 from minikafka.server.security.tls.config import SslConfig
 from minikafka.server.security.tls.der import DerError
-from minikafka.server.security.tls.expiry import Expiry, key_store_expiry
+from minikafka.server.security.tls.expiry import Expiry, certificates_in_use, first_expiry
 from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
 from minikafka.server.security.tls.stores import Stores, load_keys, load_trusted
 from minikafka.server.security.tls.suites import choose_suites
@@ -58,7 +59,11 @@ class SslContexts:
     @cached_property
     def expiry(self) -> Expiry | None:
         """When the first of the listener's certificates expires, or None without a key store."""
-        return key_store_expiry(self.stores.keys)
+        found = []
+        with suppress(DerError):  # OpenSSL accepts some encodings that are not DER.
+            found += certificates_in_use(self.stores.keys)
+            found += map(read_certificate, self._presented_chain())
+        return first_expiry(found)
 
     def require_enabled_suite(self, tls: ssl.SSLObject) -> None:
         """Raise `HandshakeRefused` if a handshake selected a TLS 1.3 cipher suite that
@@ -92,17 +97,28 @@ class SslContexts:
         """
         context = self._context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
         context.check_hostname = False
-        there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
-        ends = context.wrap_bio(back, there), other.server.wrap_bio(there, back, server_side=True)
         try:
-            for end in ends * _HANDSHAKE_FLIGHTS:
-                with suppress(ssl.SSLWantReadError):
-                    end.do_handshake()
+            _shake_hands(*_connect_in_memory(context, other.server))
         except ssl.SSLError as error:
             raise SecurityConfigError(
                 "brokers could not connect to each other with these key stores and trust stores: "
                 f"{tls_reason(error)}"
             ) from None
+
+    def _presented_chain(self) -> list[bytes]:
+        """Return the certificates that a client receives.
+
+        If a key has no chain, OpenSSL adds its issuers from the listener's trust store.
+        """
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        self.suites.restrict(context)
+        client, server = _connect_in_memory(context, self.server)
+        with suppress(ssl.SSLError):  # The listener sends its chain before it rejects a client.
+            _shake_hands(client, server)
+        with suppress(ValueError):  # PyPy reveals nothing after a failed handshake.
+            return peer_certificates(client)
+        return []
 
     def _context(self, side: int, verify_mode: ssl.VerifyMode) -> ssl.SSLContext:
         context = ssl.SSLContext(side)
@@ -113,3 +129,16 @@ class SslContexts:
         if verify_mode != ssl.CERT_NONE:
             load_trusted(context, self.stores, self.config)
         return context
+
+
+def _connect_in_memory(
+    client: ssl.SSLContext, server: ssl.SSLContext
+) -> tuple[ssl.SSLObject, ssl.SSLObject]:
+    there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
+    return client.wrap_bio(back, there), server.wrap_bio(there, back, server_side=True)
+
+
+def _shake_hands(*ends: ssl.SSLObject) -> None:
+    for end in ends * _HANDSHAKE_FLIGHTS:
+        with suppress(ssl.SSLWantReadError):
+            end.do_handshake()

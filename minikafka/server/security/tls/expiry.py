@@ -33,8 +33,9 @@ def first_expiry(certificates: Iterable[Certificate]) -> Expiry | None:
     return min(found, default=None)
 
 
-def key_store_expiry(keys: Iterable[KeyEntry]) -> Expiry | None:
-    """Return the first expiry in the chains that a listener presents.
+def certificates_in_use(keys: Iterable[KeyEntry]) -> list[Certificate]:
+    """Return the certificates of a key store that a listener presents. Raises `DerError` if a
+    public key is malformed.
 
     A listener uses only the first key of each algorithm, so the other keys do not count.
     """
@@ -42,7 +43,7 @@ def key_store_expiry(keys: Iterable[KeyEntry]) -> Expiry | None:
     for entry in keys:
         algorithm, _ = entry.chain[0].public_key.pair()
         used.setdefault(algorithm.children()[0].encoded, entry)
-    return first_expiry(each for entry in used.values() for each in entry.chain)
+    return [each for entry in used.values() for each in entry.chain]
 
 
 def _epoch_ms(time: Element) -> int:

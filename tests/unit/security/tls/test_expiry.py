@@ -1,5 +1,7 @@
 """The expiry of a listener's certificate, for each kind of key store."""
 
+import sys
+
 import pytest
 from harness.security.certificates import Identity, jks
 from unit.security.tls.listeners import settings_of
@@ -44,3 +46,18 @@ def test_year_after_2049_is_read_and_a_malformed_time_is_skipped():
     time = f"{ISSUER.certificate.not_valid_after_utc:%y%m%d%H%M%S}Z".encode()
     for wrong in (b"991332000000Z", b"x" * 13):
         assert first_expiry([read_certificate(ISSUER.der.replace(time, wrong))]) is None
+
+
+@pytest.mark.skipif(sys.implementation.name == "pypy", reason="PyPy reveals only one certificate")
+@pytest.mark.parametrize("protocol", ["TLSv1.2", "TLSv1.3"])
+def test_issuer_that_the_listener_adds_from_its_trust_store_counts(protocol):
+    authority = Identity("CN=authority", days=(-1, 5))
+    own = Identity("CN=node", authority, days=(-1, 300))
+    values = own.inline() | {
+        "ssl.keystore.certificate.chain": own.pem,
+        "ssl.truststore.certificates": Identity("CN=other", days=(-1, 2)).pem + authority.pem,
+        "ssl.enabled.protocols": protocol,
+    }
+    for client_auth, first in (("required", authority), ("none", own)):
+        settings = settings_of(values | {"ssl.client.auth": client_auth})
+        assert SslFactory(settings, "CLIENT", "SSL").contexts.expiry == expiry_of(first)
