@@ -100,9 +100,7 @@ async def _examine_certificates(
         return Report()
     addresses = [each.address for each in brokers]
     certificates = await observe_served_certificates(addresses, security.tls, timeout_s)
-    found = judge_certificates(certificates, WallClock().now_ms())
-    # A distant date concerns only the node's operator, and not its clients.
-    return Report.of(each for each in found if not each.is_note)
+    return Report.of(judge_certificates(certificates, WallClock().now_ms()))
 
 
 async def _examine_controllers(

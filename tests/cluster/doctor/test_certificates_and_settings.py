@@ -79,6 +79,9 @@ async def test_certificate_is_renewed_from_a_secret(
         report = await examine_at_home(node)
         assert not report.findings
         assert "CN=issuer of listener SSL" in found(report, "certificate-expires").problem
+        report = await examine(f"127.0.0.1:{tls_port}", ssl_cafile=tmp_path / "ca.pem")
+        assert not report.findings
+        assert day_of(old) in found(report, "certificate-expires").problem
         node.stop()
     update_secret(secret, Identity("CN=node", ROOT, days=(-9, -1)))
     assert codes(await examine_at_home(node)) == ["certificate-expired", "not-running"]

@@ -81,7 +81,8 @@ def node(
 async def test_healthy_secured_broker_has_no_findings_for_any_user(node: Listening) -> None:
     async with Admin(node.at["LOGIN"], **node.login("admin")) as admin:
         report = await examine(node.at["LOGIN"], **node.login("admin"))
-        assert (report.findings, report.notes, report.unseen) == ((), (), ())
+        assert (report.findings, report.unseen) == ((), ())
+        assert [each.code for each in report.notes] == ["certificate-expires"]
         assert await admin.list_topics(internal=True) == [], "the doctor has created a topic"
         await admin.create_topic(NewTopic("orders", 2))
         await admin.create_acls(
