@@ -67,7 +67,8 @@ def judge_quorum(
             "listener's sasl.jaas.config)."
         )
     denying = [str(each.probe.address) for each in voters if each.probe.is_denied]
-    if is_denied := bool(denying) and not has_leader:
+    # A broker needs no more than an ACL, and its permissions cannot prevent an election.
+    if is_denied := settings.is_controller and bool(denying) and not has_leader:
         problem = (
             f"The quorum has no leader, and this node's principal lacks permissions on "
             f"{named('controller', denying)}."

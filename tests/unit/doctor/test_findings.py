@@ -269,6 +269,15 @@ def test_voter_authentication_failure_gives_security_advice() -> None:
     assert (finding.code, "sasl.jaas.config" in finding.remedy) == ("no-majority", True)
 
 
+def test_only_a_controller_is_told_to_become_a_super_user() -> None:
+    denying = Voter(2, Probe(AT, is_controller=True, is_denied=True), False)
+    voters = [denying, Voter(3, Probe(Address("c", 9093), Obstacle.REFUSED), False)]
+    broker = {"process.roles": "broker", "node.id": "4", "listeners": "PLAINTEXT://a:9092"}
+    for values, expected in ((NODE, ["voter-denied"]), (NODE | broker, [])):
+        found = judge_quorum(load(values, [], {}).settings(), machine(Directory("/data")), voters)
+        assert codes(found) == [*expected, "no-majority"]
+
+
 async def stopped_node(tmp_path: Path, port: int, controller_port: int) -> Report:
     settings = NODE | {
         "listeners": f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}",
