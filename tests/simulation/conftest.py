@@ -10,3 +10,10 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.WARNING)
     yield
     logging.disable(logging.NOTSET)
+
+
+@pytest.fixture
+def logged(quiet: None, caplog: pytest.LogCaptureFixture) -> pytest.LogCaptureFixture:
+    """Capture the warnings of one test in a module that is otherwise quiet."""
+    logging.disable(logging.INFO)
+    return caplog

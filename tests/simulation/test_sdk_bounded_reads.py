@@ -377,3 +377,40 @@ async def test_a_missing_topic_is_not_mistaken_for_an_empty_one(world):
 def test_a_malformed_bound_is_rejected(until):
     with pytest.raises(ConfigError):
         Consumer("localhost:9092", until=until)
+
+
+async def expire(world, topic_partition, offset):
+    async with Admin(world.bootstrap) as admin:
+        await admin.delete_records({topic_partition: offset})
+
+
+@pytest.mark.parametrize("options", PROTOCOLS)
+@simulated("1+3")
+async def test_a_periodic_job_reads_again_after_its_offset_has_expired(world, options):
+    async def run():
+        async with reader(world, group="g", start="latest", **options) as consumer:
+            return await by_lists(consumer)
+
+    await prepare(world)
+    await run()
+    await write_more(world)
+    await write_more(world)
+    await expire(world, A, 7)
+    assert (0, 7) not in await run()
+    await write_more(world)
+    assert await run() == [(0, 8), (1, 8), (2, 8), (3, 2)]
+
+
+@pytest.mark.parametrize("is_expired", [False, True])
+@simulated("1+3")
+async def test_a_seek_without_a_read_is_not_committed(world, is_expired):
+    await prepare(world)
+    await expire(world, A, 2)
+    async with Consumer(world.bootstrap, group="g", auto_commit_ms=60_000) as consumer:
+        await consumer.commit({A: 1 if is_expired else 3})
+        consumer.assign([A])
+        await asyncio.sleep(2)
+        consumer.seek(A, 5 if is_expired else 100)
+        await asyncio.sleep(2)
+    async with Admin(world.bootstrap) as admin:
+        assert await admin.list_group_offsets("g") == {A: 1 if is_expired else 3}

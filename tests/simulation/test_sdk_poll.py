@@ -247,3 +247,47 @@ async def test_lists_fill_again_after_the_buffers_were_full(world):
         for _ in range(8):
             await asyncio.sleep(1)
             assert len(await reader.poll(max_records=7, fill=True)) == 7
+
+
+@simulated(1)
+async def test_partitions_that_are_given_back_stay_first_in_their_order(world):
+    async with filled(world) as consumer, Producer(world.bootstrap) as producer:
+        for count in (2, 11, 4):
+            first = await consumer.poll(max_records=count)
+            consumer.give_back()
+            assert await consumer.poll(max_records=count) == first
+            consumer.give_back()
+        await producer.send("t", b"18", partition=first[0].partition)
+        await asyncio.sleep(1)
+        assert await consumer.poll(max_records=4) == first
+
+
+@pytest.mark.parametrize(
+    ("ending", "method"),
+    [("stop", "poll"), ("stop", "next_batch")]
+    + [
+        (each, "")
+        for each in ("read", "commit", "hook", "give back", "close", "no group", "manual")
+    ],
+)
+@simulated(1)
+async def test_closing_warns_only_of_a_list_that_one_more_read_would_commit(
+    world, logged, ending, method
+):
+    options = {
+        "no group": {"group": None},
+        "manual": {"auto_commit_ms": None},
+        "hook": {"on_revoked": lambda _: consumer.commit({A: 9, B: 9})},
+    }.get(ending, {})
+    async with filled(world, **options) as consumer:
+        assert await getattr(consumer, method or "poll")()
+        if ending != "close":
+            consumer.stop()
+        if ending == "read":
+            assert await consumer.poll() == []
+        elif ending == "commit":
+            await consumer.commit()
+        elif ending == "give back":
+            consumer.give_back()
+    assert logged.text.count("will be repeated") == bool(method)
+    assert not method or f"(records := consumer.{method}(...)) or not" in logged.text

@@ -107,7 +107,10 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
 
     @property
     def stopped(self) -> bool:
-        """Whether `stop` or `close` was called, or a read has found the end that `until` sets."""
+        """Whether `stop` or `close` was called, or a read has found the end that `until` sets.
+
+        Test it after a read, as the loop in `poll` does. That read finishes the previous list.
+        """
         driver = self._latest
         return driver.is_stopped or driver.is_closed or driver.client.stopped
 
@@ -157,7 +160,11 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     ) -> list[ConsumerRecord[K, V]]:
         """Wait for a record, and return those that have arrived.
 
-        The arguments and errors are those of `minikafka_client.Consumer.poll`.
+        The arguments and errors are those of `minikafka_client.Consumer.poll`. This loop reads once
+        more after `stop`, so that `close` commits its last list:
+
+            while (records := consumer.poll(timeout_ms=1000)) or not consumer.stopped:
+                ...
         """
         driver = self._driver
         return poll(driver, driver.client._settings.poll_size(max_records), timeout_ms, fill=fill)

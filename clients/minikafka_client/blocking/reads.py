@@ -146,6 +146,7 @@ async def _next_list(
     if (lease := await runtime.reader.lease_record_until(deadline, size if fill else 1)) is None:
         runtime.reader.check_open()
         return None
+    lease.method = "poll"
     if (offer := Offer(runtime, lease, driver.offered_lists, size)).items:
         driver.offered_lists = offer
         driver.open_offer.set(offer)

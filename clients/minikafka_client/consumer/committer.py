@@ -109,6 +109,11 @@ class OffsetCommitter:
         self._failures = cluster.metrics.counter("commit-error-total")
         self._latency = cluster.metrics.latency("commit-latency")
 
+    @property
+    def is_automatic(self) -> bool:
+        """Whether auto commit is on."""
+        return self._interval_ms is not None
+
     def set_membership(self, *, is_member: bool) -> None:
         """Forget earlier partitions when the consumer is about to join or has left its group."""
         self._is_member, self.absence = is_member, None
@@ -182,7 +187,8 @@ class OffsetCommitter:
                 is_new = state.was_read or self._is_member
             else:
                 stored = state.initial_offset if state.committed == UNKNOWN else state.committed
-                is_new = state.was_read and (offset != stored or state.has_unconfirmed_commit)
+                has_moved = state.was_read or state.replaces_committed
+                is_new = has_moved and (offset != stored or state.has_unconfirmed_commit)
             if is_new and offset >= max(state.commit_floor, 0):
                 pending[state.topic_partition] = PendingOffset.of(offset, state, Origin.AUTOMATIC)
         return pending
@@ -420,7 +426,7 @@ class OffsetCommitter:
                     topic_partition in waiting for waiting in self._queued.values()
                 )
                 if state is not sent.state or state.version == sent.version:
-                    state.commit_floor = offset
+                    state.commit_floor, state.replaces_committed = offset, False
                     self._subscriptions.leases.finish_below(state, offset)
         return failures
 

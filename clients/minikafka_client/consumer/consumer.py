@@ -80,7 +80,8 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             when it has read its own partitions and all others have settled owners.
         on_out_of_range: What to do if the log does not contain the position. `"earliest"` and
             `"latest"` jump to that end of the log, and `"error"` raises OffsetOutOfRange. Defaults
-            to the value of `start`, or to `"error"` if that is `"none"`.
+            to the value of `start`, or to `"error"` if that is `"none"`. If the jump replaces a
+            committed offset, auto commit stores the new position even if no record follows.
         isolation_level: `"read_committed"` hides the records of open and aborted transactions. The
             default `"read_uncommitted"` returns them.
         key_deserializer: A function or `Deserializer` that converts keys. By default keys are
@@ -252,7 +253,8 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
     def stop(self) -> None:
         """Make every `async for` loop over this consumer exit after its current record.
 
-        The consumer stays in its group until `close` is called. This method is thread-safe.
+        From then on, `poll` returns an empty list and `next_batch` returns None. The consumer stays
+        in its group until `close` is called. This method is thread-safe.
         """
         if self._runtime is not None:
             self._runtime.reader.stop()
@@ -261,8 +263,9 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
     def stopped(self) -> bool:
         """Whether `stop` or `close` was called, or a read has found the end that `until` sets.
 
-        Only a read that returns nothing finds the end, so `while not consumer.stopped:` sees every
-        record, including those that were given back. Seeking back makes the consumer read again.
+        Test it after a read, as in `while (records := await consumer.poll()) or not
+        consumer.stopped:`, because only that read finishes the previous list. Only a read that
+        returns nothing finds the end, and seeking back makes the consumer read again.
         """
         return self._runtime is not None and self._runtime.reader.stopped
 
@@ -271,6 +274,9 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
 
         A ClientError in these steps is only logged. When a rebalance hook calls this method, it
         returns immediately and the consumer closes in the background.
+
+        Unfinished records are not committed. A `stopped` consumer with auto commit logs a warning
+        if they came from `poll` or `next_batch`, because its loop should have read once more.
 
         Args:
             timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`.
@@ -355,7 +361,11 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         """Wait for a record, and return those that have arrived, from any batches and partitions.
 
         The records count as processed when the task reads again. Cancelling the call loses none.
-        The list ends before an unreadable record, which the next read reports.
+        The list ends before an unreadable record, which the next read reports. This loop reads once
+        more after `stop`, so that `close` commits its last list:
+
+            while (records := await consumer.poll(timeout_ms=1000)) or not consumer.stopped:
+                ...
 
         Args:
             max_records: The most records to return. Defaults to `max_poll_records`, or else 500.
@@ -382,6 +392,9 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         No later commit covers these records until they have been read again. An unreadable record
         for which the read raised DeserializationError is put back too. Records that `commit` has
         stored are not, and neither are those of partitions that were revoked or repositioned.
+
+        The next read, by any task, begins with these partitions in the same order. Its list can
+        still differ, for example if more records have arrived.
 
         Raises:
             Closed: The consumer is closed or has not been started.

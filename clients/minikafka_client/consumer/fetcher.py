@@ -370,8 +370,10 @@ class Fetcher:
             target = edge if offset == UNKNOWN else offset
             logger.warning("%s %s: continuing at %s", _where(state), reason, target)
             state.reset_to = reset_to
+            replaces_committed = state.replaces_committed or state.fetch_offset == state.committed
             self._subscriptions.seek(state, offset)
             state.begin_at(offset, epoch)
+            state.replaces_committed = replaces_committed
 
     def _back_off(self, state: PartitionState, failure: str) -> None:
         """Delay a partition's next fetch after a failure, and request a metadata refresh."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, Final
@@ -59,6 +59,8 @@ class Lease:
     """
     is_in_list: bool = False
     """Whether the asyncio consumer's `poll` has returned these records."""
+    method: str = ""
+    """The method that returned these records: `poll`, `next_batch`, or none for an iterator."""
     reported_overdue: bool = False
 
     @property
@@ -80,8 +82,13 @@ class Leases:
     A task has the leases of its latest read: one for each batch from which it received records.
     """
 
-    def __init__(self, redeliver: Callable[[PartitionState, FetchedBatch], None]) -> None:
+    def __init__(
+        self,
+        redeliver: Callable[[PartitionState, FetchedBatch], None],
+        put_first: Callable[[list[PartitionState]], None],
+    ) -> None:
         self._redeliver = redeliver
+        self._put_first = put_first
         self._by_task: dict[Task, dict[Lease, None]] = {}
         self._changed = asyncio.Event()
         self.thread_is_idle: asyncio.Event | None = None
@@ -117,6 +124,7 @@ class Leases:
         lease = Lease(
             first.task, state, state.version, batch, offset, count, first.since, first.token
         )
+        lease.method = first.method
         self._by_task.setdefault(first.task, {})[lease] = None
         return lease
 
@@ -138,8 +146,12 @@ class Leases:
     def give_back_in_hand(self) -> None:
         """Put back the records that the next read would otherwise mark as processed."""
         # The reads of a blocking consumer are one sequence, whichever threads make them.
-        for lease in self._in_hand() if self.thread_is_idle is None else self._all():
+        leases = self._in_hand() if self.thread_is_idle is None else self._all()
+        for lease in leases:
             self.give_back(lease)
+            if lease.is_current:
+                lease.state.given_back_end = max(lease.state.given_back_end, lease.end)
+        self._put_first([lease.state for lease in leases if lease.is_current])
 
     def _in_hand(self) -> list[Lease]:
         """Return the leases of the running task, of the task that started it, and of tasks that
@@ -276,6 +288,22 @@ class Leases:
                     lease.task.get_name(),
                     now - lease.since,
                 )
+
+    def log_repeated(self, leases: Iterable[Lease]) -> None:
+        """Warn if `poll` or `next_batch` returned any of `leases`, and it is still unfinished."""
+        for lease in leases:
+            if lease.method and not lease.unreadable and lease in self.of(lease.task):
+                logger.warning(
+                    "the last %s, from %s-%d at offset %d on, is not committed and will be "
+                    "repeated, because the consumer was stopped and closed without another read; "
+                    "write the loop as `while (records := consumer.%s(...)) or not "
+                    "consumer.stopped:`",
+                    "list" if lease.method == "poll" else "batch",
+                    *lease.state.topic_partition,
+                    lease.offset,
+                    lease.method,
+                )
+                return
 
     def _task_ended(self, task: Task) -> None:
         self._changed.set()

@@ -107,6 +107,8 @@ class PartitionState:
     yet.
     """
     record_bytes: int = 0
+    given_back_end: int = UNKNOWN
+    """The offset that follows the records which the application has given back."""
     is_preparing: bool = False
     """Whether the deserializers are still fetching the schemas that the decoded records need."""
     error: ClientError | None = None
@@ -125,6 +127,10 @@ class PartitionState:
     was_read: bool = False
     committed: int = UNKNOWN
     """The group's committed offset, as far as this consumer knows."""
+    replaces_committed: bool = False
+    """Whether `on_out_of_range` has chosen the position because `committed` is not in the log. Auto
+    commit must then store it even if nothing is read, or else every later run would jump again.
+    """
     has_unconfirmed_commit: bool = False
     """Whether a commit that is under way or has failed may replace `committed` at the coordinator.
     Auto commit must then store the processed offset even if that equals `committed`.
@@ -213,7 +219,8 @@ class PartitionState:
         `reset_to` specifies.
         """
         self.version += 1
-        self.awaits_committed = False
+        self.awaits_committed = self.replaces_committed = False
+        self.given_back_end = UNKNOWN
         self.current = self.start_time_ms = None
         self.commit_floor, self.late_offset = UNKNOWN, NEVER
         self.refetch_from(offset)

@@ -35,6 +35,7 @@ class Poller:
         reader = self._reader
         deadline, fill_to = reader.deadline(timeout_ms), max_records if fill else 1
         while (lease := await reader.lease_record_until(deadline, fill_to)) is not None:
+            lease.method = "poll"
             raw = await self.collect(lease, max_records)
             records, error = self.deserialize(raw)
             if error is not None:

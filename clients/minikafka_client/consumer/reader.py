@@ -103,7 +103,9 @@ class Reader:
         if taken is None:
             self.check_open()
             return None
-        return taken[1]
+        lease, batch = taken
+        lease.method = "next_batch"
+        return batch
 
     async def lease_batch(
         self, timeout_ms: float | None

@@ -185,7 +185,8 @@ class ConsumerRuntime:
 
     def _leave(self, timeout_s: float) -> asyncio.Task[BaseException | None]:
         if self._leaving is None:
-            self._leaving = self._scope.spawn(self.subscriber.close(timeout_s), "leaving")
+            closing = self.subscriber.close(timeout_s, was_stopped=self.reader.stopped)
+            self._leaving = self._scope.spawn(closing, "leaving")
         return self._leaving
 
     async def close(self, timeout_s: float) -> None:
@@ -193,8 +194,8 @@ class ConsumerRuntime:
         if self._closing is None:
             if self.cluster.closed:
                 return
-            self.reader.close()
             leaving = self._leave(timeout_s)
+            self.reader.close()
             self._closing = self._scope.spawn(self._close(leaving, timeout_s), "closing")
         if self.in_hook or self._closing.done():
             return  # Closing waits for the hook, so the hook must not wait for closing.

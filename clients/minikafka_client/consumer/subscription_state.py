@@ -25,7 +25,7 @@ class SubscriptionState:
         """Formerly subscribed topics. Their records are withheld until the group revokes them."""
         self.is_transactional = False
         """Whether records count as processed only when a transaction has committed them."""
-        self.leases = Leases(self.put_back)
+        self.leases = Leases(self.put_back, self._put_first)
         self.readable = asyncio.Event()
         self.fetch_due = Wakeup()
         self.lookup_due = Wakeup()
@@ -124,11 +124,16 @@ class SubscriptionState:
     def enqueue(self, state: PartitionState) -> None:
         """Add a partition to the end of the queue of readable partitions.
 
-        The partitions thus take turns, and none of them starves.
+        The partitions thus take turns, and none of them starves. A partition keeps its turn while
+        records from `give_back` are waiting in it.
         """
-        self._ready.pop(state, None)
+        if state.position >= state.given_back_end:
+            self._ready.pop(state, None)
         self._ready[state] = None
         self.readable.set()
+
+    def _put_first(self, states: list[PartitionState]) -> None:
+        self._ready = dict.fromkeys(states) | self._ready
 
     def is_readable(self, state: PartitionState) -> bool:
         return not (

@@ -375,3 +375,16 @@ def test_a_time_ends_a_read_inside_a_compressed_batch_and_not_at_a_marker(stage)
     with stage.member(until=datetime.fromtimestamp(end_s, UTC)) as consumer:
         assert [record.offset for record in consumer] == [0, 2, 3]
     assert stage.committed() == 4
+
+
+@pytest.mark.parametrize("batch_size", [2, 20])
+@pytest.mark.parametrize("reads_again", [False, True])
+def test_a_stopped_consumer_commits_its_last_list_or_warns(stage, caplog, batch_size, reads_again):
+    stage.fill(20, batch_size)
+    with stage.member() as consumer:
+        for _ in range(3):
+            consumer.poll(max_records=5, fill=True)
+        consumer.stop()
+        assert not (reads_again and consumer.poll(max_records=5))
+    assert stage.committed() == (15 if reads_again else 10)
+    assert ("at offset 10 on, is not committed" in caplog.text) != reads_again
