@@ -38,7 +38,7 @@ from minikafka.server.log.errors import (
     OffsetGapError,
     tolerating_shortage,
 )
-from minikafka.server.log.formats.batches import begins_with_batch, with_max_timestamp
+from minikafka.server.log.formats.batches import NoBatchError, begins_with_batch, with_max_timestamp
 from minikafka.server.log.formats.checkpoints import LEADER_EPOCHS
 from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
@@ -946,6 +946,10 @@ class PartitionLog:
             if segment.damage:
                 return f"{segment.files.path(LOG_SUFFIX)}: {segment.damage}"
         return ""
+
+    def mark_unreadable(self, offset: int, error: OSError) -> CorruptLogError:
+        """Mark the segment that holds an offset as damaged, and return the error to raise."""
+        return self.segments.at(offset).mark_damaged(NoBatchError(0, str(error)))
 
     def offset_after_missing_start(self) -> int | None:
         """Return the offset that follows the oldest segments, if they are empty and damaged."""

@@ -16,7 +16,6 @@ from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
 from minikafka.server.log.errors import CorruptLogError, is_unreadable
-from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.reading.requests import NoBatches, ReadRequest
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.replication.fetched_partitions import CONSUMER
@@ -265,8 +264,7 @@ class PartitionReader:
         except OSError as error:
             if is_unreadable(error) and self._is_repairing(partition, params.replica_id):
                 # Nobody has asked for a repair, so it must not take whole directories offline.
-                fault = NoBatchError(0, str(error))
-                raise log.segments.at(offset).mark_damaged(fault) from error
+                raise log.mark_unreadable(offset, error) from error
             self.replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
         except CorruptLogError as error:
