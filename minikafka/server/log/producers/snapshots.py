@@ -73,10 +73,10 @@ def _encode(entries: Iterable[ProducerState]) -> Steps[bytearray]:
 
 def decode_snapshot(data: bytes) -> list[ProducerState]:
     """Decode the producer states in a snapshot file. Raises `ValueError` if the file is corrupt."""
-    return list(_decode(data))
+    return list(iterate_snapshot(data))
 
 
-def _decode(data: bytes) -> Iterator[ProducerState]:
+def iterate_snapshot(data: bytes) -> Iterator[ProducerState]:
     """Check a snapshot file now, and return an iterator that decodes its producer states."""
     try:
         version, crc = _PREFIX.unpack_from(data)
@@ -208,7 +208,7 @@ class ProducerSnapshots:
         for offset in [offset for offset in reversed(self.offsets) if offset <= limit]:
             path = self.path(offset)
             try:
-                entries = _decode(self._disk.read_bytes(path))
+                entries = iterate_snapshot(self._disk.read_bytes(path))
             except (ValueError, FileNotFoundError) as damage:
                 _LOG.warning("%s: removed a damaged producer snapshot: %s", path, damage)
                 self._remove(offset)

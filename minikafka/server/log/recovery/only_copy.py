@@ -25,7 +25,7 @@ from minikafka.server.log.formats.placeholders import placeholder, transactional
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.producers.entry import ProducerState
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
-from minikafka.server.log.producers.snapshots import decode_snapshot
+from minikafka.server.log.producers.snapshots import iterate_snapshot
 from minikafka.server.log.producers.state import BROKEN_SEQUENCE
 from minikafka.server.log.recovery.loaded_log import LoadedLog
 from minikafka.server.log.recovery.loss_detection import Expectations, missing_segments
@@ -159,7 +159,7 @@ def _open_at_hole(loaded: LoadedLog) -> dict[int, ProducerState]:
     producers = loaded.producers
     found = {each: producers.entries[each] for each in producers.transactions.open.values()}
     with suppress(ValueError):
-        for entry in decode_snapshot(loaded.last_snapshot):
+        for entry in iterate_snapshot(loaded.last_snapshot):
             if entry.transaction_first_offset >= loaded.log_end_offset:
                 found[entry.producer_id] = entry
     return found
