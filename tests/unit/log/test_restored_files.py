@@ -312,6 +312,52 @@ async def test_files_that_overlap_newer_records_are_set_aside(newer_count, caplo
     await assert_lasting(node, [0, 1, *newer], caplog)
 
 
+async def rolled_copy(*batches, kept):
+    """Return a node that has filled the offsets from `kept` to 3, and a copy that rolls at 4."""
+    source = Node()
+    for offset, each in enumerate(batches):
+        if offset == 4:
+            source.log.roll(NOW_MS)
+        append(source.log, each)
+    await source.stop(clean=True)
+    node, _ = await short_copy(*batches[:4], kept=kept)
+    return node, copy(source, "0000")
+
+
+def transactional(producer_id, sequence):
+    return batch(producer=(producer_id, 0, sequence), transactional=True)
+
+
+@pytest.mark.parametrize("bases", [(0, 4), (4,)])
+async def test_segment_after_the_filler_cannot_commit_half_a_transaction(bases, caplog):
+    records = (transactional(7, sequence) for sequence in range(4))
+    node, files = await rolled_copy(batch(), *records, marker(7, 0, committed=True), kept=2)
+    await restore(node, files, *bases)
+    assert_set_aside(node, caplog, "outcome of a transaction of producer 7")
+    await assert_lasting(node, [0], caplog)
+
+
+@pytest.mark.parametrize("is_only_copy", [True, False])
+@pytest.mark.parametrize("count", [2, 3])
+async def test_transaction_that_ends_after_the_filler_is_restored_whole(
+    count, is_only_copy, caplog
+):
+    records = (transactional(7, sequence) for sequence in range(count))
+    node, files = await rolled_copy(
+        batch(), batch(), *records, marker(7, 0, committed=True), kept=2
+    )
+    await restore(node, files, is_only_copy=is_only_copy)
+    await assert_lasting(node, list(range(2 + count * is_only_copy)), caplog)
+
+
+async def test_producer_that_the_filler_has_aborted_can_write_again(caplog):
+    node, _ = await short_copy(batch(), transactional(7, 0), batch(), batch())
+    append(node.log, marker(7, 0, committed=False))
+    append(node.log, batch(producer=(7, 1, 0), transactional=True))
+    append(node.log, marker(7, 1, committed=True))
+    await assert_lasting(node, [0, 5], caplog)
+
+
 async def test_copy_of_a_running_node_loses_only_its_torn_batch(caplog):
     node, files = await longer_copy()
     name = f"{6:020}.log"
@@ -396,6 +442,44 @@ async def test_deleted_keys_are_not_revived(lose, base, pass_count, caplog):
     for days in (0, 2):
         await compact(node.disk, node.log, wall_ms=NOW_MS + days * DAY_MS)
     assert texts(node.log) == ["2 c=1"] * (pass_count < 2 or base == 0) + ["6 d=2"]
+
+
+@pytest.mark.parametrize("lose", [remove(1), shorten(1, -1)])
+async def test_compaction_keeps_newer_records_out_of_the_files_of_a_lost_end(lose):
+    node = Node()
+    await node.checkpoint()
+    put(node.log, ("a", "1"))
+    for key in "bc":
+        put(node.log, (key, "1"), roll=False)
+    await node.stop(clean=True)
+    node, files = await after_loss(lose, node)
+    put(node.log, ("d", "1"))
+    await compact(node.disk, node.log)
+    await restore(node, files, 1)
+    assert texts(node.log) == ["0 a=1", "1 b=1", "2 c=1", "3 d=1"]
+
+
+async def test_overwriting_a_compacted_segment_is_reported(caplog):
+    node = Node()
+    await node.checkpoint()
+    for key in "ab":
+        put(node.log, (key, "1"), roll=False)
+    await node.stop(clean=True)
+    node, files = await after_loss(shorten(0, -1), node)
+    put(node.log, ("a", None), ("b", None))
+    for days in (0, 2):
+        await compact(node.disk, node.log, wall_ms=NOW_MS + days * DAY_MS)
+    await restore(node, files, 0)
+    assert_set_aside(node, caplog, "may have removed a tombstone")
+    assert "its records below offset 1 can have keys that were deleted" in caplog.text
+
+
+async def test_lost_end_that_version_0_6_has_compacted_is_set_aside_for_good(caplog):
+    node, files = await compacted_node(remove(1))
+    node.log.marks.remove_above(0)
+    await compact(node.disk, node.log)
+    await restore(node, files, 1)
+    assert_set_aside(node, caplog, "compaction has merged")
 
 
 async def test_old_backup_does_not_revive_a_key_that_was_deleted_before_the_loss(caplog):

@@ -57,6 +57,7 @@ from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_
 from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.jobs import CompactionJob, OvertakenError
+from minikafka.server.log.recovery.loss_marks import LossMarks
 from minikafka.server.log.segments.empty_markers import as_data_batch
 from minikafka.server.log.segments.indexing import (
     load_indexes,
@@ -232,9 +233,9 @@ class Compaction:
         """Set `groups` to the groups of adjacent segments that this compaction pass rewrites. Each
         group is merged into one segment.
         """
-        end = min(self._offsets.latest_offset + 1, self._span.end)
+        log, end = self._log, min(self._offsets.latest_offset + 1, self._span.end)
         segments = self._use_between(0, end)
-        self.groups = deque((yield from group_segments(segments, self._log.settings)))
+        self.groups = deque((yield from group_segments(segments, log.settings, log.marks)))
 
     def rewrite(self, group: Group) -> Steps[None]:
         """Compact a group of segments into one new segment, and store the new segment in
@@ -415,12 +416,13 @@ def _placeholder(segment: Segment, position: int, header: BatchHeader) -> Steps[
 
 
 def group_segments(
-    segments: Sequence[tuple[Segment, int]], settings: TopicSettings
+    segments: Sequence[tuple[Segment, int]], settings: TopicSettings, marks: LossMarks
 ) -> Steps[list[Group]]:
     """Return groups of adjacent segments that fit into one segment.
 
     `segments` holds (segment, next base offset) pairs. As in Kafka, the grouping uses the sizes
-    before compaction, so each later pass can merge more segments.
+    before compaction, so each later pass can merge more segments. The segments at a lost end are
+    not merged, because restored files would then overwrite or overlap other records.
     """
     index_bytes_max = settings.segment_index_bytes
     groups: list[Group] = []
@@ -437,6 +439,7 @@ def group_segments(
         time_index_bytes += times
         if group and (
             len(group) >= GROUP_SEGMENTS_MAX
+            or marks.may_be_overwritten(group[-1][0].base_offset, next_offset)
             or size > settings.segment_bytes
             or offset_index_bytes > index_bytes_max
             or time_index_bytes > index_bytes_max

@@ -230,9 +230,10 @@ class LogRepair:
 
     def set_aside_stale(self, wall_ms: int) -> list[str]:
         """Rename the stale segments to `.cut` files, and return their paths. Call this first."""
-        cut_files = CutFiles(self._disk, self._directory, wall_ms)
-        moved = (run_to_completion(set_aside(each, cut_files)) for each in self.replacements)
-        return list(chain.from_iterable(moved))
+        moves = (
+            set_aside(each, self._disk, self._directory, wall_ms) for each in self.replacements
+        )
+        return list(chain.from_iterable(map(run_to_completion, moves)))
 
     def skip(self, losses: Sequence[Loss], wall_ms: int) -> list[str | None]:
         """Rewrite the damaged segments. Return for each loss the `.cut` file that holds the removed

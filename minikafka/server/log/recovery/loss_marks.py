@@ -77,6 +77,10 @@ class LossMarks:
             lost.start == base_offset and len(self.filler(lost)) == size > 0 for lost in self.filled
         )
 
+    def may_be_overwritten(self, base_offset: int, next_offset: int) -> bool:
+        """Return whether restoring a lost end can replace a segment between these offsets."""
+        return any(base_offset < lost.stop and lost.start <= next_offset for lost in self.filled)
+
     def note_expiry(self) -> None:
         """Record that compaction is about to remove tombstones or transaction markers."""
         if (self.skipped or self.filled) and not self.has_expired:
@@ -128,6 +132,11 @@ class LossMarks:
 def skipped_end(names: Iterable[str]) -> int:
     """Return the offset to which a log with the file `names` has skipped, or 0."""
     return max((lost.stop for lost in _marked(_SKIPPED, names)), default=0)
+
+
+def has_losses(names: Collection[str]) -> bool:
+    """Return whether a log with the file `names` has a mark or a note of a loss."""
+    return bool(_marked(_SKIPPED, names) or _marked(_FILLED, names) or noted_losses(names))
 
 
 def read_filler(disk: Disk, directory: str, lost: range) -> bytes:

@@ -138,11 +138,46 @@ def hazard_at_end(
         if not undecided:
             break
         if header.producer_id in undecided:
-            if not is_abort_marker(segment, position, header):
+            # A restart raises the leader epoch, so such a marker has come back with the files.
+            is_original = header.is_control and header.partition_leader_epoch == restored.epoch
+            if not (is_original or is_abort_marker(segment, position, header)):
                 return _OUTCOME.format(header.producer_id)
             undecided.remove(header.producer_id)
         yield
     return ""
+
+
+def continues_transaction(
+    filler: bytes, restored: Sequence[Segment], later: Sequence[Segment]
+) -> Steps[bool]:
+    """Return whether `later` continues a transaction that is open in `restored` or at `filler`.
+
+    Those segments were then restored too, because the log's own records have a newer leader epoch,
+    and a producer whose transaction it has aborted needs a new producer epoch.
+    """
+    headers = [header for _, header in walk(filler)]
+    leader_epoch = headers[-1].partition_leader_epoch
+    aborted = {each.producer_id: each.producer_epoch for each in headers if each.is_control}
+    unfinished: dict[int, int] = {}
+    for _, _, header in _batches(restored, 0):
+        leader_epoch = max(leader_epoch, header.partition_leader_epoch)
+        if header.is_control:
+            unfinished.pop(header.producer_id, None)
+        elif header.is_transactional:
+            unfinished[header.producer_id] = header.producer_epoch
+        yield
+    unfinished |= aborted
+    try:
+        for _, _, header in _batches(later if unfinished else (), 0):
+            if header.partition_leader_epoch > leader_epoch:
+                break
+            has_records = header.record_count and not header.is_control
+            if has_records and unfinished.get(header.producer_id) == header.producer_epoch:
+                return True
+            yield
+    finally:
+        close_all(later)
+    return False
 
 
 def _common_hazard(
@@ -210,6 +245,11 @@ def readable_headers(segment: Segment, position: int) -> Iterator[tuple[int, Bat
         if found is None:
             return
         yield found
+
+
+def close_all(segments: Sequence[Segment]) -> None:
+    for segment in segments:
+        segment.close()
 
 
 def _incomplete(offset: int) -> str:

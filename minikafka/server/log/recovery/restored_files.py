@@ -28,10 +28,12 @@ from minikafka.server.log.formats.segment_files import (
     RECOVER_SUFFIX,
 )
 from minikafka.server.log.recovery.cut_files import CutFiles
-from minikafka.server.log.recovery.loss_marks import LossMarks, read_filler, skipped_end
+from minikafka.server.log.recovery.loss_marks import LossMarks, has_losses, read_filler, skipped_end
 from minikafka.server.log.recovery.restore_hazards import (
     Circumstances,
     RestoredBatches,
+    close_all,
+    continues_transaction,
     filler_end,
     hazard_at_end,
     hazard_at_start,
@@ -138,7 +140,7 @@ class RestoredFiles:
         checkpoint was lost, and `start_offset` may include a skip.
         """
         marks = self._marks
-        if not (marks.skipped or marks.filled or noted_losses(self._names)):
+        if not has_losses(self._names):
             return
         yield from remove_leftovers(self._disk, self._directory, self._files())
         self._refresh()
@@ -216,7 +218,7 @@ class RestoredFiles:
             try:
                 hazard = yield from hazard_at_start(batches, newer, known)
             finally:
-                _close(newer)
+                close_all(newer)
         if hazard:
             self._report_set_aside(lost, hazard, (yield from _set_aside(restored, cut_files)))
         else:
@@ -237,6 +239,11 @@ class RestoredFiles:
         if own and not _begins_with(own, filler) and (yield from _has_originals(own, lost)):
             own = None
         restored = yield from _restored_before(end, segments, own, lost)
+        later = [each for each in segments if each.base_offset >= end]
+        # A restored segment can replace the empty one that followed the filler.
+        is_adjacent = (own or restored) and later and later[0].base_offset == end
+        if is_adjacent and (yield from continues_transaction(filler, restored, later)):
+            restored.append(later.pop(0))
         if not restored:
             return None
         for segment in earlier:
@@ -248,14 +255,13 @@ class RestoredFiles:
         newer: list[Segment] = []
         restored_end = yield from _end_offset(restored[-1])
         own_end = max(end, (yield from _end_offset(own))) if own else end
-        for segment in segments:
-            if (base := segment.base_offset) >= end:
-                if base < own_end or own_end != base == restored_end:
-                    restored.append(segment)
-                    restored_end = yield from _end_offset(segment)
-                else:
-                    newer.append(segment)
-                    own_end = yield from _end_offset(segment)
+        for segment in later:
+            if (base := segment.base_offset) < own_end or own_end != base == restored_end:
+                restored.append(segment)
+                restored_end = yield from _end_offset(segment)
+            else:
+                newer.append(segment)
+                own_end = yield from _end_offset(segment)
         return _FilledEnd(filler, own, restored, newer)
 
     def _settle_end(self, lost: range, known: Circumstances, cut_files: CutFiles) -> Steps[None]:
@@ -276,7 +282,7 @@ class RestoredFiles:
         try:
             hazard = yield from hazard_at_end(batches, filler, newer, known)
         finally:
-            _close(newer)
+            close_all(newer)
         self._begin_change([*restored, *filter(None, [own])])
         if hazard:
             paths = yield from self._set_aside_end(lost, found, cut_files)
@@ -328,6 +334,13 @@ class RestoredFiles:
         if first.base_offset < lost.start:
             with closing(first):
                 first.open_file().truncate(position)
+            if self._marks.has_expired:
+                _LOG.error(
+                    "%s: this file has replaced a compacted one, so its records below offset %d "
+                    "can have keys that were deleted since; delete those keys again",
+                    first.files.path(LOG_SUFFIX),
+                    lost.start,
+                )
         elif first.base_offset > lost.start:
             _remove(first)
         return paths
@@ -444,11 +457,6 @@ def _set_aside(segments: Sequence[Segment], cut_files: CutFiles) -> Steps[list[s
 
 def _remove(segment: Segment) -> None:
     segment.files.remove((*_DERIVED, LOG_SUFFIX))  # An index without its `.log` file shows a loss.
-
-
-def _close(segments: Sequence[Segment]) -> None:
-    for segment in segments:
-        segment.close()
 
 
 def _begins_with(segment: Segment, data: bytes) -> bool:

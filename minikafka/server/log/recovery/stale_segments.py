@@ -22,6 +22,7 @@ from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.indexes import OffsetIndex
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, KINDS, LOG_SUFFIX
 from minikafka.server.log.recovery.cut_files import CutFiles
+from minikafka.server.log.recovery.loss_marks import has_losses
 from minikafka.server.log.segments.discovery import attach_segments, refresh_files
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.inventory import has_unlisted_segments
@@ -82,8 +83,12 @@ def find_replacements(
     return found
 
 
-def set_aside(replacement: Replacement, cut_files: CutFiles) -> Steps[list[str]]:
+def set_aside(
+    replacement: Replacement, disk: Disk, directory: str, wall_ms: int
+) -> Steps[list[str]]:
     """Rename the stale segments to `.cut` files, and return their paths. This needs no space."""
+    # After a loss, they can hold records that the compacted segment never had.
+    cut_files = CutFiles(disk, directory, wall_ms, is_permanent=has_losses(disk.listdir(directory)))
     paths = []
     for segment in replacement.stale:
         # An index without its `.log` file would show a loss.
@@ -101,7 +106,7 @@ def set_aside_stale_segments(
     replacements = yield from find_replacements(disk, directory, names, gaps)
     intact = [each for each in replacements if each.is_intact]
     for replacement in intact:
-        paths = yield from set_aside(replacement, CutFiles(disk, directory, wall_ms))
+        paths = yield from set_aside(replacement, disk, directory, wall_ms)
         _LOG.warning(
             "%s: compaction has merged later segments into this one, but they still existed, as "
             "after copying a backup over an older one; they are kept in %s",
