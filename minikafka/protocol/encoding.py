@@ -25,7 +25,8 @@ batches themselves, and the bytes after them. The batches are not copied and may
 Small batches are joined with the surrounding bytes instead.
 
 A value of the wrong type causes a `struct.error` or an AttributeError, which the encoder converts
-to UnencodableMessage.
+to UnencodableMessage. So does a string that is too long, unless it only explains an error. Such a
+string is shortened, so that the client still receives the error code.
 """
 
 from __future__ import annotations
@@ -43,6 +44,8 @@ from minikafka.protocol.types import EncodedArray, Message
 
 # Record batches up to this size are cheaper to copy than to pass on as a separate part.
 COPIED_RECORDS: Final = 1024
+_EXPLANATIONS: Final = ("error_message", "status_detail")
+"""The endings of the names of all fields that hold text for people."""
 
 
 def _unencodable(name: str, version: int, cause: object) -> UnencodableMessage:
@@ -60,6 +63,7 @@ _NAMES: Final[dict[str, Any]] = {
     "failures": (AttributeError, OverflowError, TypeError, UnicodeEncodeError, struct.error),
     "long_string_prefix": primitives.long_string_prefix,
     "put_uvarint": primitives.put_uvarint,
+    "shortened": primitives.shortened,
     "unencodable": _unencodable,
     "unsupported": _unsupported,
     "write_tags": primitives.write_tags,
@@ -275,12 +279,15 @@ class EncoderCompiler:
         source = self._source
         text, length = source.fresh("x"), source.fresh("n")
         plus = " + 1" if flexible else ""
+        encoded = f"{text if nullable else value}.encode()"
+        if where.endswith(_EXPLANATIONS):
+            encoded = f"shortened({encoded})"
         if nullable:
             source.add(f"{text} = {value}")
             source.add(f"if {text} is None: {length} = {'0' if flexible else '-1'}; {text} = b''")
-            source.add(f"else: {text} = {text}.encode(); {length} = len({text}){plus}")
+            source.add(f"else: {text} = {encoded}; {length} = len({text}){plus}")
         else:
-            source.add(f"{text} = {value}.encode(); {length} = len({text}){plus}")
+            source.add(f"{text} = {encoded}; {length} = len({text}){plus}")
         if flexible:
             long = f"long_string_prefix({length}, {where!r})"
             self._prefix(length, long, f"{length} < 128")

@@ -218,6 +218,18 @@ def long_string_prefix(length: int, field: str) -> bytes:
     return put_uvarint(length)
 
 
+def shortened(text: bytes) -> bytes:
+    """Cut the middle out of UTF-8 text, between characters, if it is too long for a string.
+
+    Both ends remain, because an error message often gives its reason after a quoted value.
+    """
+    if len(text) <= MAX_STRING_BYTES:
+        return text
+    half = (MAX_STRING_BYTES - len("...")) // 2
+    start, end = (part.decode(errors="ignore") for part in (text[:half], text[-half:]))
+    return f"{start}...{end}".encode()
+
+
 def write_tags(
     out: list[bytes], known: list[tuple[int, bytes]], unknown: Sequence[tuple[int, bytes]] = ()
 ) -> None:

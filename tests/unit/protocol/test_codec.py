@@ -216,6 +216,16 @@ def test_longest_string_round_trips() -> None:
         assert decode(FetchRequest, version, encode(request, version))[0] == request
 
 
+@pytest.mark.parametrize("version", [0, 1])
+@pytest.mark.parametrize("filler", ["x", "ü", "€", "😀"])
+def test_long_error_message_is_shortened_and_keeps_its_code(version: int, filler: str) -> None:
+    text = f"The value {filler * 40_000} is not a number."
+    response = DescribeClientQuotasResponse(error_code=40, error_message=text)
+    received, _ = decode(DescribeClientQuotasResponse, version, encode(response, version))
+    assert received.error_code == 40
+    assert (received.error_message or "").replace(filler, "") == "The value ... is not a number."
+
+
 def test_a_compact_string_may_not_be_longer_than_a_classic_one() -> None:
     too_long = b"\x81\x80\x02" + b"x" * 32768
     with pytest.raises(MalformedMessage, match="32768 bytes"):
