@@ -100,6 +100,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/dispatch/handlers.py", rules.imports, "import_module", "handlers load late"),
     ("minikafka/server/dispatch/handlers.py", rules.module_state, "_registered", _COMPILED),
     ("minikafka/server/network/exchange.py", rules.exceptions, "Exception", _SUPERVISION),
+    ("*/coordinators/runtime/coordinator_context.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/server/replication/purgatory.py", rules.exceptions, "Exception", _PARKED),
     ("minikafka/server/replication/pending_read.py", rules.exceptions, "Exception", _PARKED),
     ("minikafka/server/replication/follower/fetcher.py", rules.exceptions, "Exception", _SHARED),

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from itertools import combinations, product
 
+from minikafka.regex.compiler import Compiler, Instruction
 from minikafka.regex.errors import PatternError
 from minikafka.regex.nodes import ANY_TEXT, Assertion, Node, Sequence
-from minikafka.regex.pattern import PROGRAM_MAX, Compiler, Instruction
+from minikafka.regex.pattern import PROGRAM_MAX
 
 _WORK_MAX = 100_000
 
@@ -22,7 +23,8 @@ def is_unambiguous(tree: Node, alphabet: str) -> bool:
     text are assumed to hold anywhere.
     """
     try:
-        compiled = Compiler(Sequence([ANY_TEXT, tree]), PROGRAM_MAX, "")
+        compiled = Compiler(Sequence([ANY_TEXT, tree]), PROGRAM_MAX)
+        compiled.run()
         _Paths(compiled.program, alphabet).explore(compiled.start)
     except (_AmbiguousError, PatternError):
         return False

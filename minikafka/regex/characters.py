@@ -2,6 +2,7 @@ r"""The character classes of a pattern, such as `[a-z]`, `\d`, `\p{Greek}` and `
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Protocol
 from unicodedata import category, name
 
@@ -111,19 +112,20 @@ class CaseFolded:
         self._set = folded
 
     def has(self, character: str) -> bool:
-        return any(self._set.has(each) for each in _cases(character))
+        return any(map(self._set.has, _cases(character)))
 
 
 _SHARED_CASES = ("kK\u212a", "sS\u017f", "ß\u1e9e")
 """Case variants that Python's simple case mappings miss, such as the Kelvin sign and the long s."""
 
 
-def _cases(character: str) -> set[str]:
+@lru_cache(maxsize=128)
+def _cases(character: str) -> frozenset[str]:
     found = {character}
     found.update(*(shared for shared in _SHARED_CASES if character in shared))
     lower = character.lower()
     found.update(each for each in (lower, character.upper(), lower.title()) if len(each) == 1)
-    return found
+    return frozenset(found)
 
 
 def perl_class(letter: str, *, fold: bool = False) -> CharacterSet | None:

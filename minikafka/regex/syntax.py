@@ -2,6 +2,10 @@
 
 Like RE2, the parser rejects lookaround, backreferences, and possessive or nested repetition. The
 error messages match those of RE2/J, which Kafka passes on to its clients.
+
+A repetition is compiled once for each count, so the tree omits whatever would take time without
+adding an instruction, such as `()` and `{1}`. Equal characters and classes share one object, which
+the automaton tests only once in each step.
 """
 
 from __future__ import annotations
@@ -41,6 +45,11 @@ _PERL_OPERATOR = re.compile(r"\(\?[imsU]*-?[imsU]*.?", re.DOTALL)
 _OCTAL = re.compile(r"\\(0[0-7]{0,2}|[1-7][0-7]{1,2})")
 _HEXADECIMAL = re.compile(r"\\x(?:([0-9A-Fa-f]{2})|\{([0-9A-Fa-f]+)\})")
 _BAD_ESCAPE = re.compile(r"\\(?:x\{[0-9A-Fa-f]*|x[0-9A-Fa-f]?|).?", re.DOTALL)
+_PLAIN = re.compile(r"[^\\.^$|()\[*+?{]+")
+_PLAIN_IN_BRACKET = re.compile(r"[^\\\[\]-]+(?!-)")
+_EMPTY = Sequence([])
+_ANY = Character(Union([], is_negated=True))
+_ANY_BUT_NEWLINE = Character(Union([Ranges("\n\n")], is_negated=True))
 _CONTROL = {"a": "\a", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
 _ASSERTIONS = {
     "A": Assertion.TEXT_START,
@@ -55,19 +64,26 @@ class _Group:
     alternatives and the current alternative.
     """
 
-    __slots__ = ("branches", "flags_outside", "sequence")
+    __slots__ = ("branches", "flags_outside", "has_empty_branch", "sequence")
 
     def __init__(self, flags_outside: frozenset[str]) -> None:
         self.branches: list[Node] = []
         self.sequence: list[Node] = []
         self.flags_outside = flags_outside
+        self.has_empty_branch = False
 
     def end_branch(self) -> None:
-        self.branches.append(Sequence(self.sequence))
+        parts = [each for each in self.sequence if each is not _EMPTY]
+        if parts:
+            self.branches.append(parts[0] if len(parts) == 1 else Sequence(parts))
+        else:
+            self.has_empty_branch = True
         self.sequence = []
 
     def close(self) -> Node:
         self.end_branch()
+        if self.has_empty_branch:
+            self.branches.append(_EMPTY)
         return self.branches[0] if len(self.branches) == 1 else Choice(self.branches)
 
 
@@ -85,6 +101,9 @@ class _Parser:
         self._flags: frozenset[str] = frozenset()
         self._groups = [_Group(self._flags)]
         self._names: set[str] = set()
+        # These map a character or an escape, and whether case is ignored, to its meaning.
+        self._literals: dict[tuple[str, bool], Node] = {}
+        self._classes: dict[tuple[str, bool], CharacterSet] = {}
         # The position of the immediately preceding repetition operator, or -1 if there is none.
         self._repetition_at = -1
 
@@ -122,9 +141,13 @@ class _Parser:
         if character == "\\":
             self._escape(sequence)
             return
+        if plain := _PLAIN.match(self._pattern, self._at):
+            self._at = plain.end()
+            sequence.extend(map(self._literal, plain.group()))
+            return
         self._at += 1
         if character == ".":
-            sequence.append(Character(self._any()))
+            sequence.append(_ANY if "s" in self._flags else _ANY_BUT_NEWLINE)
         elif character == "^":
             sequence.append(
                 Anchor(Assertion.LINE_START if "m" in self._flags else Assertion.TEXT_START)
@@ -204,19 +227,28 @@ class _Parser:
         sequence = self._groups[-1].sequence
         if not sequence:
             raise PatternError("missing argument to repetition operator", pattern[start : self._at])
-        sequence.append(Repeat(sequence.pop(), least, most))
+        if most == 0:
+            sequence[-1] = _EMPTY
+        elif sequence[-1] is not _EMPTY and (least, most) != (1, 1):
+            sequence[-1] = Repeat(sequence[-1], least, most)
         self._repetition_at = start
 
     # -- characters -------------------------------------------------------------------------------
 
     def _literal(self, character: str) -> Node:
-        return Character(self._folded(Ranges(character * 2)))
+        key = character, "i" in self._flags
+        if key not in self._literals:
+            self._literals[key] = Character(self._folded(Ranges(character * 2)))
+        return self._literals[key]
+
+    def _shared(self, found: CharacterSet, start: int) -> CharacterSet:
+        """Return the first class that was written like `found`, which began at `start`."""
+        return self._classes.setdefault(
+            (self._pattern[start : self._at], "i" in self._flags), found
+        )
 
     def _folded(self, characters: CharacterSet) -> CharacterSet:
         return CaseFolded(characters) if "i" in self._flags else characters
-
-    def _any(self) -> CharacterSet:
-        return Union([] if "s" in self._flags else [Ranges("\n\n")], is_negated=True)
 
     def _escape(self, sequence: list[Node]) -> None:
         pattern, start = self._pattern, self._at
@@ -250,11 +282,12 @@ class _Parser:
             found = unicode_class(name, is_negated=letter == "P", fold=fold) if name else None
             if found is None:
                 raise PatternError("invalid character class range", pattern[start : self._at])
-            return found
+            return self._shared(found, start)
         found = perl_class(letter, fold=fold) if letter else None
-        if found is not None:
-            self._at += 2
-        return found
+        if found is None:
+            return None
+        self._at += 2
+        return self._shared(found, start)
 
     def _one_escaped(self) -> str:
         """Parse an escape sequence and return the character that it represents."""
@@ -285,29 +318,35 @@ class _Parser:
         self._at += 1
         is_negated = pattern.startswith("^", self._at)
         self._at += is_negated
-        first, sets = self._at, list[CharacterSet]()
+        first, classes, ranges = self._at, dict[CharacterSet, None](), list[str]()
         while self._at == first or not pattern.startswith("]", self._at):
             if self._at >= len(pattern):
                 raise PatternError("missing closing ]", pattern[start:])
-            sets.append(self._posix() or self._bracket_escape() or self._range(start))
+            if plain := _PLAIN_IN_BRACKET.match(pattern, self._at):
+                self._at = plain.end()
+                ranges += (character * 2 for character in plain.group())
+            elif found := self._posix() or self._bracket_escape():
+                classes[found] = None
+            else:
+                ranges.append(self._range(start))
         self._at += 1
-        return Union(sets, is_negated=is_negated)
+        sets = [self._folded(Ranges(*ranges)), *classes]
+        return self._shared(Union(sets, is_negated=is_negated), start)
 
     def _posix(self) -> CharacterSet | None:
         pattern, start = self._pattern, self._at
-        end = pattern.find(":]", start + 2)
-        if not pattern.startswith("[:", start) or end < 0:
+        if not pattern.startswith("[:", start) or (end := pattern.find(":]", start + 2)) < 0:
             return None
         self._at = end + 2
         found = posix_class(pattern[start + 2 : end], fold="i" in self._flags)
         if found is None:
             raise PatternError("invalid character class range", pattern[start : self._at])
-        return found
+        return self._shared(found, start)
 
     def _bracket_escape(self) -> CharacterSet | None:
         return self._class_escape() if self._pattern.startswith("\\", self._at) else None
 
-    def _range(self, bracket_at: int) -> CharacterSet:
+    def _range(self, bracket_at: int) -> str:
         pattern, start = self._pattern, self._at
         first = last = self._one_in_bracket(bracket_at)
         if pattern.startswith("-", self._at) and not pattern.startswith("-]", self._at):
@@ -315,7 +354,7 @@ class _Parser:
             last = self._one_in_bracket(bracket_at)
             if last < first:
                 raise PatternError("invalid character class range", pattern[start : self._at])
-        return self._folded(Ranges(first + last))
+        return first + last
 
     def _one_in_bracket(self, bracket_at: int) -> str:
         if self._at >= len(self._pattern):

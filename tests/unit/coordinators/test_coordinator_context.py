@@ -199,3 +199,21 @@ async def test_metadata_is_measured_in_characters(
         for count in (most, most + 1)
     ]
     assert codes == [0, ErrorCode.OFFSET_METADATA_TOO_LARGE]
+
+
+async def test_group_whose_timer_fails_does_not_stop_the_timers_of_others(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    environment = ShardEnvironment(tmp_path, group_initial_rebalance_delay_ms="1")
+    shard = environment.shard()
+    _, healthy = join(shard, "broken"), join(shard, "healthy")
+    groups: Any = shard.shard.state.groups
+    groups["broken"] = object()
+    await healthy.wait()
+    assert healthy.response.generation_id == 1
+    assert "a coordinator timer failed" in caplog.text
+    run_to_completion(shard.remove_expired())
+    assert "the expiry of broken failed" in caplog.text
+    del groups["broken"]
+    shard.close()
+    environment.log.close()

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from minikafka.regex.errors import PatternError
 from minikafka.regex.pattern import Pattern
+from minikafka.regex.syntax import parse
 
 ANSWERS = json.loads((Path(__file__).parent / "re2j.json").read_text())
 
@@ -73,3 +74,16 @@ def test_matching_is_correct_when_the_state_cache_overflows(
     monkeypatch.setattr("minikafka.regex.pattern.CACHED_INSTRUCTIONS_MAX", 10)
     pattern = Pattern("(a|b)*a(a|b){3}")
     assert [pattern.matches(text) for text in ("bbbab", "aabbb", "aaaa")] == [False, True, True]
+
+
+@pytest.mark.parametrize("filler", ["()", "|", "b{0}"])
+def test_parts_that_match_only_the_empty_text_cost_nothing_when_repeated(filler: str) -> None:
+    assert parse(f"({filler * 1000}|){{999}}") is parse("")
+
+
+def test_abandoned_match_does_not_break_the_compilation() -> None:
+    pattern = Pattern("a{1000}")
+    abandoned = pattern.match_in_pieces("a")
+    next(abandoned)
+    abandoned.close()
+    assert [pattern.matches("a" * count) for count in (999, 1000)] == [False, True]

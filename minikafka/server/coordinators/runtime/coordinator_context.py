@@ -223,12 +223,20 @@ class CoordinatorContext(Generic[ShardT]):
                 return
             decision, now = Decision(), self.now()
             for key in chain([first], islice(keys, _KEYS_PER_STEP - 1)):
-                self._shard.remove_expired(decision, now, [key])
+                self._expire_key(key, decision, now)
                 # A group can have thousands of offsets, so keys share a step only to share a batch.
                 if not 0 < len(decision.records) < MAX_TOMBSTONES_PER_STEP:
                     break
             self._apply(decision, now)
             yield
+
+    def _expire_key(self, key: str, decision: Decision, now: CurrentTime) -> None:
+        record_count = len(decision.records)
+        try:
+            self._shard.remove_expired(decision, now, [key])
+        except Exception as error:  # One group must not stop the expiry of the others.
+            del decision.records[record_count:]
+            logger.error("%s: the expiry of %s failed", self.name, key, exc_info=error)
 
     def on_topics_changed(self, names: Collection[str]) -> None:
         """Notify the coordinator that the metadata of the named topics has changed. If a deleted
@@ -397,8 +405,11 @@ class CoordinatorContext(Generic[ShardT]):
                 if due_ms is None or due_ms > until_ms:
                     break
                 decision, now = Decision(), self.now()
-                self._shard.expire_timers(decision, now)
-                self._apply(decision, now)
+                try:
+                    self._shard.expire_timers(decision, now)
+                    self._apply(decision, now)
+                except Exception as error:  # One group must not stop the timers of the others.
+                    logger.error("%s: a coordinator timer failed", self.name, exc_info=error)
                 yield
         finally:
             self._timer = None  # Until now, it has kept a second run from starting.

@@ -7,6 +7,7 @@ from unit.coordinators.group.bench import Bench, ConsumerMember, settle
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_heartbeat import TopicPartitions
+from minikafka.server.coordinators.group.consumer import pattern_search
 
 
 @pytest.fixture
@@ -271,6 +272,57 @@ def test_large_pattern_is_resolved_in_several_steps(bench: Any) -> None:
     assert a.beat().member_epoch == 1
     bench.wait(1000)
     assert (a.beat().member_epoch, len(a.owned)) == (2, 1)
+
+
+def many_names(count: int) -> str:
+    return "|".join(rf"(^dbserver1\.inventory\.table_{number:04})" for number in range(count))
+
+
+@pytest.mark.parametrize(
+    "pattern", [many_names(227), "dbserver1.inventory.table_0042|".ljust(8192)]
+)
+def test_longest_pattern_is_resolved_in_steps(bench: Any, pattern: str) -> None:
+    wanted = bench.add_topic("dbserver1.inventory.table_0042", 1)
+    a = ConsumerMember(bench, "a", subscribed_topic_regex=pattern)
+    a.beat()
+    bench.wait(5)
+    assert a.beat().member_epoch == 1
+    bench.wait(1000)
+    settle(a)
+    assert a.owned == {wanted: [0]}
+
+
+def test_few_large_patterns_are_in_memory_at_once(bench: Any) -> None:
+    members = [
+        ConsumerMember(bench, "a", f"g{number}", subscribed_topic_regex="t|" + "x{999}" * 10)
+        for number in range(16)
+    ]
+    for member in members:
+        member.beat()
+    bench.wait(2)
+    assert len(bench.shard.state.running_patterns) == 14
+    bench.wait(1000)
+    settle(*members)
+    assert all(member.partitions for member in members)
+
+
+def test_stored_pattern_that_is_too_large_keeps_its_topics_and_spares_the_others(
+    bench: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    a = ConsumerMember(bench, "a", subscribed_topic_regex=many_names(300) + "|t")
+    with monkeypatch.context() as like_kafka:
+        like_kafka.setattr(pattern_search, "_LENGTH_MAX", 32_767)
+        like_kafka.setattr(pattern_search, "_INSTRUCTIONS_MAX", 32_767)
+        a.beat()
+        bench.wait(1000)
+        settle(a)
+    bench.restart()
+    new = bench.add_topic("u", 1)
+    b = ConsumerMember(bench, "b", subscribed_topic_regex="u")
+    b.beat()
+    bench.wait(1000)
+    settle(a, b)
+    assert (a.partitions, b.owned) == ([0, 1, 2, 3], {new: [0]})
 
 
 def test_pattern_is_deleted_when_its_last_member_leaves(bench: Any) -> None:

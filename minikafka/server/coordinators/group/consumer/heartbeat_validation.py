@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.regex.errors import PatternError
-from minikafka.regex.pattern import Pattern
+from minikafka.server.coordinators.group.consumer.pattern_search import compile_subscription
 from minikafka.server.coordinators.group.modern.heartbeat_validation import (
     JOIN_EPOCH,
     check_names,
@@ -20,10 +20,6 @@ if TYPE_CHECKING:
     from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 _OWN_MEMBER_ID_SINCE = 1
-_PATTERN_MAX = 8_192
-"""The maximum length of a subscription's regular expression, in characters. A longer expression
-would block the event loop while it is parsed and would almost always be too large to compile.
-"""
 
 
 def check_request(
@@ -67,9 +63,7 @@ def check_pattern(pattern: str) -> None:
     too large.
     """
     try:
-        if len(pattern) > _PATTERN_MAX:
-            raise PatternError("expression too large")
-        Pattern(pattern)
+        compile_subscription(pattern)
     except PatternError as error:
         raise KafkaError(
             ErrorCode.INVALID_REGULAR_EXPRESSION,

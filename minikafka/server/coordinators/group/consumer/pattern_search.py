@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.regex.pattern import Pattern
+from minikafka.regex.errors import PatternError
+from minikafka.regex.pattern import PROGRAM_MAX, Pattern
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
@@ -12,10 +13,27 @@ if TYPE_CHECKING:
 
     from minikafka.server.security.authorizer.caller import Caller
 
+_LENGTH_MAX = 8_192
+"""The maximum length of a pattern, in characters. Each pattern is parsed in one step."""
+_INSTRUCTIONS_MAX = 10_000
+"""A character takes at most one instruction, so only counts such as `{500}` can exceed this."""
+_RUNNING_INSTRUCTIONS = 1 << 17
+"""A pattern above `PROGRAM_MAX` waits until it fits into an equal share of this size. The memory of
+many simultaneous searches is therefore no greater than with small patterns.
+"""
 _PIECE_INSTRUCTIONS = 5_000
 """The number of regular expression instructions to run per step, which takes about 2 ms."""
+_PARSING_EFFORT = 4
+"""Parsing a character takes about as long as running this many instructions."""
 _SHARED_CACHE_INSTRUCTIONS = 1 << 19
 """The cache size that a broker's running searches share equally. It takes 10 to 35 MB."""
+
+
+def compile_subscription(pattern: str) -> Pattern:
+    """Compile a subscription's pattern. Raises `PatternError` if it is invalid or too large."""
+    if len(pattern) > _LENGTH_MAX:
+        raise PatternError(f"expression too large (more than {_LENGTH_MAX} characters)")
+    return Pattern(pattern, _INSTRUCTIONS_MAX)
 
 
 class PatternSearch:
@@ -26,7 +44,7 @@ class PatternSearch:
     `running` holds the current pattern of each search that is running on this broker.
     """
 
-    __slots__ = ("_pieces", "caller", "found", "must_repeat", "names_version", "wall_ms")
+    __slots__ = ("_pieces", "caller", "found", "must_repeat", "names_version", "refused", "wall_ms")
 
     def __init__(
         self,
@@ -39,12 +57,14 @@ class PatternSearch:
     ) -> None:
         self.found: dict[str, list[str]] = {}
         """The topics of each finished pattern, until the coordinator takes them to store them."""
+        self.refused: list[str] = []
+        """The reason for each pattern that does not compile. Kafka may have stored it."""
         self.must_repeat = False
         self.caller = caller
         self.names_version = names_version
         self.wall_ms = wall_ms
         # The generator does not refer to this object, so an abandoned search is freed at once.
-        self._pieces = _match_all(patterns, names, caller, self.found, running)
+        self._pieces = _match_all(patterns, names, caller, self.found, self.refused, running)
 
     def advance(self) -> bool:
         """Match the next few topic names against the group's regular expressions, and return
@@ -63,12 +83,20 @@ def _match_all(
     names: Sequence[str],
     caller: Caller,
     found: dict[str, list[str]],
+    refused: list[str],
     running: set[Pattern],
 ) -> Generator[int, None, None]:
     for pattern in patterns:
-        compiled, topics = Pattern(pattern), []
+        try:
+            compiled = yield from _compile_when_it_fits(pattern, running)
+        except PatternError as error:
+            refused.append(error.reason)
+            yield _PIECE_INSTRUCTIONS
+            continue
+        topics = []
         running.add(compiled)
         try:
+            yield _PARSING_EFFORT * len(pattern)
             for name in names:
                 compiled.limit_cache(_SHARED_CACHE_INSTRUCTIONS // len(running))
                 is_match = yield from compiled.match_in_pieces(name)
@@ -78,3 +106,14 @@ def _match_all(
         finally:
             running.remove(compiled)
         found[pattern] = topics
+
+
+def _compile_when_it_fits(pattern: str, running: set[Pattern]) -> Generator[int, None, Pattern]:
+    compiled = compile_subscription(pattern)
+    size = compiled.instruction_count
+    if size <= PROGRAM_MAX or size * len(running) < _RUNNING_INSTRUCTIONS:
+        return compiled
+    del compiled  # Its syntax tree would take memory during the wait.
+    while size * len(running) >= _RUNNING_INSTRUCTIONS:
+        yield _PIECE_INSTRUCTIONS
+    return compile_subscription(pattern)

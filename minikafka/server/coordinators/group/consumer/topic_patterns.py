@@ -4,6 +4,8 @@ A pattern is matched against all topic names when a member first subscribes to i
 again when topics or ACLs change, at most every ten seconds. The result is stored in the log. As in
 Kafka, it includes only topics that the member whose heartbeat started the search may describe. A
 search can be slow, so the coordinator runs it in small steps from a timer.
+
+Kafka accepts larger patterns. If it has stored one, the pattern keeps the topics stored with it.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from minikafka.protocol.records.group.consumer_group_regular_expression_value im
 )
 from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
 from minikafka.server.coordinators.group.consumer.pattern_search import PatternSearch
+from minikafka.server.coordinators.group.log_lines import PATTERN_REFUSED
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.server.coordinators.group.modern.membership import begin_epoch
 from minikafka.server.coordinators.group.state import PATTERNS
@@ -76,7 +79,10 @@ def continue_search(
     group, search = state.find(ConsumerGroup, group_id), state.searches.get(group_id)
     if group is None or search is None:
         return
-    if not search.advance():
+    is_complete = search.advance()
+    while search.refused:
+        decision.log(PATTERN_REFUSED, group_id, search.refused.pop())
+    if not is_complete:
         _schedule_next_piece(state, group_id, now)
         if sum(map(len, search.found.values())) < _STORED_NAMES_PER_STEP:
             return
