@@ -6,19 +6,21 @@ from typing import Any, Final
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import Setting, SettingError
 from minikafka.server.settings.keys.topic import POLICIES, TopicKeys
+from minikafka.server.settings.kinds import LONG_MAX
 
 _NOTHING: Final[Mapping[str, str]] = {}
 
 #: The size of the largest record batch that the leader of the metadata quorum writes.
 METADATA_BATCH_BYTES: Final = 8 * 1024 * 1024
 
-_CLEANUP_KEYS: Final = (
-    "cleanup.policy",
-    "delete.retention.ms",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
-)
+#: For each config that lets the broker remove records, the value with which it removes none.
+_KEEPING_VALUES: Final[Mapping[str, object]] = {
+    "cleanup.policy": frozenset(),
+    "delete.retention.ms": LONG_MAX,
+    "min.compaction.lag.ms": LONG_MAX,
+    "retention.bytes": -1,
+    "retention.ms": -1,
+}
 
 
 class TopicSettings(TopicKeys):
@@ -41,11 +43,11 @@ class TopicSettings(TopicKeys):
         The order of precedence is the topic's overrides, the per-broker dynamic configs, the
         cluster-wide dynamic configs (KIP-226), and the broker's static settings.
 
-        A stored value that only a newer version understands is skipped. If that value belongs to a
-        retention or compaction config, the topic gets no cleanup policy, so no records are deleted.
+        A stored value can be invalid, because a newer version wrote it or because the broker's key
+        is checked less strictly. It is skipped, unless its config decides which records are
+        removed. That config then removes none, and the others still apply.
         """
         held: dict[str, Any] = {}
-        keeps_all = False
         for key, declared in cls.declarations.items():
             stored = [topic_overrides.get(key)]
             for synonym in declared.synonyms:
@@ -58,11 +60,11 @@ class TopicSettings(TopicKeys):
                     held[declared.attribute] = declared.parse(text)
                     break
                 except SettingError:
-                    keeps_all |= key in _CLEANUP_KEYS
+                    if key in _KEEPING_VALUES:
+                        held[declared.attribute] = _KEEPING_VALUES[key]
+                        break
         if (held["internal_segment_bytes"] or 0) > 0:
             held["segment_bytes"] = held["internal_segment_bytes"]
-        if keeps_all:
-            held["cleanup_policy"] = frozenset()
         settings = cls()
         settings._assign(held)
         return settings

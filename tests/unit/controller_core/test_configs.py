@@ -359,7 +359,11 @@ def test_topic_with_a_cleanup_config_of_a_newer_version_keeps_all_records(bench:
     broker = bench.controller.state.settings
     assert TopicSettings.resolve({"compression.type": "brotli"}, broker).cleanup_policy
     assert not TopicSettings.resolve({"cleanup.policy": "archive"}, broker).cleanup_policy
-    assert not TopicSettings.resolve({}, broker, {"log.retention.ms": "never"}).cleanup_policy
+    for odd in ("7d", "-3600000"):
+        defaults = {"log.retention.ms": odd, "log.cleaner.delete.retention.ms": odd}
+        own = TopicSettings.resolve({"cleanup.policy": "compact"}, broker, defaults)
+        assert own.cleanup_policy == {"compact"}
+        assert (own.retention_ms, own.delete_retention_ms) == (-1, 2**63 - 1)
 
 
 def test_bootstrap_records_of_a_new_cluster(make_bench: Any) -> None:

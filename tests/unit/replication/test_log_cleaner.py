@@ -26,6 +26,7 @@ from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.storage import log_cleaner
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.kinds import LONG_MAX
 
 BACKOFF_MS = 15_000
 
@@ -351,3 +352,82 @@ async def test_work_for_all_logs_is_not_repeated_for_each_log(
     await cleaning.wake()
     assert checkpoint(cleaning) == {(log.topic, 0): 2 for log in logs}
     assert calls == {"_dirty_span": 3 * len(logs), "write": 3}
+
+
+@pytest.mark.parametrize(
+    ("setting", "value"),
+    [
+        *(("log_cleaner_io_max_bytes_per_second", rate) for rate in ("0", "-1", "NaN", "1e-320")),
+        *(("log_cleaner_io_buffer_load_factor", part) for part in ("0", "NaN", "Infinity")),
+        ("log_cleaner_dedupe_buffer_size", str(LONG_MAX)),
+    ],
+)
+async def test_odd_setting_does_not_stop_compaction(broker: Any, setting: str, value: str) -> None:
+    cleaning = Cleaning(broker, **{setting: value})
+    log = cleaning.compacted("a")
+    await cleaning.wake()
+    assert texts(log) == ["1 key=1"]
+    await cleaning.close()
+
+
+async def test_dirty_ratio_that_is_not_a_number_does_not_stop_compaction(
+    cleaning: Cleaning,
+) -> None:
+    log = cleaning.compacted("a")
+    cleaning.broker.configure("a", "min.cleanable.dirty.ratio", "NaN")
+    await cleaning.wake()
+    assert texts(log) == ["1 key=1"]
+
+
+async def test_new_rate_ends_a_long_pause(broker: Any, caplog: pytest.LogCaptureFixture) -> None:
+    cleaning = Cleaning(broker, log_cleaner_io_max_bytes_per_second="1")
+    log = cleaning.compacted("a", 5)
+    await cleaning.age_clock.advance(BACKOFF_MS)
+    await eventually(lambda: "compaction pauses for" in caplog.text)
+    cleaning.cleaner.reconfigure(broker.settings)
+    await cleaning.wake()
+    assert texts(log) == ["4 key=4"]
+    await cleaning.close()
+
+
+def append_sealed(cleaning: Cleaning, log: PartitionLog, *pairs: tuple[str, str | None]) -> None:
+    put(log, *pairs)
+    cleaning.broker.replicas.partition(log.topic, 0).high_watermark = log.log_end_offset
+
+
+async def test_longest_delete_retention_keeps_tombstones_until_it_is_lowered(
+    cleaning: Cleaning,
+) -> None:
+    log = cleaning.compacted("a")
+    cleaning.broker.configure("a", "min.cleanable.dirty.ratio", "0")
+    cleaning.broker.configure("a", "delete.retention.ms", str(LONG_MAX))
+    append_sealed(cleaning, log, ("key", None))
+    for _ in range(3):
+        append_sealed(cleaning, log, ("other", "x"))
+        await cleaning.wake()
+    assert [text.split()[0] for text in texts(log) if "=" in text] == ["2", "5"]
+    cleaning.broker.configure("a", "delete.retention.ms", "0")
+    for _ in range(2):
+        append_sealed(cleaning, log, ("other", "x"))
+        await cleaning.wake()
+    assert [text for text in texts(log) if "=" in text] == ["7 other=x"]
+
+
+@pytest.mark.parametrize("changed", ["topic", "broker"])
+async def test_own_error_is_not_corruption_and_is_retried_after_a_config_change(
+    cleaning: Cleaning, monkeypatch: pytest.MonkeyPatch, changed: str
+) -> None:
+    log, broker = cleaning.compacted("a"), cleaning.broker
+    broker.configure("a", "delete.retention.ms", str(LONG_MAX))
+    append_sealed(cleaning, log, ("key", None))
+    with monkeypatch.context() as planted:
+        planted.setattr("minikafka.server.log.compaction.compaction_pass._NEVER_MS", 1 << 64)
+        await cleaning.wake()
+    await cleaning.wake()
+    assert "corrupt" not in broker.replicas.uncleanable[log].lower()
+    if changed == "topic":
+        broker.configure("a", "delete.retention.ms", "1000")
+    else:
+        cleaning.cleaner.reconfigure(broker.settings)
+    await cleaning.wake()
+    assert (len(texts(log)), broker.replicas.uncleanable) == (1, {})

@@ -79,8 +79,15 @@ Group = list[tuple[Segment, int]]
 """The segments to merge into one, each paired with the base offset of the following segment."""
 
 BYTES_PER_STEP = 1 << 16
-_MALFORMED = (CorruptRecordError, MalformedRecordError, IndexError, struct.error)
-"""The exceptions that indicate that a batch's records do not match its header."""
+_MALFORMED = (CorruptRecordError, MalformedRecordError, IndexError)
+"""The exceptions that indicate that a batch's records do not match its header.
+
+`struct.error` means that only while the map is built. Later, it comes from our own encoding.
+"""
+_NEVER_MS = 1 << 62
+"""No delete horizon is set from this time on. The horizon and each timestamp's distance from it
+must fit into 64 bits. Without a horizon, a tombstone can also expire if the retention is lowered.
+"""
 _NOTHING_KNOWN = LiveOffsets(0, -1)
 
 
@@ -208,7 +215,7 @@ class Compaction:
                         yield from offsets.put_records(data, at, record_offsets(header))
                     except DecompressionLimitError as reason:
                         self._oversized.add(header, reason)
-                    except _MALFORMED as fault:
+                    except (*_MALFORMED, struct.error) as fault:
                         raise _malformed(segment, position, fault) from fault
                     if offsets.refuses_keys:
                         # Some keys of this batch may be missing from the map, so the batch is kept
@@ -319,9 +326,7 @@ class Compaction:
             return None
         batch = yield from read_batch(segment, position, header)
         self._has_expired |= header.has_delete_horizon and header.base_timestamp <= self._wall_ms
-        horizon_ms = None
-        if self._job.may_expire(header.last_offset):
-            horizon_ms = self._wall_ms + self._log.settings.delete_retention_ms
+        horizon_ms = self._horizon_ms(header)
         if header.is_control:
             return self._keep_marker(header, batch, horizon_ms)
         if self._transactions.on_batch_read(header) or not header.record_count:
@@ -335,6 +340,12 @@ class Compaction:
                 self._oversized.add(header, reason)
         self._is_after_oversized = True
         return header.max_timestamp, batch
+
+    def _horizon_ms(self, header: BatchHeader) -> int | None:
+        """Return the delete horizon for a batch, or None if its tombstones or marker must stay."""
+        horizon_ms = self._wall_ms + self._log.settings.delete_retention_ms
+        may_expire = horizon_ms < _NEVER_MS and self._job.may_expire(header.last_offset)
+        return horizon_ms if may_expire else None
 
     def _filter(
         self, header: BatchHeader, batch: bytes, live: LiveOffsets, horizon_ms: int | None

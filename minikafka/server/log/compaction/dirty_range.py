@@ -9,12 +9,14 @@ than `min.compaction.lag.ms`. `directory_checkpoints` stores each log's first di
 
 from collections.abc import Sequence
 from itertools import pairwise
+from math import isnan
 
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segments import indexing
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.kinds import LONG_MAX
+from minikafka.server.settings.topic import TopicSettings
 
 
 class DirtySpan:
@@ -89,7 +91,7 @@ def is_due(log: PartitionLog, span: DirtySpan) -> bool:
     """
     if not span.dirty_bytes:
         return False
-    return span.is_overdue or span.dirty_ratio > log.settings.min_cleanable_dirty_ratio
+    return span.is_overdue or span.dirty_ratio > _min_dirty_ratio(log)
 
 
 def is_due_once_rolled(log: PartitionLog, span: DirtySpan) -> bool:
@@ -98,7 +100,14 @@ def is_due_once_rolled(log: PartitionLog, span: DirtySpan) -> bool:
     if span.end < active.base_offset:
         return False  # An earlier segment is not cleanable yet.
     dirty_bytes = span.dirty_bytes + active.size
-    return dirty_bytes > (span.clean_bytes + dirty_bytes) * log.settings.min_cleanable_dirty_ratio
+    return dirty_bytes > (span.clean_bytes + dirty_bytes) * _min_dirty_ratio(log)
+
+
+def _min_dirty_ratio(log: PartitionLog) -> float:
+    """Return `min.cleanable.dirty.ratio`. It accepts NaN, which no ratio would ever exceed."""
+    default: float = TopicSettings.min_cleanable_dirty_ratio.default
+    ratio = log.settings.min_cleanable_dirty_ratio
+    return default if isnan(ratio) else ratio
 
 
 def _first_timestamp(segments: Sequence[Segment], wall_ms: int) -> int:

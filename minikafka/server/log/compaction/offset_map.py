@@ -92,6 +92,8 @@ class OffsetMap:
     """
 
     def __init__(self, memory_bytes: int, load_factor: float = 1.0) -> None:
+        if not 0 < load_factor <= 1:  # Like Kafka, the setting accepts any double, even NaN.
+            load_factor = 1.0
         self.capacity = max(1, int(memory_bytes * load_factor) // ENTRY_BYTES)
         self.latest_offset = NO_OFFSET
         self._size_bound = 0

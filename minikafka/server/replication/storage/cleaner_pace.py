@@ -6,10 +6,14 @@ See docs/design/log.md#pacing-the-cleaner.
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
+from collections.abc import Callable
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.tasks import let_loop_poll, yield_to_loop
+
+logger = logging.getLogger("minikafka.cleaner")
 
 MIN_SLICE_NS = 40_000
 MAX_SLICE_NS = 2_000_000
@@ -34,15 +38,20 @@ loop.
 
 The simulation needs this limit, because its clock does not advance during an event loop iteration.
 """
+MIN_BYTES_PER_S = 1
+"""A lower rate, such as 0, sets no limit, because the cleaner would never finish."""
+_RATE_CHECK_S = 1.0
+_LONG_PAUSE_S = 60
 
 
 class CleanerPace:
     """Makes the log cleaner yield to the event loop frequently, and limits its disk I/O to
-    `bytes_per_s`.
+    the rate that `bytes_per_s` returns. A new rate also ends a pause that the old one has caused.
     """
 
-    def __init__(self, bytes_per_s: float = math.inf) -> None:
-        self._bytes_per_s = bytes_per_s
+    def __init__(self, bytes_per_s: Callable[[], float] = lambda: math.inf) -> None:
+        self._configured_rate = bytes_per_s
+        self._bytes_per_s = self._rate()
         self._time_ns = WALL_TIME_NS.get()
         # The rate needs the monotonic clock. Otherwise, a step back would become a long sleep.
         self._loop = asyncio.get_running_loop()
@@ -69,10 +78,27 @@ class CleanerPace:
         if (now := self._time_ns()) - began > IDLE_TURN_NS:
             await yield_to_loop()  # Also run the work that those requests have scheduled.
             now = self._last_served = self._time_ns()
-        ahead_s = self._moved_bytes / self._bytes_per_s - (self._loop.time() - self._started_s)
-        if ahead_s > 0.001:  # The event loop's clock may be no finer than this.
-            await asyncio.sleep(ahead_s)
+        if (ahead_s := self._ahead_s()) > _LONG_PAUSE_S:
+            logger.warning(
+                "compaction pauses for %d s, because log.cleaner.io.max.bytes.per.second is %s",
+                ahead_s,
+                self._bytes_per_s,
+            )
+        while ahead_s > 0.001:  # The event loop's clock may be no finer than this.
+            await asyncio.sleep(min(ahead_s, _RATE_CHECK_S))
+            ahead_s = self._ahead_s()
         least_ns = QUIET_SLICE_NS if now - self._last_served > QUIET_AFTER_NS else MIN_SLICE_NS
         slice_ns = min(max((now - began) // OTHERS_PER_SLICE, least_ns), MAX_SLICE_NS)
         self._slice_end = self._time_ns() + slice_ns
         self._steps = 0
+
+    def _rate(self) -> float:
+        rate = self._configured_rate()
+        return rate if rate >= MIN_BYTES_PER_S else math.inf  # NaN also fails the comparison.
+
+    def _ahead_s(self) -> float:
+        """Return how long the cleaner must sleep to meet its rate. A new rate starts afresh."""
+        now_s = self._loop.time()
+        if (rate := self._rate()) != self._bytes_per_s:
+            self._bytes_per_s, self._started_s, self._moved_bytes = rate, now_s, 0
+        return self._moved_bytes / rate - (now_s - self._started_s)

@@ -8,9 +8,10 @@ docs/design/log.md#pacing-the-cleaner).
 Examining all logs and writing their checkpoint each take time for every partition, so the cleaner
 does neither for each log that it compacts.
 
-If a log cannot be compacted, the cleaner logs the reason and skips that log until the next restart.
-After an I/O error, it skips the log only for `log.cleaner.backoff.ms`, and a damaged log only until
-a repair, a restore or a deletion has removed the damage.
+If a log cannot be compacted, the cleaner logs the reason and skips that log until a config of the
+topic or the broker changes, or until the next restart. After an I/O error, it skips the log only
+for `log.cleaner.backoff.ms`, and a damaged log only until a repair, a restore or a deletion has
+removed the damage.
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.cleaner_pace import CleanerPace
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.memory_budgets import memory_budgets
+from minikafka.server.settings.topic import TopicSettings
 
 if TYPE_CHECKING:
     from minikafka.server.log.compaction.oversized_batches import OversizedBatches
@@ -98,6 +100,8 @@ class LogCleaner:
         # This maps each log with an I/O error or damage to the time of its next attempt. Here and
         # in `replicas.uncleanable`, a log is forgotten when it is closed or its policy changes.
         self._retry_ms: dict[PartitionLog, float] = {}
+        # The settings of the latest attempt to examine or compact each log.
+        self._tried_with: dict[PartitionLog, tuple[TopicSettings, BrokerSettings]] = {}
         self._oversized: dict[PartitionLog, OversizedBatches] = {}
         # The offset up to which a log stays due, whatever its dirty ratio (see `_map_bytes`).
         self._due_until: dict[PartitionLog, int] = {}
@@ -181,14 +185,15 @@ class LogCleaner:
                 self._replicas.directory_failed(directory, error)
 
     def _new_pace(self) -> CleanerPace:
-        return CleanerPace(self.settings.log_cleaner_io_max_bytes_per_second)
+        return CleanerPace(lambda: self.settings.log_cleaner_io_max_bytes_per_second)
 
     def _forget_all_but(self, logs: set[PartitionLog], now_ms: float) -> None:
         """Drop what is known about other logs, and the retry times that have passed."""
         self._retry_ms = {
             log: ms for log, ms in self._retry_ms.items() if log in logs and ms > now_ms
         }
-        for known in (self._replicas.uncleanable, self._oversized, self._due_until):
+        uncleanable = self._replicas.uncleanable
+        for known in (uncleanable, self._tried_with, self._oversized, self._due_until):
             for log in known.keys() - logs:
                 del known[log]
 
@@ -205,6 +210,9 @@ class LogCleaner:
     async def _examine(self, partition: Partition, pace: CleanerPace) -> LogToClean | None:
         """Return a partition's log and its dirty range, or None unless compaction is due."""
         log = partition.log
+        if self._tried_with.get(log) != (settings := (log.settings, self.settings)):
+            self._tried_with[log] = settings
+            self._replicas.uncleanable.pop(log, None)
         if "compact" not in log.settings.cleanup_policy or log in self._retry_ms:
             return None
         directory = self._replicas.log_manager.directory_of(log.topic, log.partition)
@@ -307,7 +315,8 @@ class LogCleaner:
             self._replicas.uncleanable[log] = f"{type(error).__name__}: {error}"[:_REASON_MAX]
             is_known = isinstance(error, CorruptLogError | MissingExtraError | OversizedRecordError)
             logger.error(
-                "%s: compaction failed and is disabled for this log until a restart: %s",
+                "%s: compaction failed and is disabled for this log until a restart or a change "
+                "of its configs: %s",
                 name,
                 error,
                 exc_info=None if is_known else error,

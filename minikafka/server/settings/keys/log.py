@@ -252,7 +252,8 @@ class LogSettings(Declared):
         1.7976931348623157e308,
         kind=DOUBLE,
         dynamic="cluster-wide",
-        doc="The maximum number of bytes per second that the log cleaner reads and writes.",
+        doc="The maximum number of bytes per second that the log cleaner reads and writes. A "
+        "value below 1 sets no limit.",
     )
     log_cleaner_threads = setting(
         "log.cleaner.threads",
