@@ -264,6 +264,11 @@ class Pipeline:
             raise ConfigError("transactions need Producer(..., transactional_id='a unique name')")
         return self._transactions
 
+    def claim_for_transaction(self, error: ClientError) -> None:
+        """Make a `transaction()` block that `error` ends raise TransactionAborted instead."""
+        if self._transactions is not None:
+            self._transactions.claim(error)
+
     async def send_offsets(
         self,
         consumer: Consumer[Any, Any],

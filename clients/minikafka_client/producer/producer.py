@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, Self, Unpack
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.lifetime import AsyncContext
 from minikafka_client.config import ClientConfig, ConnectionOptions
-from minikafka_client.errors import Closed
+from minikafka_client.errors import BrokerError, Closed, Timeout
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
@@ -290,7 +290,12 @@ class Producer(AsyncContext, Generic[K, V]):
         tracing = self._traced and self._traced.send_many(topic, values, headers)
         with tracing or nullcontext(headers) as traced_headers:
             call = BulkSend(pipeline, topic, partition, traced_headers)
-            return await call.run(keys, values, pipeline.deadline(timeout_ms))
+            try:
+                return await call.run(keys, values, pipeline.deadline(timeout_ms))
+            except (BrokerError, Timeout) as error:
+                # The call can give up before any of its records has failed.
+                pipeline.claim_for_transaction(error)
+                raise
 
     async def ready(self, timeout_ms: float | None = None) -> None:
         """Wait until the producer can take more records.
@@ -356,8 +361,10 @@ class Producer(AsyncContext, Generic[K, V]):
         """Return an async context manager that runs its block as one transaction.
 
         The records that are sent inside the block are committed together or not at all. If the
-        block raises an exception, the transaction is aborted and the exception propagates. Entering
-        and leaving raise the exceptions of `begin_transaction` and `commit_transaction`.
+        block raises an exception, the transaction is aborted and the exception propagates. An error
+        of the transaction's own records or offsets is replaced by TransactionAborted, or by the
+        producer's fatal error. Entering and leaving raise the exceptions of `begin_transaction` and
+        `commit_transaction`.
 
         Args:
             consumer: A consumer whose offsets are committed with the transaction. It is rewound to

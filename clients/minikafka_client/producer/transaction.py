@@ -6,7 +6,7 @@ import contextlib
 import logging
 from typing import TYPE_CHECKING, Any
 
-from minikafka_client.errors import ClientError, Closed, TransactionAborted, TransactionStateError
+from minikafka_client.errors import ClientError, Closed, TransactionStateError
 from minikafka_client.producer.pipeline import Pipeline
 
 if TYPE_CHECKING:  # A program that only produces should not load the consumer.
@@ -79,8 +79,7 @@ class Transaction:
         TransactionAborted or the producer's fatal error.
         """
         self._rewind()
-        if isinstance(error, TransactionAborted) or self._manager.has_failed_with(error):
-            assert isinstance(error, ClientError)
+        if isinstance(error, ClientError) and self._manager.owns(error):
             self._manager.fail(error)
             # Committing a failed transaction aborts it and raises the reason.
             await self._pipeline.commit_transaction(deadline)

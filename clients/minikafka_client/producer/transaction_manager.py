@@ -18,7 +18,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import partial
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client.cluster import Cluster
@@ -64,6 +64,10 @@ class _Transaction:
     failure: ClientError | None = None
     """The first error that occurred in the transaction. Once it is set, the transaction can only be
     aborted.
+    """
+    errors: WeakSet[ClientError] = field(default_factory=WeakSet)
+    """Every error of the transaction that the application may still raise. Several requests can
+    fail at once, and the application does not always receive the first failure.
     """
     partitions: dict[PartitionQueue, bool] = field(default_factory=dict)
     """For each partition, whether the AddPartitionsToTxn request has succeeded. Only version 1 of
@@ -188,11 +192,10 @@ class TransactionManager:
         except ClientError as error:
             if transaction is self._latest:
                 self.fail(error)
-            raise
+                raise
         transaction.offsets_in_flight -= 1
-        if (
-            transaction is not self._latest
-        ):  # The caller must not commit another task's transaction.
+        # The caller must not commit another task's transaction.
+        if transaction is not self._latest:
             raise self._aborted(transaction)
 
     async def commit(self, flush: Callable[[float], Awaitable[None]], deadline: float) -> None:
@@ -261,8 +264,9 @@ class TransactionManager:
     def fail(self, error: ClientError) -> None:
         """Mark the current transaction as failed with `error`, and fail its unacknowledged records.
 
-        Do nothing if the transaction has already failed.
+        If the transaction has already failed, its first failure remains the reason.
         """
+        self.claim(error)
         transaction = self._latest
         if transaction is not None and transaction.failure is None:
             transaction.failure = error
@@ -279,9 +283,17 @@ class TransactionManager:
         if transaction.consumer is consumer:
             self.fail(_InputRewound("another task's transaction failed and rewound the consumer"))
 
-    def has_failed_with(self, error: BaseException) -> bool:
-        """Return whether `error` is the error that made the latest transaction fail."""
-        return self._latest is not None and self._latest.failure is error
+    def claim(self, error: ClientError) -> None:
+        """Note that `error` comes from a request of the current transaction."""
+        if self._latest is not None:
+            self._latest.errors.add(error)
+
+    def owns(self, error: ClientError) -> bool:
+        """Return whether `error` comes from the latest transaction.
+
+        The type cannot tell, because the application's code may use other clients.
+        """
+        return self._latest is not None and error in self._latest.errors
 
     def _aborted(self, transaction: _Transaction) -> TransactionAborted:
         cause = transaction.failure
@@ -290,6 +302,7 @@ class TransactionManager:
             text += " (was the transaction open for longer than transaction_timeout_ms?)"
         error = TransactionAborted(text)
         error.__cause__ = cause
+        transaction.errors.add(error)
         return error
 
     def _fenced(self) -> ProducerFenced:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import struct
 from collections import Counter
+from collections.abc import Callable
 from typing import Self
 
 from harness.brokers.broker import RunningBroker
@@ -23,6 +24,8 @@ class Relay:
         self.versions: dict[ApiKey, int] = {}
         """The version of the latest request for each API."""
         self.responses_to_lose: Counter[ApiKey] = Counter()
+        self.hangs_up: Callable[[ApiKey, int], bool] = lambda api, version: False
+        """Decides whether to close the connection instead of forwarding a request."""
         self._broker = broker
         self._replacements: dict[bytes, bytes] = {}
         self._held: set[ApiKey] = set()
@@ -49,6 +52,11 @@ class Relay:
         """Remove a feature from the broker's responses, to imitate an older broker."""
         self._replacements[name.encode()] = b"x" * len(name)
 
+    def announce_api_versions(self, newest: int) -> None:
+        """Lower the version of ApiVersions that the broker's responses announce."""
+        theirs, ours = (struct.pack(">3h", ApiKey.API_VERSIONS, 0, each) for each in (5, newest))
+        self._replacements[theirs] = ours
+
     def hold(self, *apis: ApiKey) -> None:
         """Hold back requests for these APIs until `release` is called."""
         self._held.update(apis)
@@ -57,9 +65,10 @@ class Relay:
         async with self._changed:
             await self._changed.wait_for(lambda: api in self._waiting)
 
-    async def release(self) -> None:
+    async def release(self, *apis: ApiKey) -> None:
+        """Forward the requests for these APIs, by default for all."""
         async with self._changed:
-            self._held.clear()
+            self._held -= set(apis or self._held)
             self._changed.notify_all()
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -75,6 +84,8 @@ class Relay:
                 key, version = struct.unpack_from(">hh", request, 4)
                 api = ApiKey(key)
                 self.versions[api] = version
+                if self.hangs_up(api, version):
+                    return
                 await self._until_released(api)
                 requests.write(request)
                 response = await _frame(responses)
