@@ -88,18 +88,22 @@ async def connect(
     *,
     ips: Sequence[str] = (),
     expected: ExpectedNode | None = None,
+    at_most: int = _VERSION_WITH_IDS,
 ) -> C:
     """Connect to a node and negotiate API versions, or raise ConnectFailed.
 
     Return the connection object, which is created by calling `new_channel`. The addresses in `ips`,
     by default those of the host name, are tried in turn until one leads to the `expected` node. The
-    error is a refusal only if every address has refused.
+    error is a refusal only if every address has refused. `at_most` limits the version of
+    ApiVersions.
     """
     failures = []
     try:
         for ip, share_s in share_timeout(ips or await find_ips(address), timeout_s):
             try:
-                return await _connect_to(ip, new_channel, address, share_s, software, ssl, expected)
+                return await _connect_to(
+                    ip, new_channel, address, share_s, software, ssl, expected, at_most
+                )
             except ConnectFailed as error:
                 failures.append(error)
         raise min(failures, key=lambda error: error.refused)
@@ -115,6 +119,7 @@ async def _connect_to(
     software: tuple[str, str],
     ssl: Any,
     expected: ExpectedNode | None,
+    at_most: int,
 ) -> C:
     host, port = address
     # Neither SNI nor certificates use the trailing dot.
@@ -129,7 +134,7 @@ async def _connect_to(
                 # Limit the first frame, because another protocol's first bytes could be read as a
                 # huge size.
                 channel.frame_max_bytes = _API_VERSIONS_MAX_BYTES
-                await _shake_hands(channel, software, timeout_s, expected)
+                await _shake_hands(channel, software, timeout_s, expected, at_most)
                 channel.frame_max_bytes = FRAME_MAX_BYTES
             on_failure.pop_all()
     except TimeoutError:
@@ -143,13 +148,17 @@ async def _connect_to(
 
 
 async def _shake_hands(
-    channel: Channel, software: tuple[str, str], timeout_s: float, expected: ExpectedNode | None
+    channel: Channel,
+    software: tuple[str, str],
+    timeout_s: float,
+    expected: ExpectedNode | None,
+    at_most: int,
 ) -> None:
     request = ApiVersionsRequest(
         client_software_name=software[0], client_software_version=software[1]
     )
-    version = _VERSION_WITH_IDS - 1
-    if expected is not None and expected.node_id >= 0:
+    version = min(at_most, _VERSION_WITH_IDS - 1)
+    if expected is not None and expected.node_id >= 0 and at_most >= _VERSION_WITH_IDS:
         request.cluster_id, request.node_id = expected.cluster_id, expected.node_id
         version = _VERSION_WITH_IDS
     answer = await _api_versions(channel, request, version, timeout_s)

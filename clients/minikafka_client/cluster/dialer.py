@@ -4,13 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import ExitStack
 from functools import partial
 from typing import Final
 
 from minikafka import __version__
 from minikafka.channel.connector import connect, find_ips, share_timeout
-from minikafka.channel.errors import ConnectFailed, LookupFailed, WrongNode
+from minikafka.channel.errors import (
+    ConnectFailed,
+    ConnectionLost,
+    LookupFailed,
+    UnsupportedApi,
+    WrongNode,
+)
 from minikafka.channel.identity import ExpectedNode
+from minikafka.protocol.apis import ApiKey
 from minikafka_client.cluster.client_channel import ClientChannel, Traffic
 from minikafka_client.cluster.lifetime import Lifetime
 from minikafka_client.cluster.reachability import Address, Reachability
@@ -83,23 +91,18 @@ class Dialer:
         The connect timeout starts after the lookup of the name, and is divided among the IP
         addresses.
         """
-        config, tls, now = self._config, self._config.security.tls, asyncio.get_running_loop().time
-        new_channel = partial(ClientChannel, address, config.client_id, self._traffic)
+        config, tls = self._config, self._config.security.tls
         ips = sorted(
             await self._find_ips(address), key=lambda ip: ip != self._last_ips.get(address)
         )
         failures: list[ConnectFailed] = []
         for ip, share_s in share_timeout(ips, config.connect_timeout_s):
-            began = now()
             try:
-                channel = await connect(
-                    new_channel, address, share_s, SOFTWARE, tls, ips=[ip], expected=expected
-                )
+                channel = await self._connect_to(ip, address, share_s, expected)
             except ConnectFailed as error:
                 failures.append(error)
             else:
                 self._last_ips[address] = ip
-                channel.handshake_s = now() - began
                 self._reachability.note_handshake(address, channel.handshake_s)
                 return channel
         # An error from an address that has a listener is more informative than a refused
@@ -108,6 +111,47 @@ class Dialer:
         reasons = {diagnose(each, address, uses_tls=tls is not None): each for each in failures}
         reason = min(reasons, key=lambda each: each.retriable)
         raise reason from reasons[reason]
+
+    async def _connect_to(
+        self, ip: str, address: Address, timeout_s: float, expected: ExpectedNode | None
+    ) -> ClientChannel:
+        """Connect to one IP address, even if the peer hangs up on a new version of ApiVersions.
+
+        A restarting broker also hangs up, so nothing is remembered for the next connection
+        (docs/design/sdk.md#identity-checks).
+        """
+        now, tls = asyncio.get_running_loop().time, self._config.security.tls
+        new_channel = partial(ClientChannel, address, self._config.client_id, self._traffic)
+        deadline = now() + timeout_s
+
+        async def attempt(**limit: int) -> ClientChannel:
+            began = now()
+            left_s = max(deadline - began, 0)
+            channel = await connect(
+                new_channel, address, left_s, SOFTWARE, tls, ips=[ip], expected=expected, **limit
+            )
+            channel.handshake_s = now() - began
+            return channel
+
+        try:
+            return await attempt()
+        except ConnectFailed as error:
+            if not _is_hang_up(error):
+                raise
+        oldest = await attempt(at_most=0)
+        with ExitStack() as unless_used:
+            unless_used.callback(oldest.close)
+            try:
+                return await attempt(at_most=oldest.version_of(ApiKey.API_VERSIONS))
+            except UnsupportedApi:
+                pass  # The peer does not list ApiVersions itself.
+            except ConnectFailed as error:
+                # A proxy may announce its broker's versions without accepting them. A broker that
+                # restarts would have closed both connections.
+                if not _is_hang_up(error) or oldest.closed is not None:
+                    raise
+            unless_used.pop_all()
+        return oldest
 
     async def _find_ips(self, address: Address) -> list[str]:
         with self._reachability.looking_up(address):
@@ -160,3 +204,9 @@ class Dialer:
             self._reachability.reached(address)
         await asyncio.sleep(_PROBE_INTERVAL_S)
         self._probed.discard(address)
+
+
+def _is_hang_up(error: ConnectFailed) -> bool:
+    """Return whether the peer closed or reset the connection instead of answering ApiVersions."""
+    lost = error.__cause__
+    return isinstance(lost, ConnectionLost) and isinstance(lost.__cause__, ConnectionError | None)
