@@ -12,11 +12,13 @@ import ast
 import asyncio
 import json
 import re
+import signal
 import sqlite3
 import subprocess
 import sys
 from contextlib import closing, contextmanager
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -27,7 +29,7 @@ from harness.waiting import eventually, wait_until
 from testing import projects
 
 from minikafka.testing import Cluster, connect
-from minikafka_client import Admin, NewTopic
+from minikafka_client import Admin, ClientError, NewTopic
 from minikafka_client.blocking import Producer
 
 pytestmark = pytest.mark.own_broker
@@ -260,7 +262,11 @@ def test_a_time_range_becomes_a_table(kafka):
     page = load_examples("client/recipes.md", "Reading a time range into pandas")
     now_s = int(datetime.now(UTC).timestamp())
     slow = slow_partition(kafka, kafka.create_topic("readings"))
-    ages_s = {slow: [90, 60, 95, 31, 30, 10], (slow + 1) % 3: [80, 70], (slow + 2) % 3: [50, 40]}
+    ages_s = {
+        slow: [90, 60, 95, 31, 30, 10, 45],
+        (slow + 1) % 3: [80, 70],
+        (slow + 2) % 3: [50, 40],
+    }
     with Producer(kafka.bootstrap) as producer:
         for partition, ages in ages_s.items():
             for age in ages:
@@ -271,9 +277,55 @@ def test_a_time_range_becomes_a_table(kafka):
         return datetime.fromtimestamp(now_s - age_s, UTC)
 
     table = page.read_range(kafka.bootstrap, "readings", ago(60), ago(30)).sort_values("timestamp")
-    assert list(table["age"]) == [60, 50, 40, 31]
+    assert list(table["age"]) == [60, 50, 45, 40, 31]
     assert list(table["timestamp"]) == [ago(age) for age in table["age"]]
     assert page.read_range(kafka.bootstrap, "readings", ago(5), ago(1)).empty
+
+
+@posix_only
+def test_a_table_is_loaded_and_then_followed(kafka):
+    page = load_examples("client/recipes.md", "Loading a compacted topic and following it")
+    with connect(Admin, kafka.bootstrap) as admin:
+        admin.create_topic(NewTopic("prices", 3, configs={"cleanup.policy": "compact"}))
+    slow, tables = slow_partition(kafka, "prices"), []
+
+    def change(partition, **values):
+        producer = Producer(kafka.bootstrap, transactional_id="prices")
+        with producer, producer.transaction():
+            for key, value in values.items():
+                producer.post("prices", value, key=key.encode(), partition=partition)
+
+    def consumer(*arguments, **options):
+        if "until" not in options:
+            change(slow, between=b"4", kept=None)
+        return make_consumer(*arguments, **options)
+
+    def on_change(table):
+        tables.append({key.decode(): value for key, value in table.items()})
+        if len(tables) == 1:
+            with connect(Admin, kafka.bootstrap) as admin:
+                admin.create_partitions("prices", 4)
+            change(3, added=b"5")
+        if {b"between", b"added"} <= table.keys() and b"kept" not in table:
+            signal.raise_signal(signal.SIGTERM)
+
+    # One partition stays empty, and the others end with a transaction marker.
+    change(slow, kept=b"1", deleted=b"2")
+    change(slow, deleted=None)
+    change((slow + 1) % 3, other=b"3")
+    kafka.wait_for_records("prices", 4)
+    make_consumer, page.Consumer = page.Consumer, consumer
+    handler = signal.getsignal(signal.SIGTERM)
+    try:
+        page.mirror(kafka.bootstrap, "prices", on_change)
+    finally:
+        signal.signal(signal.SIGTERM, handler)
+    assert tables[0] == {"kept": b"1", "other": b"3"}
+    assert tables[-1] == {"other": b"3", "between": b"4", "added": b"5"}
+    assert not any("deleted" in table for table in tables)
+    page.Consumer = partial(make_consumer, api_timeout_ms=1000)
+    with pytest.raises(ClientError, match="misspelt"):
+        page.mirror(kafka.bootstrap, "misspelt", on_change)
 
 
 def test_pydantic_models_are_validated(kafka, capsys):
