@@ -1,16 +1,21 @@
 """A read with `until` returns exactly the records below its bounds, and then ends by itself."""
 
 import asyncio
+from contextlib import suppress
 from datetime import UTC, datetime
 
 import pytest
 from simulation.sdk_world import intercept, simulated
 
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.fetch import FetchResponse
 from minikafka.protocol.messages.list_offsets import ListOffsetsResponse
+from minikafka.protocol.messages.metadata import MetadataResponse
 from minikafka.runtime.clock import WallClock
 from minikafka.sim.cluster.topologies import rack_of
 from minikafka_client import (
     Admin,
+    BrokerError,
     ConfigError,
     Consumer,
     CorruptData,
@@ -20,6 +25,7 @@ from minikafka_client import (
     Timeout,
     TopicPartition,
 )
+from minikafka_client.cluster import Cluster
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -414,3 +420,109 @@ async def test_a_seek_without_a_read_is_not_committed(world, is_expired):
         await asyncio.sleep(2)
     async with Admin(world.bootstrap) as admin:
         assert await admin.list_group_offsets("g") == {A: 1 if is_expired else 3}
+
+
+@simulated(1)
+async def test_only_options_that_allow_no_record_cause_a_warning(world, logged):
+    async def warning(*topics, **options):
+        logged.clear()
+        async with Consumer(world.bootstrap, *topics, **{"until": "end"} | options) as consumer:
+            await by_records(consumer)
+            await by_records(consumer)
+        assert logged.text.count("cannot return any record") <= 1
+        return logged.text.partition("cannot return any record")[2]
+
+    await world.create([1], [1], [1], [1])
+    assert not await warning("t", start="earliest")
+    await write_more(world)
+    assert "start='earliest'" in await warning("t")
+    assert "start='earliest'" in await warning("t", until={A: 1})
+    assert "start='earliest'" in await warning("t", group="g")
+    assert not await warning("t", group="g")
+    assert not await warning(
+        "t", until=datetime.fromtimestamp(WallClock().now_ms() / 1000 + 3, UTC)
+    )
+    assert "assign()" in await warning(start="earliest", until={A: 1})
+    assert "names none" in await warning("t", start="earliest", until={("other", 0): 1})
+
+
+@pytest.mark.parametrize("bound", [6, 7])
+@simulated("1+3")
+async def test_a_lasting_wait_is_logged_once_and_does_not_end_the_read(
+    world, logged, monkeypatch, bound
+):
+    async def without_records(response):
+        await asyncio.sleep(1)
+        response.responses[0].partitions[0].records = None
+
+    await prepare(world)
+    intercept(monkeypatch, FetchResponse, *[without_records] * 25 * (bound == 6))
+    async with reader(world, until={A: bound}) as consumer:
+        reading = asyncio.ensure_future(by_records(consumer))
+        await asyncio.sleep(24)
+        assert logged.text.count("has been waiting for t-0") == 1
+        assert ("sends no records" if bound == 6 else "not been written") in logged.text
+        await write_more(world)
+        assert len(await reading) == bound
+
+
+KINDS = {
+    "alone": {},
+    "pattern": {"pattern": "t|u"},
+    "member": {"group": "g"},
+    "modern member": {"group": "g", "group_protocol": "consumer"},
+}
+
+
+@pytest.mark.parametrize("event", ["deleted", "recreated", "deleted after its end"])
+@pytest.mark.parametrize("kind", KINDS)
+@simulated(1)
+async def test_a_deleted_topic_fails_only_a_read_that_needs_it(world, kind, event):
+    await world.create([1])
+    async with Admin(world.bootstrap) as admin, Producer(world.bootstrap) as producer:
+        await admin.create_topic(NewTopic("u", 1))
+        for topic in "tu" * 5:
+            await producer.send(topic, bytes(1000))
+        topics = [] if kind == "pattern" else ["t", "u"]
+        options = {"start": "earliest", "until": "end", "partition_max_bytes": 500} | KINDS[kind]
+        async with Consumer(world.bootstrap, topics, **options) as consumer:
+            await asyncio.sleep(2)
+            if is_complete := event == "deleted after its end":
+                consumer.pause(("u", 0))
+                assert len([each async for each in consumer.records(2000)]) == 5
+            await admin.delete_topic("t")
+            if event == "recreated":
+                await world.create([1])
+            if is_complete:
+                await asyncio.sleep(10)
+                consumer.resume()
+                assert len(await by_records(consumer)) == 5
+            else:
+                with pytest.raises(BrokerError, match=r"^t: UNKNOWN_TOPIC_OR") as raised:
+                    await by_records(consumer)
+                assert not raised.value.retriable
+
+
+@pytest.mark.parametrize("brokers", ["one for long", "all briefly"])
+@simulated("1+3")
+async def test_stale_metadata_does_not_fail_a_read(world, monkeypatch, brokers):
+    async def answer(cluster, node_id, request, kind, *arguments, **options):
+        response = await ask(cluster, node_id, request, kind, *arguments, **options)
+        is_stale = now() < stale_until and (brokers == "all briefly" or node_id != 2)
+        if kind is MetadataResponse and is_stale:
+            for topic in response.topics:
+                topic.error_code, topic.partitions = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, []
+        return response
+
+    await prepare(world)
+    now, ask = asyncio.get_running_loop().time, Cluster.ask
+    monkeypatch.setattr(Cluster, "ask", answer)
+    stale_until = 0
+    async with reader(world, until={A: 7}) as consumer:
+        stale_until = now() + (0.9 if brokers == "all briefly" else 15)
+        reading = asyncio.ensure_future(by_records(consumer))
+        with suppress(Timeout):  # This puts a stale answer into the cache.
+            await consumer.partitions("t", timeout_ms=300)
+        await asyncio.sleep(20)
+        await write_more(world)
+        assert len(await reading) == 7

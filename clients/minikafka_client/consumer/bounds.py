@@ -17,8 +17,10 @@ from typing import Final
 from minikafka.protocol.errors import ErrorCode
 from minikafka.runtime.clock import WallClock
 from minikafka_client.cluster import Cluster
+from minikafka_client.consumer.bound_warnings import BoundWarnings
+from minikafka_client.consumer.deletions import DeletionWatch
 from minikafka_client.consumer.error_queue import ErrorQueue
-from minikafka_client.consumer.partition_state import Bound, PartitionState
+from minikafka_client.consumer.partition_state import NOTHING, Bound, PartitionState
 from minikafka_client.consumer.settings import Until
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.consumer.topics import TopicTracker
@@ -29,7 +31,6 @@ from minikafka_client.offsets import LATEST, FoundOffset, try_list_offsets
 from minikafka_client.wakeup import Wakeup
 
 _RECHECK_S: Final = 0.5
-_NOTHING: Final = Bound(0)
 
 
 class BoundResolver:
@@ -51,7 +52,7 @@ class BoundResolver:
         self._given = until.offsets
         subscriptions.default_bound = Bound(-1, is_final=False)
         if until.offsets is not None:
-            subscriptions.default_bound = _NOTHING
+            subscriptions.default_bound = NOTHING
             for topic_partition, offset in until.offsets.items():
                 subscriptions.set_bound(topic_partition, Bound(offset, is_final=offset >= 0))
 
@@ -119,7 +120,10 @@ class EndWatch:
         topics: TopicTracker,
         errors: ErrorQueue,
         coordinator: GroupCoordinator | None,
+        until: Until,
     ) -> None:
+        self.deletions = DeletionWatch(cluster, subscriptions, topics, errors)
+        self.warnings = BoundWarnings(subscriptions, topics, until)
         self._cluster = cluster
         self._coordinator = coordinator
         self._subscriptions = subscriptions
@@ -139,7 +143,7 @@ class EndWatch:
     def check(self) -> bool:
         """Return whether the read ends now. If the group must be asked, `run` wakes the reader."""
         settings = self._topics.settings
-        if not self._is_exhausted():
+        if not self._is_exhausted() or (not self.has_ended and self.deletions.suspects()):
             self._confirmed = self._ended_with = None
         elif self.has_ended or not settings.is_member or self._is_share_final():
             self._ended_with = (settings.topics, settings.pattern)
@@ -176,9 +180,10 @@ class EndWatch:
         return self._confirmed == self._share() or self._covers(self._subscriptions.assigned)
 
     def _covers(self, owned: Collection[TopicPartition]) -> bool:
-        """Return whether all subscribed topics exist, and `owned` has all of their partitions."""
+        """Return whether all subscribed topics are known, and `owned` has all their partitions."""
         partitions = self._topics.partitions()
-        are_known = {each.topic for each in partitions}.issuperset(self._topics.subscribed())
+        known = {each.topic for each in partitions}.union(self.deletions.gone())
+        are_known = known.issuperset(self._topics.subscribed())
         return are_known and all(each in owned for each in partitions)
 
     async def _is_stable(self, coordinator: GroupCoordinator) -> bool:

@@ -12,9 +12,9 @@ from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client.cluster import Cluster
+from minikafka_client.consumer.callers import Task
 from minikafka_client.consumer.commit_deadline import CommitDeadline
 from minikafka_client.consumer.error_queue import ErrorQueue
-from minikafka_client.consumer.leases import Task
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState, as_topic_partition
@@ -157,6 +157,8 @@ class OffsetCommitter:
         leases = self._subscriptions.leases
         assigned = self._subscriptions.assigned
         revoked: dict[PartitionState, int] = {}
+        if committer is not None:
+            leases.note_ended_tasks()
         for own in leases.of(committer):
             if assigned.get(own.state.topic_partition) is not own.state:
                 leases.finish(own)

@@ -20,6 +20,7 @@ from minikafka_client.checks import is_enabled
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.lifetime import AsyncContext, AsyncIteration
 from minikafka_client.config import CallOptions, ClientConfig, at_least
+from minikafka_client.consumer.callers import notes_caller
 from minikafka_client.consumer.hooks import RebalanceHook
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.runtime import ConsumerRuntime
@@ -61,6 +62,11 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
     finished records, so records are processed at least once. If you hand records to other tasks,
     set `auto_commit_ms=None` and commit explicit offsets, or use `Service`.
 
+    What `poll`, `next_batch` and `anext(batches)` return belongs to the task that called them, even
+    if `asyncio.wait_for` or `asyncio.shield` runs the call in another task. If several tasks read,
+    limit `anext(records)` and your own reading functions with `asyncio.timeout`, because Python
+    3.11's `wait_for` hides which task is reading.
+
     Args:
         bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
             list. A mapping of options such as `{"bootstrap.servers": ...}` is accepted too.
@@ -77,7 +83,9 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             timestamp is that time or later, even if older records follow. At the latest, it ends
             the partition as `"end"` would, once the time has come. The read waits for paused
             partitions, and for an offset or a time that lies in the future. A group member ends
-            when it has read its own partitions and all others have settled owners.
+            when it has read its own partitions and all others have settled owners. A
+            warning is logged if the options allow no record, and if a partition makes no progress
+            for 10 seconds.
         on_out_of_range: What to do if the log does not contain the position. `"earliest"` and
             `"latest"` jump to that end of the log, and `"error"` raises OffsetOutOfRange. Defaults
             to the value of `start`, or to `"error"` if that is `"none"`. If the jump replaces a
@@ -313,6 +321,8 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             DeserializationError: A record is unreadable and there is no `on_deserialization_error`.
             NoOffsetForPartition: A partition has no committed offset and `start` is `"none"`.
             OffsetOutOfRange: A position is outside the log and `on_out_of_range` is `"error"`.
+            BrokerError: With `until`, a topic was deleted before this consumer had reached its
+                bounds. The code is `UNKNOWN_TOPIC_OR_PARTITION`, and the error is not `retriable`.
             Closed: The consumer is closed or has not been started.
             ClientError: A background task failed, for example a fetch or an auto commit. Exceptions
                 of rebalance hooks are raised here too.
@@ -340,6 +350,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             timeout_ms = self._settings.consumer_timeout_ms
         return self._open.reader.batches(timeout_ms)
 
+    @notes_caller
     async def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
         """Wait for the next batch of records. Cancelling the call loses no records.
 
@@ -355,6 +366,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         """
         return await self._open.reader.next_batch(timeout_ms)
 
+    @notes_caller
     async def poll(
         self, *, max_records: int | None = None, timeout_ms: float | None = None, fill: bool = False
     ) -> list[ConsumerRecord[K, V]]:

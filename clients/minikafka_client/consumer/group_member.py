@@ -13,8 +13,8 @@ from typing import Final
 from minikafka.protocol.errors import ErrorCode
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
+from minikafka_client.consumer.callers import Task
 from minikafka_client.consumer.handover import STEP_SHARE, PartitionHandover
-from minikafka_client.consumer.leases import Task
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import BrokerError, ClientError
 from minikafka_client.group.classic import ClassicMembership

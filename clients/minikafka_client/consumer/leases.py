@@ -2,9 +2,9 @@
 
 A task that receives a record or a batch holds a *lease* on it. The lease is finished when that task
 reads again or commits the records. If the task fails or is cancelled, the records are delivered
-again. If the task returns, the records are assumed to have passed to its caller (`asyncio.wait_for`
-reads in a separate task), and the next read by any task finishes the lease. Auto commit never
-commits past an unfinished lease.
+again. If the task returns, the lease passes to the task that called the read (see `callers.py`). If
+there is no such task, the next read by any task finishes the lease. Auto commit never commits past
+an unfinished lease.
 """
 
 from __future__ import annotations
@@ -13,20 +13,13 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Callable, Collection, Iterable
-from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any, Final
 
+from minikafka_client.consumer.callers import CALL, TOKEN, Call, Task
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.fetched import ConsumerRecord, FetchedBatch
 
 logger = logging.getLogger(__name__)
-
-Task = asyncio.Task[Any]
-
-# Tasks that the lease holder starts inherit this token. Storing the lease itself would keep its
-# batch in memory.
-_TOKEN: Final[ContextVar[object]] = ContextVar("lease_token", default=None)
 
 
 @dataclass(slots=True, eq=False)
@@ -45,6 +38,8 @@ class Lease:
     count: int
     since: float
     token: object
+    caller: Task | None = None
+    """The task for which a helper has read. It becomes `task` when the helper returns."""
     interrupted: bool = False
     """Whether the application's `async for` loop must recheck the consumer's state before it yields
     the next record.
@@ -91,6 +86,7 @@ class Leases:
         self._put_first = put_first
         self._by_task: dict[Task, dict[Lease, None]] = {}
         self._changed = asyncio.Event()
+        self._has_warned_of_helpers = False
         self.thread_is_idle: asyncio.Event | None = None
         """Exists if a thread reads. It is clear between its reads, when a rebalance must wait."""
 
@@ -111,7 +107,9 @@ class Leases:
         )
         state.was_read = state.has_unsent_input = True
         lease = Lease(task, state, state.version, state.current, offset, count, now, object())
-        _TOKEN.set(lease.token)
+        if (call := self._call()) is not None:
+            lease.caller, lease.token = call
+        TOKEN.set(lease.token)
         self._by_task[task] = {lease: None}
         task.add_done_callback(self._task_ended)
         return lease
@@ -124,7 +122,7 @@ class Leases:
         lease = Lease(
             first.task, state, state.version, batch, offset, count, first.since, first.token
         )
-        lease.method = first.method
+        lease.caller, lease.method = first.caller, first.method
         self._by_task.setdefault(first.task, {})[lease] = None
         return lease
 
@@ -154,17 +152,39 @@ class Leases:
         self._put_first([lease.state for lease in leases if lease.is_current])
 
     def _in_hand(self) -> list[Lease]:
-        """Return the leases of the running task, of the task that started it, and of tasks that
+        """Return the leases of the calling task, of the task that started it, and of tasks that
         have returned.
         """
-        current, token = asyncio.current_task(), _TOKEN.get()
-        found = []
-        for task in list(self._by_task):
-            if task.done():
-                self._task_ended(task)
-            is_own = task is current or task.done()
-            found += [lease for lease in self.of(task) if is_own or lease.token is token]
-        return found
+        self.note_ended_tasks()
+        call, token = self._call(), TOKEN.get()
+        callers = (asyncio.current_task(), None if call is None else call.caller)
+        return [
+            lease
+            for task, held in self._by_task.items()
+            for lease in held
+            if task in callers or task.done() or lease.token is token
+        ]
+
+    def _call(self) -> Call | None:
+        # The tasks in which a thread's calls run say nothing about the application.
+        return CALL.get() if self.thread_is_idle is None else None
+
+    def note_ended_tasks(self) -> None:
+        """Deal with the leases of ended tasks now, because their callbacks may still be queued."""
+        for task in [each for each in self._by_task if each.done()]:
+            self._task_ended(task)
+
+    def log_unknown_callers(self) -> None:
+        """Warn once if a record iterator is about to finish the record of another running loop."""
+        if self._has_warned_of_helpers or self.thread_is_idle is not None:
+            return
+        if any(each.task.done() and not (each.method or each.loop_left) for each in self._all()):
+            self._has_warned_of_helpers = True
+            logger.warning(
+                "several iterators are read through helper tasks, as asyncio.wait_for() does in "
+                "Python 3.11, so one worker's read can commit another's unfinished record; use "
+                "`async with asyncio.timeout(...)` instead"
+            )
 
     def finish_below(self, state: PartitionState, offset: int) -> None:
         """Mark the records that tasks are processing in a partition as done, up to a committed
@@ -205,9 +225,14 @@ class Leases:
     def stop_waiting_for_caller(self) -> None:
         """Stop waiting for the running task to process its records, because it is closing the
         consumer.
+
+        A task that reads through helper tasks may be waiting for one that closes, too.
         """
-        for lease in self.of(asyncio.current_task()):
-            self.leave_loop(lease)
+        self.note_ended_tasks()
+        current, token = asyncio.current_task(), TOKEN.get()
+        for lease in self._all():
+            if lease.task is current or (lease.caller is not None and lease.token is token):
+                self.leave_loop(lease)
 
     def interrupt(self) -> None:
         """Make every `async for` loop recheck the consumer's state before its next record."""
@@ -308,7 +333,11 @@ class Leases:
     def _task_ended(self, task: Task) -> None:
         self._changed.set()
         lease = next(iter(self.of(task)), None)
-        if lease is None or lease.unreadable or _has_returned(task):
+        if lease is None:
+            return
+        if lease.unreadable or _has_returned(task):
+            if lease.caller is not None and lease.caller is not task:
+                self._pass_on(task, lease.caller)
             return
         if not task.cancelled():
             # Once the exception has been retrieved, asyncio no longer logs it, so it is logged
@@ -321,7 +350,18 @@ class Leases:
                 lease.offset,
                 exc_info=task.exception(),
             )
-        self.give_back_all(lease)
+        for each in self.of(task):
+            self.give_back(each)
+
+    def _pass_on(self, helper: Task, caller: Task) -> None:
+        held = self._by_task.pop(helper)
+        for lease in held:
+            lease.task = caller
+        self._by_task.setdefault(caller, {}).update(held)
+        if caller.done():
+            self._task_ended(caller)
+        else:
+            caller.add_done_callback(self._task_ended)
 
 
 def _has_returned(task: Task) -> bool:

@@ -44,6 +44,7 @@ class Bound(NamedTuple):
 NEVER: Final = sys.maxsize
 """An offset that no log reaches."""
 UNBOUNDED: Final = Bound(NEVER, is_final=False)
+NOTHING: Final = Bound(0)
 
 
 @dataclass(slots=True, eq=False)
@@ -62,6 +63,7 @@ class PartitionState:
     """
     initial_offset: int = UNKNOWN
     """The offset at which this consumer started reading the partition."""
+    began_at_committed: bool = False
     start_time_ms: int | None = None
     """When the consumer started, if it could not look up the end of the log at that time."""
     topic_id: UUID | None = None

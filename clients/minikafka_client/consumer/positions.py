@@ -155,7 +155,7 @@ class PositionResolver:
             if state.awaits_committed and state.topic_partition not in failures:
                 state.awaits_committed = False
                 offset, epoch = committed.get(state.topic_partition, (UNKNOWN, UNKNOWN))
-                state.committed = offset
+                state.committed, state.began_at_committed = offset, offset != UNKNOWN
                 state.begin_at(state.initial_offset if offset == UNKNOWN else offset, epoch)
         return failures
 

@@ -13,6 +13,7 @@ from minikafka.runtime.tasks import call_in_loop
 from minikafka_client.callbacks import call_hook
 from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.consumer.bounds import EndWatch
+from minikafka_client.consumer.callers import notes_caller
 from minikafka_client.consumer.decoder import Decoder
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.iteration import JoinWatch, ReadIterator
@@ -166,7 +167,10 @@ class Reader:
 
     def _is_at_end(self) -> bool:
         end = self._end
-        return end is not None and end.check() and not self.joining.suspends_timeouts(self._now())
+        if end is None or not end.check() or self.joining.suspends_timeouts(self._now()):
+            return False
+        end.warnings.note_end()
+        return True
 
     def _poll(self, decoded: bool) -> PartitionState | None:
         """Return the state of a partition that has records ready for the application, or None.
@@ -267,6 +271,7 @@ class _Records(ReadIterator[ConsumerRecord[Any, Any]]):
         if self._lease is not None:
             reader.leases.finish(self._lease)
             self._lease = None
+        reader.leases.log_unknown_callers()
         self._lease = lease = await self._wait_for(reader.lease_record)
         self._records, self._ends_ns = lease.state.records, reader.time_slice.ends_ns
         steps = max(1, min(reader.time_slice.steps_left, len(self._records)))
@@ -282,6 +287,7 @@ class _Batches(ReadIterator[FetchedBatch[Any, Any]]):
         self._reader = reader
         self._lease: Lease | None = None
 
+    @notes_caller
     async def __anext__(self) -> FetchedBatch[Any, Any]:
         leases = self._reader.leases
         if self._lease is not None and not self._has_ended:

@@ -64,7 +64,9 @@ class ConsumerRuntime:
         self._end: EndWatch | None = None
         if settings.until is not None:
             self._bounds = BoundResolver(cluster, subscriptions, topics, errors, settings.until)
-            self._end = EndWatch(cluster, subscriptions, topics, errors, coordinator)
+            self._end = EndWatch(
+                cluster, subscriptions, topics, errors, coordinator, settings.until
+            )
         self.reader = Reader(
             subscriptions,
             errors,
@@ -133,6 +135,8 @@ class ConsumerRuntime:
             self._spawn(committer.run(), "auto commit")
         if self._bounds is not None:
             self._spawn(self._bounds.run(), "bound lookup")
+        if self._end is not None:
+            self._spawn(self._end.deletions.run(), "deleted topics")
         if self._end is not None and committer is not None:
             self._spawn(self._end.run(), "end of the read")
         self.subscriber.update()
@@ -171,6 +175,8 @@ class ConsumerRuntime:
             self._topics.note_missing_topics()
             self._topics.log_missing_partitions()
             self.stall_watch.sample(self.subscriptions.assigned.values())
+            if self._end is not None:
+                self._end.warnings.log_waits(self.stall_watch.stalls, cluster.deadline(0))
             if self._committer is not None:
                 self.subscriptions.leases.log_overdue(cluster.deadline(0), overdue_s)
             if count % _REVIEWS_PER_REFRESH == 0 and not self._topics.needs_all_topics:

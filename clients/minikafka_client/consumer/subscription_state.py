@@ -35,6 +35,10 @@ class SubscriptionState:
         """The number of reads that are waiting for a list to fill, and need more than a
         partition normally buffers.
         """
+        self.read_to_bound: set[TopicPartition] = set()
+        """The partitions that had been read up to their bounds when they were removed, or when
+        their topic was recreated.
+        """
         self._bounds: dict[TopicPartition, Bound] = {}
         self._ready: dict[PartitionState, None] = {}
 
@@ -88,9 +92,17 @@ class SubscriptionState:
         Its records that are still being processed no longer affect commits, and the response to a
         fetch in flight will be ignored.
         """
+        self.note_progress(state)
         del self.assigned[state.topic_partition]
         self._ready.pop(state, None)
         self.seek(state, state.position)
+
+    def note_progress(self, state: PartitionState) -> None:
+        """Update `read_to_bound` for a partition whose position is about to be discarded."""
+        if state.is_fully_fetched and not (state.records or state.batches):
+            self.read_to_bound.add(state.topic_partition)
+        else:
+            self.read_to_bound.discard(state.topic_partition)
 
     def seek(self, state: PartitionState, offset: int) -> None:
         state.seek(offset)

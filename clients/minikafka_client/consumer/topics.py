@@ -79,6 +79,13 @@ class TopicTracker:
             )
         return sorted(names)
 
+    def wants(self, topic: str) -> bool:
+        """Return whether the consumer reads a topic, or would read it if it existed."""
+        if self.is_manual:
+            return any(each.topic == topic for each in self._subscriptions.assigned)
+        pattern = self.settings.pattern
+        return topic in self.settings.topics or bool(pattern and pattern.fullmatch(topic))
+
     def permanent_errors(self) -> list[BrokerError]:
         """Return the permanent errors of subscribed topics, such as a missing ACL."""
         infos = map(self._cluster.topics.get, self.subscribed())
@@ -264,6 +271,7 @@ class TopicTracker:
             "%s-%d: the topic was deleted and created again, reading it from the start",
             *state.topic_partition,
         )
+        self._subscriptions.note_progress(state)
         state.topic_id = topic_id
         state.initial_offset = state.committed = state.end_offset = state.high_watermark = UNKNOWN
         self._subscriptions.reset([state], EARLIEST)

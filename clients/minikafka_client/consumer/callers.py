@@ -1,0 +1,83 @@
+"""Remembers which task has called a read, in case another task runs it.
+
+`asyncio.shield`, `asyncio.create_task` and, in Python 3.11, `asyncio.wait_for` run a coroutine in a
+*helper* task. The records still belong to the caller, and only the moment of the call shows which
+task that is. An `async def` runs no code at that moment.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from contextvars import ContextVar
+from functools import update_wrapper
+from types import FunctionType, MethodType
+from typing import Any, Final, NamedTuple, TypeVar, cast
+
+Task = asyncio.Task[Any]
+Method = Callable[..., Coroutine[Any, Any, Any]]
+M = TypeVar("M", bound=Method)
+
+
+class Call(NamedTuple):
+    """A call that a helper runs for `caller`, whose `TOKEN` is now `token`."""
+
+    caller: Task
+    token: object
+
+
+CALL: Final[ContextVar[Call | None]] = ContextVar("call", default=None)
+"""The call that the running task performs as a helper, if any."""
+TOKEN: Final[ContextVar[object]] = ContextVar("lease_token", default=None)
+"""Identifies a task's latest read, and is inherited by the tasks that it starts. Storing the lease
+itself would keep its batch in memory.
+"""
+
+
+def notes_caller(method: M) -> M:
+    """Make an async method set `CALL` while it runs in another task than its caller."""
+    return cast("M", _NotesCaller(method))
+
+
+class _NotesCaller:
+    """A proxy that `inspect` and `unittest.mock` take for the coroutine function that it wraps.
+
+    A plain wrapper would need `inspect.markcoroutinefunction`, which is new in Python 3.12.
+    """
+
+    def __init__(self, method: Method) -> None:
+        self._method = method
+        update_wrapper(self, method)
+
+    @property  # type: ignore[misc]  # Only `isinstance` reads it, and nothing assigns to it.
+    def __class__(self) -> type:
+        return FunctionType
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._method, name)
+
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        return self if instance is None else MethodType(self, instance)
+
+    def __call__(self, /, *arguments: Any, **keywords: Any) -> Coroutine[Any, Any, Any]:
+        method, loop = self._method, asyncio._get_running_loop()
+        coroutine = method(*arguments, **keywords)
+        if loop is None or (caller := asyncio.current_task(loop)) is None:
+            return coroutine
+        # It has checked the arguments. If `run` is cancelled early, nothing would await it.
+        coroutine.close()
+        call, previous = Call(caller, object()), TOKEN.get()
+        TOKEN.set(call.token)
+
+        async def run() -> Any:
+            TOKEN.set(previous)
+            if asyncio.current_task() is caller:
+                return await method(*arguments, **keywords)
+            CALL.set(call)
+            try:
+                return await method(*arguments, **keywords)
+            finally:
+                CALL.set(None)
+
+        run.__qualname__ = method.__qualname__  # The "never awaited" warning shows this name.
+        return run()
