@@ -173,6 +173,7 @@ async def test_a_queued_auto_commit_does_not_lower_an_offset(world, monkeypatch,
         consumer.assign([INPUT])
         await consumer.next_batch()
         await consumer.next_batch(0)
+        await write(world, *[b"2"] * 9)  # An offset beyond the log would be replaced.
         intercept(monkeypatch, OffsetCommitResponse, during_commit)
         await consumer.commit({INPUT: 10})
         await asyncio.sleep(3)
