@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
+from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.server.node.banner import Addresses
 from minikafka.server.node.configuration_files import (
     GENERATED,
@@ -52,7 +53,9 @@ class LocalFiles:
             # The table contains paths of the host, which can have any encoding.
             with open(MOUNT_TABLE, "rb") as file:  # noqa: PTH123  # pathlib loads slowly.
                 return os.fsdecode(file.read())
-        except OSError:
+        except OSError as error:
+            if lacks_descriptors(error):  # Without the table, the node could overlook its volume.
+                raise
             return ""  # This is not Linux, or /proc is not mounted.
 
 
@@ -124,7 +127,10 @@ def _prepare_data_directory(directory: DataDirectory) -> None:
 def _report_other_cluster_id(translation: Translation, path: str) -> None:
     if translation.cluster_id is None:
         return
-    stored = stored_properties(path).get("cluster.id")
+    try:
+        stored = stored_properties(path).get("cluster.id")
+    except OSError:
+        return  # The start reads the file again, and reports a lasting error.
     if stored and stored != translation.cluster_id:
         _LOG.warning(
             "ignoring %s, because the directory %s already belongs to a different cluster, %s",

@@ -5,6 +5,7 @@ the data of a ZooKeeper-based broker.
 import os
 from collections.abc import Iterator
 
+from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.server.log.directories.directory import LOCK_FILE
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES
 from minikafka.server.node.configuration_files import read_properties
@@ -23,11 +24,13 @@ def is_writable(path: str) -> bool:
 
 def stored_properties(path: str) -> dict[str, str]:
     """Return the properties in a directory's meta.properties, or an empty dict if the file is
-    missing or unreadable.
+    missing or unreadable. Raises `OSError` if no file descriptor is free.
     """
     try:
         return read_properties(f"{path}/{META_PROPERTIES}")
-    except (OSError, TextFileError):
+    except (OSError, TextFileError) as error:
+        if lacks_descriptors(error):
+            raise
         return {}  # The directory is new, or `prepare_storage` reports the error.
 
 

@@ -24,6 +24,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.metadata_records import encode_record
+from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.controller_core.activation import bootstrap_feature_records
 from minikafka.server.log.directories.directory import LOCK_FILE, LogDirectory
@@ -81,9 +82,9 @@ def prepare_storage(
     """Validate this node's directories, and format them if they are empty.
 
     `cluster_id` is the id that the user specified, if any. An unreadable log directory is treated
-    as offline, but an unreadable metadata directory raises `OSError`. Raises `StorageError` if the
-    directories belong to another node or cluster, are inconsistent, or are from a newer version.
-    This function blocks on disk I/O, so use it only at startup.
+    as offline, but an unreadable metadata directory or a lack of file descriptors raises `OSError`.
+    Raises `StorageError` if the directories belong to another node or cluster, are inconsistent, or
+    are from a newer version. This function blocks on disk I/O, so use it only at startup.
     """
     metadata_directory = settings.metadata_directory
     found: dict[str, MetaProperties | None] = {}
@@ -91,7 +92,7 @@ def prepare_storage(
         try:
             found[path] = _read_meta(disk, path)
         except OSError as error:
-            if path == metadata_directory:
+            if path == metadata_directory or lacks_descriptors(error):
                 raise
             _LOG.error("log directory %s is offline: %s", path, error)
     paths = list(found)
@@ -197,8 +198,9 @@ def stored_cluster_id(settings: BrokerSettings, disk: Disk) -> str | None:
         try:
             if (meta := _read_meta(disk, path)) is not None:
                 return meta.cluster_id
-        except OSError:
-            continue  # `prepare_storage` reports the error.
+        except OSError as error:
+            if lacks_descriptors(error):  # `prepare_storage` reports the other errors.
+                raise
     return None
 
 
