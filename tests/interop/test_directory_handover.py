@@ -1,15 +1,20 @@
 """Apache Kafka and minikafka can each start on a log directory that the other has written.
 
 A test fills one broker, stops it, and starts the other software with the same directory and
-server.properties. It reads everything back, appends more, and then switches back.
+server.properties. It reads everything back, appends more, and then switches back. Another test lets
+Kafka compact, expire and move the logs of two directories.
 """
 
+import re
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import pytest
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient, OffsetSpec
 from harness.brokers.broker import RunningBroker, Software
 from harness.protocol.peer import Peer, Topic
 from harness.third_party import apache
@@ -19,6 +24,11 @@ from harness.third_party.java import dump_log
 from harness.waiting import wait_until
 from unit.log.making import batch
 
+from minikafka.protocol.messages.alter_replica_log_dirs import (
+    AlterReplicaLogDir,
+    AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirTopic,
+)
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
@@ -289,3 +299,142 @@ def test_kafka_recovers_a_log_with_a_snapshot_inside_its_segment(broker: Running
         # Retries from before and after the snapshot are recognized as duplicates.
         assert send(range(1), producer_id=900_001) == early_offset
         assert send(range(1_109, 1_110)) == last_offset
+
+
+class TwoDisks:
+    """Fills and inspects the topics of a broker that has two log directories."""
+
+    COMPACTED = ("table-a", "table-b")
+    KEY_COUNT = 10
+    BATCH_COUNT = 600
+    """Each batch gets index entries. This many make minikafka append some before a segment ends."""
+
+    def __init__(self, broker: RunningBroker) -> None:
+        self.broker = broker
+        self.disks = [broker.log_dir, broker.directory / "second"]
+        self.start_ms = int(time.time() * 1000) - 3_600_000
+        self.rounds = 0
+
+    def switch_to(self, software: Software, **settings: str) -> None:
+        """Stop the broker cleanly, and start `software`. Underscores in `settings` mean dots."""
+        broker = self.broker
+        if broker.process is not None:
+            end(broker, "stopped")
+        own = {
+            "log.dirs": ",".join(disk.as_posix() for disk in self.disks),
+            "log.cleaner.dedupe.buffer.size": str(4 * MIB),
+            "log.index.interval.bytes": "1",
+            "log.retention.check.interval.ms": "300",
+            "log.segment.delete.delay.ms": "0",
+        }
+        broker.configure(
+            SETTINGS | own | {key.replace("_", "."): value for key, value in settings.items()}
+        )
+        broker.software = software
+        broker.start()
+
+    def folder(self, topic: str) -> Path:
+        (found,) = self.broker.directory.glob(f"*/{topic}-0")
+        return found
+
+    def overwrite_keys(self) -> None:
+        """Give each key new values, roll the segments, and wait until they are compacted."""
+        self.rounds += 1
+        values = [b"%d %d " % (self.rounds, n) * 200 for n in range(2_000)]
+        records = [Written(b"%d" % (n % self.KEY_COUNT), value) for n, value in enumerate(values)]
+        for topic in self.COMPACTED:
+            produce(self.broker.bootstrap, topic, records)
+        for topic in self.COMPACTED:
+            wait_until(partial(self._is_compacted, topic), what=f"the compaction of {topic}")
+
+    def _is_compacted(self, topic: str) -> bool:
+        folder = self.folder(topic)
+        active_offset = int(max(folder.glob("*.log")).stem)
+        checkpoint = folder.with_name("cleaner-offset-checkpoint")
+        return checkpoint.exists() and f"{topic} 0 {active_offset}\n" in checkpoint.read_text()
+
+    def check_keys(self) -> None:
+        for topic in self.COMPACTED:
+            found = read(self.broker.bootstrap, topic)
+            assert len(found) < 2_000
+            last = [b"%d %d " % (self.rounds, n) * 200 for n in range(1_990, 2_000)]
+            assert [record.value for record in found[-self.KEY_COUNT :]] == last
+
+    def fill_events(self) -> None:
+        """Write single records that are an hour old. In `events`, each is 1 ms after the last."""
+        with Peer(self.broker.host, self.broker.port, timeout_s=60) as peer:
+            events = Topic.create(peer, "events", 1, {"retention.ms": "-1"})
+            for n in range(self.BATCH_COUNT):
+                made = batch(timestamp=self.start_ms + n)
+                peer.send(events.produce_request({0: bytes(made)}), 12)
+            for _ in range(self.BATCH_COUNT):
+                peer.receive()
+            expiring = Topic.create(peer, "expiring", 1, {"segment.bytes": str(MIB)})
+            for _ in range(2):
+                made = batch(size=2 * MIB // 3, timestamp=self.start_ms)
+                assert expiring.produce(bytes(made)).error_code == 0
+
+    def check_indexes(self) -> None:
+        admin = AdminClient({"bootstrap.servers": self.broker.bootstrap})
+        for offset in (1, 511, 513, self.BATCH_COUNT - 1):
+            spec = OffsetSpec.for_timestamp(self.start_ms + offset)
+            (found,) = admin.list_offsets({TopicPartition("events", 0): spec}).values()
+            assert found.result().offset == offset
+
+    def move(self, topic: str) -> None:
+        """Move a replica to the other directory."""
+        (target,) = set(self.disks) - {self.folder(topic).parent}
+        topics = [AlterReplicaLogDirTopic(name=topic, partitions=[0])]
+        dirs = [AlterReplicaLogDir(path=target.as_posix(), topics=topics)]
+        with Peer(self.broker.host, self.broker.port, timeout_s=60) as peer:
+            response = peer.call(AlterReplicaLogDirsRequest(dirs=dirs), 2)
+        assert response.results[0].partitions[0].error_code == 0
+        wait_until((target / f"{topic}-0").exists, what="the move")
+
+    def add_private_files(self) -> None:
+        """Add the files that only a fault makes minikafka write."""
+        first = "0" * 20
+        for topic in ("events", "expiring", *self.COMPACTED):
+            for suffix in ("1.cut", "restored-1.cut", "index.rebuilt.tmp", "txncrc.deleted"):
+                (self.folder(topic) / f"{first}.{suffix}").write_bytes(b"no batch")
+        for name in (f"{first}.damaged", f"{first}.recover", f"{first}.gap", "lost-offsets-0-9"):
+            (self.folder("expiring") / name).touch()
+        for name in (".skipped-0-9", ".filled-10-19", ".expired"):
+            (self.folder("table-a") / name).touch()  # The move leaves them behind.
+        (self.disks[1] / "+probe-0.0-delete").mkdir()
+
+
+def test_kafka_does_its_background_work_in_two_directories(broker: RunningBroker) -> None:
+    node = TwoDisks(broker)
+    node.switch_to(Software.MINIKAFKA)
+    configs = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01"}
+    with Peer(broker.host, broker.port, timeout_s=60) as peer:
+        for topic in node.COMPACTED:
+            peer.create_topic(topic, 1, configs | {"segment.bytes": str(MIB)})
+    assert {node.folder(topic).parent for topic in node.COMPACTED} == set(node.disks)
+    node.overwrite_keys()
+    node.fill_events()
+    end(broker, "stopped")
+    node.add_private_files()
+
+    node.switch_to(Software.APACHE, log_retention_ms="60000")
+    node.check_indexes()
+    node.overwrite_keys()
+    oldest = node.folder("expiring") / f"{0:020}.log"
+    wait_until(lambda: not oldest.exists(), what="retention")
+    node.move("table-a")
+    node.switch_to(Software.APACHE)
+    node.overwrite_keys()
+    node.check_keys()
+
+    node.switch_to(Software.MINIKAFKA)
+    node.check_keys()
+    node.check_indexes()
+    assert read(broker.bootstrap, "expiring") == []
+    node.move("table-a")
+    node.overwrite_keys()
+    node.check_keys()
+    end(broker, "stopped")
+    errors = re.findall(r".*\b(?:ERROR|FATAL)\b.*\n.*", broker.output_file.read_text())
+    # With the short initial delay, Kafka's first retention run can precede its cleaner's creation.
+    assert [text for text in errors if "cannot be resumed since it is not paused" not in text] == []

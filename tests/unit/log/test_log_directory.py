@@ -311,7 +311,7 @@ async def test_probe_left_by_a_crash_does_not_turn_an_unusable_name_into_a_disk_
     tmp_path: Path,
 ) -> None:
     formatted(tmp_path)
-    (tmp_path / "probe.0-delete").mkdir()
+    (tmp_path / "+probe-0.0-delete").mkdir()
     directory = opened(tmp_path)
     directory.scan(NOW_MS)
     create(directory, "t")
@@ -323,7 +323,7 @@ async def test_probe_left_by_a_crash_does_not_turn_an_unusable_name_into_a_disk_
 def test_unusable_name_on_a_full_disk_is_not_a_disk_failure() -> None:
     disk = SimDisk(0)
     disk.fail("mkdir", "/con-0", error=errno.EINVAL)
-    disk.fail("mkdir", "/probe", error=errno.ENOSPC)
+    disk.fail("mkdir", "/+probe", error=errno.ENOSPC)
     with pytest.raises(OSError, match="No space"):
         create_partition_directory(disk.mount(), "/con-0", UNIQUE)
 

@@ -12,6 +12,7 @@ from unit.log.making import NOW_MS, append, batch, settings, stored
 from unit.replication.conftest import BrokerReplicas
 from unit.replication.test_alter_log_dirs import directory_of, move, until_moved
 
+from minikafka.records.crc import crc32c
 from minikafka.runtime.slices import slices_of
 from minikafka.runtime.tasks import Scope
 from minikafka.server.log.formats.checkpoints import (
@@ -20,6 +21,8 @@ from minikafka.server.log.formats.checkpoints import (
     LOG_START_OFFSETS,
     RECOVERY_POINTS,
     decode_offsets,
+    verify_checksum,
+    with_checksum,
 )
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.errors import ProcessGone
@@ -248,6 +251,45 @@ async def test_compaction_starts_over_if_a_digit_of_the_cleaner_offset_has_chang
     node.crash()
     assert node.directory.checkpoints.first_dirty(node.log) == 0
     assert node.log.gaps.are_allowed
+
+
+OLD_FORM = b"0\n2\nt 0 40\n#crc32c 0 %d\n" % crc32c(b"t 0 40\n")
+
+
+@pytest.mark.parametrize(
+    ("data", "first_dirty"),
+    [
+        pytest.param(OLD_FORM, 40, id="earlier release"),
+        pytest.param(OLD_FORM.replace(b"t 0 40", b"t 0 41"), 0, id="earlier release, wrong digit"),
+        pytest.param(b"0\n2\n#crc32c 0 7\nt 0 40\n", 40, id="entry moved by Kafka"),
+        pytest.param(with_checksum(b"0\n1\nt 0 40\n", b"#0123abcd"), 40, id="copied"),
+        pytest.param(with_checksum(b"0\n0\n"), 0, id="nothing compacted"),
+        pytest.param(b"0\n3\n#crc32c 0 7\n", 0, id="damaged"),
+    ],
+)
+async def test_no_cleaner_entry_is_in_two_directories_after_a_start(data, first_dirty):
+    node = await Node().fill()
+    paths = [f"{path}/{CLEANER_OFFSETS}" for path in node.paths]
+    node.disk.replace(paths[0], data)
+    node.disk.replace(paths[1], data if first_dirty else with_checksum(b"0\n0\n"))
+    node.crash()
+    await node.close(clean=True)
+    files = [node.disk.read_bytes(path) for path in paths]
+    names = [line.rpartition(b" ")[0] for file in files for line in file.splitlines()[2:]]
+    assert len(names) == len(set(names))
+    assert b"#crc32c 0" not in names
+    assert list(map(verify_checksum, files)) == [True, True]
+    assert decode_offsets(files[0]).get(KEY, 0) == first_dirty
+
+
+async def test_cleaner_offset_of_a_missing_log_goes_when_another_directory_replaces_it():
+    node = await Node().fill()
+    node.disk.rename(node.log.directory, "/sim/elsewhere")
+    node.crash()
+    manager = node.replicas.log_manager
+    manager.open_log(manager.online_directories[1], node.image.topics["t"], 0, settings())
+    await node.close(clean=True)
+    assert node.saved(0)[3] is None
 
 
 async def test_gaps_are_accepted_if_an_earlier_version_left_the_cleaner_offset_behind():

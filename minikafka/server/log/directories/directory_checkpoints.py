@@ -31,6 +31,7 @@ from minikafka.server.log.formats.checkpoints import (
     HIGH_WATERMARKS,
     LOG_START_OFFSETS,
     RECOVERY_POINTS,
+    directory_label,
 )
 from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.partition_log import PartitionLog
@@ -52,7 +53,7 @@ class DirectoryCheckpoints:
         self.recovery_points = OffsetCheckpoint(disk, path, RECOVERY_POINTS)
         self.log_starts = OffsetCheckpoint(disk, path, LOG_START_OFFSETS)
         self._high_watermarks = OffsetCheckpoint(disk, path, HIGH_WATERMARKS)
-        self._cleaner = OffsetCheckpoint(disk, path, CLEANER_OFFSETS)
+        self._cleaner = OffsetCheckpoint(disk, path, CLEANER_OFFSETS, directory_label(path))
         # These are in the order of the fields of `LogOffsets`.
         self._files = (self.recovery_points, self.log_starts, self._high_watermarks, self._cleaner)
         self.gaps_unrecorded: set[TopicPartition] = set()
@@ -188,6 +189,13 @@ class DirectoryCheckpoints:
         for file in self._files:
             file.forget(key)
 
+    def forget_compaction(self, key: TopicPartition) -> None:
+        """Drop the cleaner offset of a log that was created anew in another directory.
+
+        Kafka's cleaner dies if two directories have one. This does not write the file.
+        """
+        self._cleaner.forget(key)
+
     def retain(self, keys: Collection[TopicPartition]) -> None:
         """Drop the entries of all logs except the given ones. This does not write the files."""
         for file in self._files:
@@ -197,7 +205,7 @@ class DirectoryCheckpoints:
     def write_corrections(self) -> None:
         """Write the files that loading has changed. This blocks, so use it only at startup."""
         for file in self._files:
-            if file.offsets != file.durable:
+            if file.is_outdated:
                 try:
                     file.write_now()
                 except OSError as error:
@@ -245,8 +253,8 @@ class DirectoryCheckpoints:
             self._cleaner.offsets[key] = first_dirty
 
     async def write_cleaner_offsets(self) -> None:
-        """Write the first dirty offsets to disk, if any has changed."""
-        if self._cleaner.offsets != self._cleaner.durable:
+        """Write the first dirty offsets to disk, unless the file is up to date."""
+        if self._cleaner.is_outdated:
             await self._cleaner.write()
 
     async def write_recovery_points(self) -> None:

@@ -25,15 +25,18 @@ class OffsetCheckpoint:
     A corrupt file is ignored. The broker then recovers or compacts more data than necessary, or
     starts with a lower high watermark or log start offset.
 
-    If `has_checksum` is set, writes end with an entry that holds the checksum of the others.
-    `is_verified` tells whether the checksum was correct at startup, and is None if there was none.
+    If `has_checksum` is set, writes end with an entry that holds the checksum of the others,
+    and whose name begins with `label`. `is_verified` tells whether the checksum was correct at
+    startup, and is None if there was none.
     """
 
-    def __init__(self, disk: Disk, directory: str, name: str) -> None:
+    def __init__(self, disk: Disk, directory: str, name: str, label: bytes = b"") -> None:
         self._disk = disk
+        self._label = label
         self.path = f"{directory}/{name}"
         self.offsets: dict[TopicPartition, int] = {}
         self.is_verified: bool | None = None
+        data = b""
         try:
             self.offsets = decode_offsets(data := disk.read_bytes(self.path))
             self.is_verified = verify_checksum(data)
@@ -52,6 +55,13 @@ class OffsetCheckpoint:
         self._limits: list[tuple[TopicPartition, int]] = []
         self._partitions: list[TopicPartition] = []
         self._template = offsets_template(self._partitions)
+        # Kafka may fail on a file that is damaged, or whose checksum entry has another label.
+        self._needs_new_label = bool(label and data) and data != self._encode(self.offsets)
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the file has other offsets than `offsets`, or must be rewritten for its label."""
+        return self._needs_new_label or self.offsets != self.durable
 
     async def write(self) -> None:
         """Replace the file's contents with `offsets`, atomically and durably."""
@@ -84,7 +94,7 @@ class OffsetCheckpoint:
         try:
             yield self._encode(written)
             if number in self._pending:  # No later write has overtaken this one.
-                self.durable = written
+                self.durable, self._needs_new_label = written, False
                 self._pending = {n: each for n, each in self._pending.items() if n > number}
                 if number == self._write_count:
                     self._unconfirmed = {}
@@ -100,7 +110,7 @@ class OffsetCheckpoint:
         if (partitions := list(offsets)) != self._partitions:
             self._partitions, self._template = partitions, offsets_template(partitions)
         data = self._template % tuple(offsets.values())
-        return with_checksum(data) if self.has_checksum else data
+        return with_checksum(data, self._label) if self.has_checksum else data
 
     def exceeds(self, partition: TopicPartition, offset: int) -> bool:
         """Return whether the file may hold, now or later, a higher offset for `partition`."""

@@ -93,8 +93,9 @@ def create_partition_directory(disk: Disk, path: str, topic_id: UUID) -> None:
 
 def _accepts_directories(disk: Disk, log_directory: str) -> bool:
     # A crash can leave this directory behind. Because of its suffix, the next startup removes it
-    # in the background, so it may already exist here and may disappear at any moment.
-    path = f"{log_directory}/probe.0{DELETE_SUFFIX}"
+    # in the background, so it may already exist here and may disappear at any moment. Kafka
+    # fails to start unless the name has the form of a deleted log's. No topic has a "+".
+    path = f"{log_directory}/+probe-0.0{DELETE_SUFFIX}"
     try:
         with suppress(FileExistsError):
             disk.mkdir(path)

@@ -42,25 +42,42 @@ def decode_offsets(data: bytes) -> dict[TopicPartition, int]:
     """Parse an `*-offset-checkpoint` file that was written by minikafka or by Kafka."""
     offsets = {}
     for topic, index, offset in _decode_lines(data, 3):
-        offsets[topic, int(index)] = int(offset)
-    offsets.pop((_CHECKSUM_TOPIC, 0), None)
+        if not topic.endswith(_CHECKSUM_TOPIC):
+            offsets[topic, int(index)] = int(offset)
     return offsets
 
 
-def with_checksum(data: bytes) -> bytes:
+def with_checksum(data: bytes, label: bytes = b"") -> bytes:
     """Add an entry to an `*-offset-checkpoint` file that holds the checksum of the other entries.
 
-    No topic can have its name. Kafka ignores the entry, and omits it when it rewrites the file.
+    No topic can have its name, so Kafka does not use the entry. The name begins with `label`, which
+    the checksum covers. Releases that know no labels can therefore verify it too.
     """
     version, count, entries = data.split(b"\n", 2)
+    entries += label
     last = b"%s%d\n" % (_CHECKSUM_PREFIX, crc32c(entries))
     return b"%s\n%d\n%s%s" % (version, int(count) + 1, entries, last)
 
 
+def directory_label(path: str) -> bytes:
+    """Return a label for `with_checksum` that differs between the log directories of a node.
+
+    Kafka merges the cleaner offsets of all directories into one map, and its cleaner thread dies if
+    two files have an entry with the same name. Unlike its id, a directory's path cannot be copied.
+    """
+    return b"#%08x" % crc32c(path.encode(errors="backslashreplace"))
+
+
 def verify_checksum(data: bytes) -> bool | None:
-    """Return whether the entry that `with_checksum` adds is correct, or None if there is none."""
-    entries, prefix, stored = data.split(b"\n", 2)[-1].rpartition(_CHECKSUM_PREFIX)
-    return stored == b"%d\n" % crc32c(entries) if prefix else None
+    """Return whether the entry that `with_checksum` adds is correct.
+
+    Return None if the file does not end with such an entry. When Kafka rewrites a file, it drops
+    the entry, except that a truncation keeps it among the cleaner offsets, in any position.
+    """
+    covered, prefix, stored = data.split(b"\n", 2)[-1].rpartition(_CHECKSUM_PREFIX)
+    if not prefix or stored.count(b"\n") > 1:
+        return None
+    return stored == b"%d\n" % crc32c(covered)
 
 
 def encode_leader_epochs(entries: Iterable[tuple[int, int]]) -> bytes:

@@ -350,6 +350,9 @@ class LogManager:
             random=self._random,
         )
         self._directories[key] = directory
+        for other in self.online_directories:
+            if other is not directory:  # A missing log has kept its entries there.
+                other.checkpoints.forget_compaction(key)
         if topic.partitions[index].leader not in (NO_LEADER, self._node_id):
             # The unfinished copy of a missing log is kept until the records can be replicated.
             for other in self.online_directories:
