@@ -320,6 +320,18 @@ async def test_probe_left_by_a_crash_does_not_turn_an_unusable_name_into_a_disk_
     await directory.close(clean=False)
 
 
+@pytest.mark.parametrize("name", ["cleaner-offset-checkpoint", ".kafka_cleanshutdown"])
+def test_directory_that_cannot_be_read_is_unlocked(name):
+    device = SimDisk(0)
+    disk = device.mount()
+    LogDirectory.write_meta(disk, "/d", MetaProperties(1, "cluster", UNIQUE))
+    disk.replace(f"/d/{name}", b"")
+    device.fail("open", f"/d/{name}", error=errno.EMFILE)
+    with pytest.raises(OSError, match="Too many open files"):
+        LogDirectory.open(disk, "/d", node_id=1)
+    LogDirectory.open(disk, "/d", node_id=1)
+
+
 def test_unusable_name_on_a_full_disk_is_not_a_disk_failure() -> None:
     disk = SimDisk(0)
     disk.fail("mkdir", "/con-0", error=errno.EINVAL)

@@ -161,14 +161,14 @@ class LogDirectory:
             ) from None
         try:
             directory = cls(disk, path, lock, meta)
-        except LogDirectoryError:
+            marker = f"{path}/{CLEAN_SHUTDOWN}"
+            if disk.exists(marker):
+                directory.was_clean, directory.stopped_ms = True, disk.stat(marker).modified_ms
+                directory.previous_broker_epoch = decode_clean_shutdown(disk.read_bytes(marker))
+                directory._has_marker = True
+        except OSError:
             lock.release()
             raise
-        marker = f"{path}/{CLEAN_SHUTDOWN}"
-        if disk.exists(marker):
-            directory.was_clean, directory.stopped_ms = True, disk.stat(marker).modified_ms
-            directory.previous_broker_epoch = decode_clean_shutdown(disk.read_bytes(marker))
-            directory._has_marker = True
         return directory
 
     def _remove_marker(self) -> None:
