@@ -25,7 +25,6 @@ from minikafka.server.log.recovery import log_loader, loss_detection
 from minikafka.server.log.recovery.loss_marks import LossMarks
 from minikafka.server.log.recovery.restored_files import RestoredFiles
 from minikafka.server.log.segments.gaps import Gaps
-from minikafka.server.log.segments.index_file import IndexFile
 from minikafka.server.log.segments.indexing import entries_at_position
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.replication.leader import isr_manager
@@ -188,19 +187,6 @@ def trust_offset_index(patch: pytest.MonkeyPatch) -> None:
         return min([max_offset, *(segment.base_offset + each for each in index.offsets[at:][:1])])
 
     patch.setattr(LogReader, "_end_of_read", end_of_read)
-
-
-def drop_unwritten_index_entries(patch: pytest.MonkeyPatch) -> None:
-    """Count index entries as written even if their write has failed."""
-    write = IndexFile.write
-
-    def write_or_drop(self: Any) -> None:
-        try:
-            write(self)
-        finally:
-            self._mark_written()
-
-    patch.setattr(IndexFile, "write", write_or_drop)
 
 
 def ignore_topic_id_of_offsets(patch: pytest.MonkeyPatch) -> None:
@@ -373,9 +359,6 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "offset index trusted": mutant(
         trust_offset_index, "transactor, checkpoints, lower index entries", ONLY_COMMITTED
-    ),
-    "unwritten index entries dropped": mutant(
-        drop_unwritten_index_entries, "seeker, no inodes", NO_FALSE_ALARM
     ),
     "list not given back": mutant(finish_instead_of_giving_back, "sink", "did not get"),
     "bound is inclusive": mutant(include_the_bound, "backfill", BOUNDED),

@@ -304,7 +304,8 @@ class PartitionLog:
         """Append a validated batch as the leader, and return its base offset.
 
         The base offset and the leader epoch are written into `batch` in place. If the write fails,
-        this method raises `OSError`, leaves the log unchanged, and resets those two fields.
+        this method raises `OSError`, leaves the log unchanged, and resets those two fields. Only a
+        failed disk can also cause an error after the batch was stored, while its index is written.
         """
         segments = self.segments
         if segments.pending.queue:

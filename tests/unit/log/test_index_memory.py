@@ -241,6 +241,41 @@ async def test_index_that_is_deleted_while_in_use_is_rebuilt(
     assert len(node.index_files()) == 2
 
 
+@pytest.mark.parametrize("suffix", [".index", ".timeindex"])
+@pytest.mark.parametrize("is_deleted", [True, False])
+async def test_index_that_has_lost_entries_is_left_missing(suffix: str, is_deleted: bool) -> None:
+    node = Node()
+    node.write(100)
+    if is_deleted:
+        node.disk.unlink(FIRST + suffix)
+    else:
+        node.disk.replace(FIRST + suffix, node.disk.read_bytes(FIRST + suffix)[:240])
+    node.write(100)
+    node.log.roll(NOW_MS)
+    assert not node.disk.exists(FIRST + suffix)
+    await node.restart("clean")
+    assert_finds(node.log, range(0, 200, 7))
+
+
+@pytest.mark.parametrize("is_deleted", [True, False])
+async def test_duplicate_check_survives_a_fault_of_the_index_in_use(is_deleted: bool) -> None:
+    node = Node()
+    node.write(200)
+    for sequence in range(3):
+        append(node.log, batch(producer=(7, 0, sequence)))
+    await node.restart("clean")
+    if is_deleted:
+        node.disk.unlink(FIRST + ".index")
+    else:
+        data = bytearray(node.disk.read_bytes(FIRST + ".index"))
+        data[7::8] = bytes(byte ^ 1 for byte in data[7::8])
+        node.disk.replace(FIRST + ".index", bytes(data))
+    node.write(100)
+    earlier = node.log.reader.earlier_batches(node.log.producers.entries[7])
+    assert [each.last_offset for each in earlier] == [200, 201]
+    assert not node.log.damage
+
+
 async def test_abandoned_rebuild_leaves_no_files() -> None:
     node = Node(0)
     node.write(1000)

@@ -168,4 +168,8 @@ def _search_position(segment: Segment, end_offset: int) -> int:
     """
     index = run_to_completion(entries_at_offset(segment, end_offset, _INDEX_ENTRIES_BACK + 1))
     nearest = bisect_left(index.offsets, end_offset - segment.base_offset)
-    return index.positions[nearest - _INDEX_ENTRIES_BACK] if nearest > _INDEX_ENTRIES_BACK else 0
+    if nearest <= _INDEX_ENTRIES_BACK:
+        return 0
+    # The search checks the entry. A wrong position would make an intact segment look damaged.
+    offset = segment.base_offset + index.offsets[nearest - _INDEX_ENTRIES_BACK]
+    return run_to_completion(find_offset(segment, offset)).position

@@ -8,7 +8,7 @@ See docs/design/log.md#index-memory.
 
 from bisect import bisect_left
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from errno import ENOENT
 from typing import Generic, TypeVar
 
@@ -21,8 +21,6 @@ from minikafka.server.log.index_memory import IndexMemory
 EntriesT = TypeVar("EntriesT", OffsetIndex, TimeIndex)
 
 _PREFETCH_BYTES = 128 << 10
-_INVALID_BYTE = b"\xff"
-"""Replaces the entries of a file that somebody has deleted, so that their use causes a rebuild."""
 
 
 class Window(Generic[EntriesT]):
@@ -172,19 +170,30 @@ class IndexFile(Generic[EntriesT]):
     # -- changing ---------------------------------------------------------------------------------
 
     def write(self) -> None:
-        """Bring the file up to date, without flushing it. After an `OSError`, nothing is lost."""
-        disk, entry_bytes = self.files.disk, self._format.ENTRY.size
+        """Bring the file up to date, without flushing it. After an `OSError`, nothing is lost.
+
+        A file that somebody has deleted or shortened is left missing, so that the next search
+        rebuilds it. Kafka also rebuilds a missing index, but would trust a wrong one.
+        """
         if not self.written_count:
-            disk.replace(self.path, self._unwritten())
+            self.files.disk.replace(self.path, self._unwritten())
         else:
-            with closing(disk.open(self.path)) as file:
-                count = min(self.written_count, file.size // entry_bytes)
-                file.truncate(count * entry_bytes)
-                lost = _INVALID_BYTE * ((self.written_count - count) * entry_bytes)
-                if data := lost + self._unwritten():
-                    file.append((data,))
-                    file.trim()
+            with suppress(FileNotFoundError):
+                if not self._extend_file():
+                    self.files.disk.unlink(self.path)
         self._mark_written()
+
+    def _extend_file(self) -> bool:
+        """Append the unwritten entries. Return false instead if the file lacks earlier ones."""
+        size = self.written_count * self._format.ENTRY.size
+        with closing(self.files.disk.open(self.path, create=False)) as file:
+            if file.size < size:
+                return False
+            file.truncate(size)
+            if data := self._unwritten():
+                file.append((data,))
+                file.trim()
+        return True
 
     def _unwritten(self) -> bytes:
         newest = self.newest
