@@ -67,3 +67,51 @@ async def test_a_coordinator_loads_while_the_cleaner_removes_records(piece_count
     else:
         pytest.fail("loading does not end")
     assert [value.offset for value in offsets.values() if value] == kept
+
+
+async def load_around(old, change):
+    """Return the offsets that a loader replays if `change` runs after it has replayed the first."""
+    offsets = []
+    shard = SimpleNamespace(
+        schemas=GROUP, replay=lambda record, _: offsets.append(record.value and record.value.offset)
+    )
+    loader = CoordinatorLoader(old.log, shard)
+    while not offsets:
+        assert not await old.run(loader.load_piece())
+    await change()
+    for _ in range(20):
+        if await old.run(loader.load_piece()):
+            return offsets
+    pytest.fail("loading does not end")
+
+
+def large_batch(record):
+    return next(build_batches([record], NOW_MS, codec=0, max_bytes=40_000))[1]
+
+
+def large_commits(count):
+    values = (OffsetCommitValue(offset=index, metadata="x" * 30_000) for index in range(count))
+    return [large_batch(offset_commit("g", "t", value.offset, value)) for value in values]
+
+
+async def test_loading_ends_if_only_markers_follow_a_record_that_the_cleaner_has_removed():
+    old = OldLog()
+    tombstone = large_batch(offset_tombstone("g", "t", 9))
+    old.write([*large_commits(3), tombstone, marker(7, 0, committed=True)])
+    old.log.settings.cleanup_policy = frozenset({"compact"})
+
+    async def remove_the_tombstone():
+        await clean(old.mount, old.log)
+        await clean(old.mount, old.log, wall_ms=NOW_MS + 10**9)
+
+    assert await load_around(old, remove_the_tombstone) == [0, 1, 2]
+
+
+async def test_loading_skips_the_records_that_retention_deletes_meanwhile():
+    old = OldLog()
+    old.write(large_commits(6))
+
+    async def delete_records():
+        old.log.advance_log_start(4)
+
+    assert await load_around(old, delete_records) == [0, 1, 4, 5]

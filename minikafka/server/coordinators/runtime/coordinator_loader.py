@@ -91,7 +91,9 @@ class CoordinatorLoader:
                 count += 1
                 if not count % _RECORDS_PER_STEP or len(record.value or b"") >= _LARGE_RECORD_BYTES:
                     yield
-        if batches:
+        if selected:
+            # The cleaner may have removed selected records, which must not be searched for again.
+            selected.skip_to(self._offset)
             self._skip_to_selected()
 
     def _skip_to_selected(self) -> None:
@@ -110,6 +112,9 @@ class CoordinatorLoader:
                 self._offset, _PIECE_BYTES, max_offset=self._end_offset, min_one_batch=True
             )
         except KafkaError as error:
+            if self._offset < self.log.log_start_offset:  # Retention has deleted the records.
+                self._offset = self.log.log_start_offset
+                return b"", []
             if error.code is not ErrorCode.NOT_LEADER_OR_FOLLOWER:
                 raise
             # The log has moved to another directory, where the next piece reads it.

@@ -212,12 +212,13 @@ class SelectedRecords:
         if not 0 <= self.next_offset < header.next_offset:
             return
         for record in decode_batch(batch, STORED_LIMITS):
-            self._skip_to(record.offset)
+            self.skip_to(record.offset)
             if record.offset == self.next_offset:
                 yield record
-        self._skip_to(header.next_offset)
+        self.skip_to(header.next_offset)
 
-    def _skip_to(self, offset: int) -> None:
+    def skip_to(self, offset: int) -> None:
+        """Give up the selected records below `offset`."""
         while 0 <= self.next_offset < offset:
             self.next_offset = next(self._offsets, NO_OFFSET)
 
