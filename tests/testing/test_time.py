@@ -98,6 +98,15 @@ def test_reset_restores_the_clock(one, clients):
     assert round((ahead - stamp()) / 86_400_000) == 10
 
 
+def test_a_node_that_restarts_after_a_reset_does_not_warn_about_its_clock(one):
+    one.advance("10d")
+    one.create_topic("t")
+    one.reset()
+    one.faults.kill(1)
+    one.faults.restart(1)
+    assert not [event for event in one.events() if "clock" in event.text]
+
+
 def test_invalid_arguments_raise_helpful_errors(one):
     for duration in ("7 days", "7", -1, float("inf"), None):
         with pytest.raises(ValueError, match="not a duration"):

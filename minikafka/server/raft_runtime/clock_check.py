@@ -10,7 +10,7 @@ from typing import Final
 
 from minikafka.runtime.clock import WallClock
 
-_LOG = logging.getLogger("minikafka.quorum")
+_LOG = logging.getLogger("minikafka.quorum.clock")
 
 MAX_LAG_MS: Final = 10 * 60_000
 
@@ -34,7 +34,8 @@ class ClockCheck:
             _LOG.warning(
                 "this machine's clock is %s behind the newest time in the metadata log. If the "
                 "clock is wrong, set it now: when it jumps ahead, retention can delete the records "
-                "and offsets that were written in the meantime",
+                "and offsets that were written in the meantime. If it is right, a controller's "
+                "clock is or was ahead",
                 _duration(lag_ms),
             )
         elif lag_ms <= MAX_LAG_MS // 2 and self._has_warned:

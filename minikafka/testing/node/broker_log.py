@@ -40,6 +40,8 @@ class BrokerLog(logging.Handler):
         for name in _CONNECTION_LOGGERS:
             logging.getLogger(name).setLevel(logging.DEBUG)
         logging.getLogger(_SHARE_LOGGER).setLevel(logging.INFO)
+        # A reset moves the clock back on purpose, behind the times in the metadata log.
+        logging.getLogger("minikafka.quorum.clock").setLevel(logging.ERROR)
         logging.captureWarnings(True)
 
     def show_all(self) -> None:
