@@ -56,16 +56,12 @@ class Node(RunningBroker):
 
 
 @contextmanager
-def running(
-    limit_mib: int | None = None, coordinator_partitions: int = 50, *, has_cleaner: bool = True
-) -> Iterator[Node]:
+def running(limit_mib: int | None = None, settings: dict[str, str] | None = None) -> Iterator[Node]:
     """Start a node in a temporary directory. If the block fails, print the end of its log."""
     with ExitStack() as stack:
         directory = Path(stack.enter_context(TemporaryDirectory()))
-        settings = dict.fromkeys(COORDINATOR_PARTITIONS, str(coordinator_partitions))
-        if not has_cleaner:
-            settings["log.cleaner.enable"] = "false"
-        node = Node(directory, settings, Software.MINIKAFKA)
+        defaults = dict.fromkeys(COORDINATOR_PARTITIONS, "50")
+        node = Node(directory, defaults | (settings or {}), Software.MINIKAFKA)
         if limit_mib is not None:
             node.group = stack.enter_context(limited_group(limit_mib << 20))
         stack.enter_context(node)
