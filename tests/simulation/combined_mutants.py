@@ -204,6 +204,10 @@ def check_ownership_only_before_sending(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(OffsetCommitter, "ownership_check", lambda self: lambda: None)
 
 
+def overflow_delete_horizon(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("minikafka.server.log.compaction.compaction_pass._NEVER_MS", 1 << 64)
+
+
 def never_compact_after_move(patch: pytest.MonkeyPatch) -> None:
     dirty_span, homes = LogCleaner._dirty_span, {}
 
@@ -328,6 +332,9 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "late fetch never corrected": mutant(
         keep_offset_of_late_fetch, "short fetch timeout, idle outage", WHILE_IDLE, topology="1+3"
+    ),
+    "delete horizon overflows": mutant(
+        overflow_delete_horizon, "compaction, endless times", "compaction failed", "is due for"
     ),
     "moved log never compacted": mutant(
         never_compact_after_move, "compaction, move log", "is due for compaction"

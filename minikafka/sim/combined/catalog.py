@@ -162,6 +162,13 @@ PARTS: Final = {
     # Topics
     "second topic": PartSpec(0.5),
     "compaction": PartSpec(0.7, configs={"cleanup.policy": ("compact", "compact,delete")}),
+    # The parts below override these configs.
+    "endless times": PartSpec(
+        0.2,
+        configs=dict.fromkeys(
+            ("delete.retention.ms", "message.timestamp.after.max.ms", "retention.ms"), 2**63 - 1
+        ),
+    ),
     "tombstones expire": PartSpec(0.6, configs={"delete.retention.ms": (1, 500)}),
     "retention": PartSpec(0.3, configs={"retention.bytes": (2_000, -1), "retention.ms": 2_000}),
     "large values": PartSpec(

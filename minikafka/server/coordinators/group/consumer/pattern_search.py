@@ -18,8 +18,8 @@ _LENGTH_MAX = 8_192
 _INSTRUCTIONS_MAX = 10_000
 """A character takes at most one instruction, so only counts such as `{500}` can exceed this."""
 _RUNNING_INSTRUCTIONS = 1 << 17
-"""A pattern above `PROGRAM_MAX` waits until it fits into an equal share of this size. The memory of
-many simultaneous searches is therefore no greater than with small patterns.
+"""A pattern above `PROGRAM_MAX` waits until it fits into an equal share of this size. Of the
+largest patterns, which take 1 to 4 MB each, a broker therefore runs at most 14 at once.
 """
 _PIECE_INSTRUCTIONS = 5_000
 """The number of regular expression instructions to run per step, which takes about 2 ms."""
