@@ -105,18 +105,19 @@ def after_catching_up(due_s: float, callback: Callable[[], object]) -> None:
     the node has lost, up to 3 s.
     """
     loop = asyncio.get_running_loop()
-
-    def poll(remaining: int) -> None:
-        if remaining:
-            loop.call_soon(poll, remaining - 1)
-        else:
-            callback()
-
     late_s = loop.time() - due_s
     if late_s > _LATE_S:
-        loop.call_later(min(late_s, _GRACE_MAX_S), poll, _CATCH_UP_ITERATIONS)
+        loop.call_later(min(late_s, _GRACE_MAX_S), _call_after, _CATCH_UP_ITERATIONS, callback)
     else:
-        poll(_CATCH_UP_ITERATIONS)
+        _call_after(_CATCH_UP_ITERATIONS, callback)
+
+
+def _call_after(iterations: int, callback: Callable[[], object]) -> None:
+    # A nested function that schedules itself would leave a reference cycle.
+    if iterations:
+        asyncio.get_running_loop().call_soon(_call_after, iterations - 1, callback)
+    else:
+        callback()
 
 
 def run_in_slices(steps: Steps[None]) -> None:

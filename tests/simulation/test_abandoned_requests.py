@@ -1,4 +1,4 @@
-"""Tests that a connection that closes while its request waits leaves no reference cycle.
+"""Tests that neither abandoned requests nor periodic tasks leave reference cycles.
 
 A node rarely runs full garbage collections, so such cycles would pile up.
 """
@@ -173,3 +173,11 @@ async def test_an_abandoned_request_is_freed_without_the_collector(stage, prepar
     await asyncio.sleep(WAIT_MS / 1000 + 1)
     kinds = Counter(map(type, young_garbage()))
     assert not [kind for kind in kinds if kind.__module__.startswith("minikafka.server")]
+
+
+@simulated("1+3", SETTINGS)
+async def test_an_idle_cluster_leaves_no_cycles(stage):
+    await create(stage, "t", 2)
+    gc.collect(0)
+    await asyncio.sleep(20)
+    assert not Counter(map(type, young_garbage()))
