@@ -13,7 +13,6 @@ from long_runs.kubernetes.namespace import TIMEOUT_S, Namespace
 _SET = "statefulset/kafka"
 _PODS = ("kafka-0", "kafka-1", "kafka-2")
 _RATE = "leader.replication.throttled.rate"
-"""A throttle on the followers would also hold back in-sync replicas after each change of leader."""
 _THROTTLE_MARGIN_S = 25
 """How much longer than the probe's initial delay a new volume's copy is held back."""
 

@@ -239,7 +239,7 @@ class ReplicaFetcher:
         if not wait_ms:
             return
         for key, fetch_state in list(self._session.partitions.items()):
-            if fetch_state.partition.throttled_as_follower and not fetch_state.is_in_sync:
+            if fetch_state.may_be_throttled:
                 fetch_state.resume_ms = now_ms + wait_ms
                 self._session.remove(key)
                 self._paused[key] = fetch_state

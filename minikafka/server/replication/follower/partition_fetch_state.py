@@ -78,6 +78,16 @@ class PartitionFetchState:
         )
 
     @property
+    def may_be_throttled(self) -> bool:
+        """Whether the follower's throttle may pause this partition.
+
+        Commits wait for a member of the ISR, which has had no response yet after a leader change.
+        """
+        partition = self.partition
+        is_needed = self.is_in_sync or partition.node_id in partition.isr
+        return partition.throttled_as_follower and not is_needed
+
+    @property
     def batches_per_append(self) -> int:
         """How many fetched batches to append at a time.
 
