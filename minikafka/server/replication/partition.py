@@ -260,7 +260,10 @@ class Partition:
         """Record a follower's fetch offset. Return whether the high watermark advanced."""
         follower = self.followers[replica_id]
         moved = fetch_offset != follower.log_end_offset
-        if broker_epoch != follower.broker_epoch and replica_id not in self.isr:
+        # A restarted follower can fetch before this broker learns that it has left the ISR.
+        if broker_epoch != follower.broker_epoch and (
+            replica_id not in self.isr or 0 <= follower.broker_epoch < broker_epoch
+        ):
             follower.forget_catching_up()
         follower.broker_epoch = broker_epoch
         follower.log_start_offset = log_start_offset

@@ -169,6 +169,21 @@ def test_high_watermark_waits_for_a_restarted_follower_only_once_it_has_caught_u
     assert leader.joining == {3}
 
 
+def test_restart_is_noticed_before_the_metadata_removes_the_follower(leader: Partition) -> None:
+    append(leader)
+    leader.follower_fetched(3, 1, 10, broker_epoch=33)
+    leader.follower_fetched(3, 0, 20, broker_epoch=34)
+    leader.apply(image(isr=[1, 2], partition_epoch=11), 30)
+    update_joining(leader, 30, LAG_MS)
+    assert not leader.joining
+
+
+def test_first_fetch_of_a_lagging_member_does_not_shrink_the_isr(leader: Partition) -> None:
+    append(leader)
+    leader.follower_fetched(3, 0, 10, broker_epoch=33)
+    assert prepare_isr_shrink(leader, 20, LAG_MS) is None
+
+
 @pytest.mark.parametrize(
     ("code", "outcome"),
     [
