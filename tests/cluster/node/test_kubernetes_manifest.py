@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from collections import defaultdict
@@ -74,10 +75,19 @@ def test_long_run_can_replace_the_image_and_the_probe():
     [
         ("kubectl", True),
         ("sudo /usr/bin/kubectl --context=", True),
+        ("kubectl --context ''", True),
+        ("kubectl --context", True),
+        ("kubectl --context test --context=", True),
+        ("sudo -E kubectl", True),
+        ("env HTTPS_PROXY= kubectl", True),
+        ("timeout 600 kubectl", True),
+        ("kubectl-1.34", True),
+        ("sudo k3s kubectl", False),
+        ("env KUBECONFIG=test.yaml kubectl", False),
         ("kubectl --context test", False),
         ("kubectl --kubeconfig=test.yaml", False),
         ("k3s kubectl", False),
     ],
 )
 def test_long_run_refuses_the_default_context(command, is_refused):
-    assert uses_default_context(command.split()) == is_refused
+    assert uses_default_context(shlex.split(command)) == is_refused

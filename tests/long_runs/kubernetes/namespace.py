@@ -1,7 +1,9 @@
 """Runs kubectl in a namespace that exists only for this run."""
 
 import json
+import re
 import secrets
+import shlex
 import subprocess
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
@@ -12,6 +14,8 @@ from harness.waiting import wait_until
 
 CLIENT_POD = "client"
 TIMEOUT_S = 900
+_PLAIN = re.compile(r"kubectl.*|kubecolor|oc|sudo|env|nice|nohup|time|timeout")
+"""The programs that do not choose a cluster by themselves."""
 
 
 class KubectlError(Exception):
@@ -23,14 +27,13 @@ def uses_default_context(kubectl: Sequence[str]) -> bool:
 
     Wrappers such as `k3s kubectl` choose the cluster themselves.
     """
-    words = [each for each in kubectl if each not in ("env", "sudo")]
-    is_plain = Path(words[0]).stem in ("kubectl", "oc")
-    options = (each.partition("=") for each in words)
-    has_choice = any(
-        name in ("--context", "--kubeconfig") and (value or not equals)
-        for name, equals, value in options
-    )
-    return is_plain and not has_choice
+    command = shlex.join(kubectl).removeprefix("sudo ")
+    # kubectl takes an option's last value, and ignores an empty one.
+    choices = dict(re.findall(r"(--context|--kubeconfig|\bKUBECONFIG)[= ](\S*)", command))
+    if any(value not in ("", "''") for value in choices.values()):
+        return False
+    program = command.split()[0]
+    return program.startswith("-") or bool(_PLAIN.fullmatch(Path(program).stem))
 
 
 def _is_ready(pod: Any) -> bool:
