@@ -2,10 +2,15 @@
 
 import asyncio
 
+from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.node.formatting.directories import FirstMetadata, format_directory
+from minikafka.server.node.formatting.initial_features import initial_levels
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.cluster.watcher import replicas_of
 from minikafka.sim.loop import simulation
+from minikafka.sim.node import LOG_DIR
 from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 
 COUNT = 60
@@ -79,7 +84,15 @@ class World:
         assert await self.read() == VALUES
 
 
-def run(scenario, settings=(), configs=(), topology="1+3"):
+def _format(node, release):
+    levels = initial_levels(release, []).items()
+    records = [FeatureLevelRecord(name=name, feature_level=each) for name, each in levels]
+    disk = node.disk.mount()
+    meta = LogDirectory.read_meta(disk, LOG_DIR)
+    format_directory(disk, LOG_DIR, meta, FirstMetadata(records, None, 0))
+
+
+def run(scenario, settings=(), configs=(), topology="1+3", release=None):
     """Write `VALUES` to a partition with a replica on each broker, and run `scenario`."""
 
     async def client():
@@ -95,6 +108,8 @@ def run(scenario, settings=(), configs=(), topology="1+3"):
     with simulation(limit_s=600) as loop:
         cluster = SimCluster(loop, ClusterParameters(topology, SETTINGS | dict(settings)))
         for node in cluster.nodes.values():
+            if release:
+                _format(node, release)
             node.start()
         loop.run_until_complete(asyncio.sleep(3))
         loop.run_until_complete(loop.machine("client").start(client))

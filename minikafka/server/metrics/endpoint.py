@@ -13,16 +13,15 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.runtime.http.server import HttpServer, Response, text_response
-from minikafka.runtime.slices import Steps, in_slices
+from minikafka.runtime.slices import in_slices
 from minikafka.server.metrics.exposition import CONTENT_TYPE, Exposition
-from minikafka.server.metrics.in_sync import out_of_sync_reason
+from minikafka.server.metrics.in_sync import awaited_copies, out_of_sync_reason
 from minikafka.server.metrics.scrape import Scraper
 from minikafka.server.metrics.series.memory import write_memory
 from minikafka.server.metrics.series.process import write_process
 from minikafka.server.metrics.series.stalls import write_stalls
 from minikafka.server.metrics.status import Phase
 from minikafka.server.network.listeners import ListenError
-from minikafka.server.replication.repair.damaged_replica import RepairState
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -31,7 +30,6 @@ if TYPE_CHECKING:
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.http.server import Send
     from minikafka.server.metrics.status import NodeStatus
-    from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
     from minikafka.server.settings.broker import BrokerSettings
 
 _LOG = logging.getLogger("minikafka.metrics")
@@ -170,17 +168,6 @@ class MetricsEndpoint:
         if dispatcher is None:
             return None
         async with self._one_scan_at_a_time:
-            awaited = await in_slices(_awaited_copies(dispatcher.services.replicas.repairs))
+            awaited = await in_slices(awaited_copies(dispatcher.services.replicas.repairs))
             node_id, epoch = self._settings.node_id, self._status.broker_epoch()
             return await in_slices(out_of_sync_reason(quorum.image, node_id, epoch, awaited))
-
-
-def _awaited_copies(repairs: ReplicaRepairs) -> Steps[set[tuple[str, int]]]:
-    """Return the topic and index of each damaged replica that another replica can repair."""
-    awaited = set()
-    for each in repairs:
-        # Old metadata versions cannot name a better replica, but a copy is made all the same.
-        if each.has_better_replica() or each.state in (RepairState.COPYING, RepairState.NO_SPACE):
-            awaited.add((each.partition.topic, each.partition.index))
-        yield
-    return awaited

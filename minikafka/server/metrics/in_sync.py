@@ -12,10 +12,11 @@ from minikafka.server.metadata.image import NO_LEADER
 from minikafka.wording import counted, some_of
 
 if TYPE_CHECKING:
-    from collections.abc import Container
+    from collections.abc import Container, Iterable
 
     from minikafka.runtime.slices import Steps
     from minikafka.server.metadata.image import MetadataImage, PartitionImage
+    from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 
 _NAMES_MAX: Final = 3
 """The number of partitions that the text names for each kind of problem."""
@@ -33,16 +34,25 @@ class _Problem(Enum):
     NOT_IN_ISR = "not in the ISR of {count} ({names})"
 
 
+def awaited_copies(repairs: Iterable[DamagedReplica]) -> Steps[set[tuple[str, int]]]:
+    """Return the topic and index of each damaged replica that another replica can repair."""
+    awaited = set()
+    for each in repairs:
+        if each.awaits_copy():
+            awaited.add((each.partition.topic, each.partition.index))
+        yield
+    return awaited
+
+
 def out_of_sync_reason(
     image: MetadataImage,
     broker_id: int,
     broker_epoch: int,
-    awaited_copies: Container[tuple[str, int]],
+    awaited: Container[tuple[str, int]],
 ) -> Steps[str | None]:
     """Return one line that says what a broker's replicas lack, or None if all are in sync.
 
-    `broker_epoch` is that of the running process. `awaited_copies` holds the topic and index of
-    each replica that is damaged, and whose records another replica can provide.
+    `broker_epoch` is that of the running process. `awaited` is the result of `awaited_copies`.
     """
     registered = image.brokers.get(broker_id)
     if registered is None or registered.epoch != broker_epoch:
@@ -52,7 +62,7 @@ def out_of_sync_reason(
     names: dict[_Problem, list[str]] = {problem: [] for problem in _Problem}
     for topic in list(image.topics.values()):
         for index in list(topic.partitions):
-            is_awaiting = (topic.name, index) in awaited_copies
+            is_awaiting = (topic.name, index) in awaited
             if problem := _problem(topic.partitions[index], broker_id, awaits_copy=is_awaiting):
                 counts[problem] += 1
                 if counts[problem] <= _NAMES_MAX:

@@ -177,6 +177,10 @@ class DamagedReplica:
 
     # -- decisions --------------------------------------------------------------------------------
 
+    def awaits_copy(self) -> bool:
+        """Return whether another replica may be intact, even if this one's turn has not come."""
+        return bool(self._sources())
+
     def has_better_replica(self) -> bool:
         """Return whether another replica can take over from this one."""
         partition = self.partition
