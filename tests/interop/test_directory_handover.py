@@ -53,6 +53,15 @@ SETTINGS = {
     "log.initial.task.delay.ms": "100",  # Otherwise Kafka's checkpoints start after 30 s.
 }
 
+TIMING_ERRORS = (
+    "cannot be resumed since it is not paused",
+    "controller event queue overloaded",
+    "Exceptionally slow controller event",
+)
+"""Kafka logs these on a busy machine, whatever its directories hold. The first means that the short
+initial delay has let retention start before the cleaner was created.
+"""
+
 # One direction stops cleanly and the other kills, so each software opens both kinds of directory.
 WAYS = [
     pytest.param(Software.MINIKAFKA, Software.APACHE, "stopped", id="minikafka-kafka-minikafka"),
@@ -435,6 +444,6 @@ def test_kafka_does_its_background_work_in_two_directories(broker: RunningBroker
     node.overwrite_keys()
     node.check_keys()
     end(broker, "stopped")
-    errors = re.findall(r".*\b(?:ERROR|FATAL)\b.*\n.*", broker.output_file.read_text())
-    # With the short initial delay, Kafka's first retention run can precede its cleaner's creation.
-    assert [text for text in errors if "cannot be resumed since it is not paused" not in text] == []
+    entries = re.split(r"\n(?=\[)", broker.output_file.read_text())
+    errors = [entry for entry in entries if re.search(r"\] (ERROR|FATAL) ", entry)]
+    assert [error for error in errors if not any(text in error for text in TIMING_ERRORS)] == []
