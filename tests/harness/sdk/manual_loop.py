@@ -1,0 +1,167 @@
+"""Runs one loop of the manual as a process, and interrupts it while it has records in hand.
+
+The loop's own code is unchanged. Only its topic, group and timeouts are replaced, and the function
+to which it passes each record. The processes of a loop share a directory:
+
+- `page.py` has the examples of the loop's page.
+- `NAME.handled` has a line for each value that the process NAME has handled.
+- `NAME.order` is written by the test. It is `stop`, `kill` or `hold`, and takes effect at the next
+  record. `hold` creates `NAME.holding`, and lasts until the test removes that file.
+"""
+
+import asyncio
+import os
+import signal
+import sys
+import time
+from functools import partial
+from pathlib import Path
+from types import ModuleType
+
+from harness.waiting import wait_until
+from minikafka_client import ClientError
+
+TOPIC = "numbers"
+SESSION_TIMEOUT_MS = 4000
+CALL_TIMEOUT_MS = 2000
+_JOB_INTERVAL_S = 0.5
+
+
+class Process:
+    """Each public method calls the function of that name in the manual."""
+
+    def __init__(self, loop, bootstrap, files, timeouts):
+        self._loop, self._bootstrap, self._files = loop, bootstrap, Path(files)
+        self._page = sys.modules["page"] = ModuleType("page")
+        exec(self._files.with_name("page.py").read_text(), vars(self._page))
+        self._is_impatient = timeouts == "short"
+        self._consumer = None
+        self._is_stopping = False
+        for name in ("Consumer", "ShareConsumer"):
+            if kind := getattr(self._page, name, None):
+                setattr(self._page, name, partial(self._new_consumer, kind))
+        # A loop's own handler replaces this one.
+        signal.signal(signal.SIGTERM, self._stop)
+
+    def serve(self):
+        self._page.print = lambda *fields: self._handle(fields[-1])
+        asyncio.run(self._page.serve(self._bootstrap))
+
+    def retry(self):
+        failed = set()
+
+        async def handle(record):
+            # A failure repeats its whole list, so only the process's first record fails.
+            if not failed:
+                failed.add(record.value)
+                raise OSError
+            self._handle(record.value)
+
+        async def main():
+            async with self._page.Consumer(self._bootstrap, group="", start="earliest") as consumer:
+                await self._page.retry(consumer, handle)
+
+        asyncio.run(main())
+
+    def load(self):
+        self._page.print = lambda values: self._handle(*values)
+        self._repeat(self._page.load)
+
+    def work(self):
+        self._page.print = lambda value, **_: self._handle(value)
+        self._page.work(self._bootstrap)
+
+    def add_up(self):
+        self._page.int = lambda value: self._handle(value) or 0
+        self._repeat(self._page.add_up)
+
+    def sink(self):
+        def store(db, records):
+            if records:
+                self._obey()
+            original(db, records)
+            self._note(record.value for record in records)
+
+        original, self._page.store = self._page.store, store
+        self._page.sink(self._bootstrap, str(self._files.with_name("db")))
+
+    def mirror(self):
+        known = set()
+
+        def on_change(table):
+            self._handle(*table.keys() - known)
+            known.update(table)
+
+        self._page.mirror(self._bootstrap, TOPIC, on_change)
+
+    def audit(self):
+        def new_producer(bootstrap, **options):
+            options["transactional_id"] = self._files.name
+            if self._is_impatient:
+                for name in ("transaction_timeout_ms", "delivery_timeout_ms"):
+                    options[name] = CALL_TIMEOUT_MS
+            producer = kind(bootstrap, **options)
+            post = producer.post
+
+            def handle_and_post(topic, value, **fields):
+                self._handle(value)
+                post(topic, value, **fields)
+
+            producer.post = handle_and_post
+            return producer
+
+        kind, self._page.Producer = self._page.Producer, new_producer
+        asyncio.run(self._page.audit(self._bootstrap))
+
+    def _new_consumer(self, kind, bootstrap, *_topics, **options):
+        if "group" in options:
+            options["group"] = self._loop
+        if "group" in options and kind.__name__ == "Consumer":
+            options["heartbeat_interval_ms"] = 200
+            if self._is_impatient:
+                options.setdefault("auto_commit_ms", 100)
+                options["session_timeout_ms"] = SESSION_TIMEOUT_MS
+        if self._is_impatient:
+            options["request_timeout_ms"] = options["api_timeout_ms"] = CALL_TIMEOUT_MS
+        self._consumer = kind(bootstrap, TOPIC, **options)
+        return self._consumer
+
+    def _repeat(self, job):
+        """Run a job that ends by itself again and again, as a scheduler would."""
+        while not self._is_stopping:
+            try:
+                asyncio.run(job(self._bootstrap))
+            except ClientError as error:
+                if not self._is_impatient:
+                    raise
+                sys.stderr.write(f"the job failed: {error}\n")
+            time.sleep(_JOB_INTERVAL_S)
+
+    def _stop(self, *_):
+        self._is_stopping = True
+        self._consumer.stop()
+
+    def _handle(self, *values):
+        if values:
+            self._obey()
+            self._note(values)
+
+    def _note(self, values):
+        with self._files.with_suffix(".handled").open("ab") as file:
+            file.write(b"".join(value + b"\n" for value in values))
+
+    def _obey(self):
+        file = self._files.with_suffix(".order")
+        if not (order := file.exists() and file.read_text()):
+            return
+        file.unlink()
+        if order == "hold":
+            holding = self._files.with_suffix(".holding")
+            holding.touch()
+            wait_until(lambda: not holding.exists())
+        else:
+            os.kill(os.getpid(), signal.SIGTERM if order == "stop" else signal.SIGKILL)
+
+
+if __name__ == "__main__":
+    getattr(Process(*sys.argv[1:]), sys.argv[1])()
