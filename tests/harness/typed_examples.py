@@ -73,7 +73,9 @@ def main() -> int:
             Path(directory, f"{page.stem.replace('-', '_')}_examples.py").write_text(source)
         Path(directory, "inference.py").write_text(INFERENCE)
         Path(directory, "kit.py").write_text(KIT)
-        Path(directory, "pyrightconfig.json").write_text(json.dumps({"typeCheckingMode": "strict"}))
+        # The recipes are complete modules, so their imports overlap.
+        settings = {"typeCheckingMode": "strict", "reportDuplicateImport": False}
+        Path(directory, "pyrightconfig.json").write_text(json.dumps(settings))
         checkers = (("mypy", "--strict", "."), ("pyright", "--pythonpath", sys.executable))
         codes = [subprocess.call([sys.executable, "-m", *each], cwd=directory) for each in checkers]
     return int(any(codes))
