@@ -7,6 +7,7 @@ See docs/design/replication.md#damage-and-repair.
 """
 
 import asyncio
+import errno
 import re
 from collections.abc import Iterator
 from itertools import zip_longest
@@ -35,6 +36,7 @@ from minikafka.sim.disk import SimDisk
 from minikafka.sim.node import BrokerNode
 from minikafka.sim.runner import Part, Patches
 
+_UNREADABLE = f"[Errno {errno.EIO}]"
 _PROBES: Final = (
     Probe("recovery continued after damage", SegmentRecovery, "_skip"),
     Probe("offsets of a lost tail kept", LoadedLog, "continue_at"),
@@ -228,6 +230,10 @@ class Repairs(Part):
 
     def _note_damage(self, note: Any, directory: LogDirectory, key: Any, segment: Any) -> None:
         world, machine = self._world, self._world.loop.current.machine
+        for node_id, node in world.cluster.nodes.items():
+            # An unreadable segment counts as damaged until the next check has read it.
+            if node.machine is machine and node.had_disk_fault and _UNREADABLE in segment.damage:
+                world.harmed.add(node_id)
         is_harmed = any(world.cluster.nodes[each].machine is machine for each in world.harmed)
         message = f"{machine.name} takes {key} for damaged: {segment.damage}"
         world.findings.require(is_harmed, NO_FALSE_ALARM, message)
