@@ -105,7 +105,9 @@ class GroupCoordinatorShard:
             modern_timers.watch_members(self.state, modern, now.monotonic_ms)
 
     def tables(self) -> list[dict[Any, Any]]:
-        return [self.state.offsets, self.state.groups, self.state.modern_groups]
+        # The searches come first, because those of other partitions may be waiting for them.
+        state = self.state
+        return [state.searches, state.offsets, state.groups, state.modern_groups]
 
     def waiters(self) -> Iterator[Waiter]:
         """Yield the pending JoinGroup and SyncGroup requests of all groups."""

@@ -7,6 +7,7 @@ from unit.coordinators.group.bench import Bench, ConsumerMember, settle
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_heartbeat import TopicPartitions
+from minikafka.regex.pattern import Pattern
 from minikafka.server.coordinators.group.consumer import pattern_search
 
 
@@ -295,15 +296,33 @@ def test_longest_pattern_is_resolved_in_steps(bench: Any, pattern: str) -> None:
 def test_few_large_patterns_are_in_memory_at_once(bench: Any) -> None:
     members = [
         ConsumerMember(bench, "a", f"g{number}", subscribed_topic_regex="t|" + "x{999}" * 10)
-        for number in range(16)
+        for number in range(6)
     ]
     for member in members:
         member.beat()
     bench.wait(2)
-    assert len(bench.shard.state.running_patterns) == 14
+    assert len(bench.shard.state.running_patterns) == 4
     bench.wait(1000)
     settle(*members)
     assert all(member.partitions for member in members)
+
+
+def test_small_patterns_do_not_keep_a_large_one_waiting(bench: Any) -> None:
+    bench.shard.state.running_patterns.update(Pattern("small") for _ in range(50))
+    a = ConsumerMember(bench, "a", subscribed_topic_regex=many_names(200) + "|t")
+    a.beat()
+    bench.wait(1000)
+    settle(a)
+    assert a.partitions == [0, 1, 2, 3]
+
+
+def test_freeing_a_coordinator_ends_its_searches(bench: Any) -> None:
+    ConsumerMember(bench, "a", subscribed_topic_regex=many_names(200)).beat()
+    bench.wait(2)
+    assert bench.shard.state.running_patterns
+    for table in bench.shard.tables():
+        table.clear()
+    assert not bench.shard.state.running_patterns
 
 
 def test_stored_pattern_that_is_too_large_keeps_its_topics_and_spares_the_others(

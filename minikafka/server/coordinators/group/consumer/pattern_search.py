@@ -17,9 +17,10 @@ _LENGTH_MAX = 8_192
 """The maximum length of a pattern, in characters. Each pattern is parsed in one step."""
 _INSTRUCTIONS_MAX = 10_000
 """A character takes at most one instruction, so only counts such as `{500}` can exceed this."""
-_RUNNING_INSTRUCTIONS = 1 << 17
-"""A pattern above `PROGRAM_MAX` waits until it fits into an equal share of this size. Of the
-largest patterns, which take 1 to 4 MB each, a broker therefore runs at most 14 at once.
+_LARGE_PATTERNS_MAX = 4
+"""How many patterns above `PROGRAM_MAX` a broker runs at once, because each takes up to 4 MB.
+
+Smaller patterns neither wait nor count, so that many of them cannot keep a large one waiting.
 """
 _PIECE_INSTRUCTIONS = 5_000
 """The number of regular expression instructions to run per step, which takes about 2 ms."""
@@ -110,10 +111,17 @@ def _match_all(
 
 def _compile_when_it_fits(pattern: str, running: set[Pattern]) -> Generator[int, None, Pattern]:
     compiled = compile_subscription(pattern)
-    size = compiled.instruction_count
-    if size <= PROGRAM_MAX or size * len(running) < _RUNNING_INSTRUCTIONS:
+    if not _is_large(compiled) or _has_room(running):
         return compiled
     del compiled  # Its syntax tree would take memory during the wait.
-    while size * len(running) >= _RUNNING_INSTRUCTIONS:
+    while not _has_room(running):
         yield _PIECE_INSTRUCTIONS
     return compile_subscription(pattern)
+
+
+def _is_large(pattern: Pattern) -> bool:
+    return pattern.instruction_count > PROGRAM_MAX
+
+
+def _has_room(running: set[Pattern]) -> bool:
+    return sum(map(_is_large, running)) < _LARGE_PATTERNS_MAX
