@@ -9,7 +9,7 @@ import pytest
 from unit.log.compacting import NeverPausing, clean, end_transaction, put, records, shape, texts
 from unit.log.making import NOW_MS, append, batch, headers, open_log, record_at, stored
 
-from minikafka.records.batch import HEADER_BYTES
+from minikafka.records.batch import HEADER_BYTES, encode_batch, read_header
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.runtime.disk.local_disk import LocalDisk
@@ -493,3 +493,27 @@ async def test_marker_that_fenced_a_producer_stays(bench: Bench) -> None:
     for days in (0, 2, 4):
         await bench.clean(wall_ms=NOW_MS + days * DAY_MS)
     assert shape(bench.log) == [(0, 0, 1), (1, 1, 1)]
+
+
+@pytest.mark.parametrize("first_dirty", [0, 2])
+@pytest.mark.parametrize("missing_bytes", [1, 5, 9])
+async def test_truncated_records_with_a_valid_crc_are_corrupt(
+    bench: Bench, first_dirty: int, missing_bytes: int
+) -> None:
+    whole = build_batch([(NOW_MS, b"a", b"1", ())] * 2)
+    truncated = encode_batch(read_header(whole), whole[HEADER_BYTES:-missing_bytes])
+    append(bench.log, memoryview(bytearray(truncated)))
+    bench.log.roll(NOW_MS)
+    put(bench.log, ("b", "2"))
+    with pytest.raises(CorruptLogError, match="record"):
+        await clean(bench.disk, bench.log, first_dirty)
+
+
+async def test_batch_with_a_delete_horizon_and_the_smallest_timestamp_is_compacted_again(
+    bench: Bench,
+) -> None:
+    put(bench.log, ("a", None), ("b", "1"), timestamp=-(1 << 63))
+    await bench.clean()
+    put(bench.log, ("b", "2"))
+    await bench.clean()
+    assert texts(bench.log) == ["0 a=-", "2 b=2"]

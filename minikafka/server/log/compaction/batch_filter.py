@@ -171,7 +171,13 @@ class RecordFilter:
             runs.append((start, bounds[following]))
         if deltas:
             self.kept_count += len(deltas)
-            self.max_timestamp = max(self.max_timestamp, self._base_timestamp + max(deltas))
+            self.max_timestamp = max(self.max_timestamp, _largest(self._base_timestamp, deltas))
+
+
+def _largest(base_timestamp: int, deltas: list[int]) -> int:
+    """Return the largest timestamp. A very low timestamp's delta from a horizon wraps around."""
+    largest = base_timestamp + max(deltas)
+    return largest if largest < 1 << 63 else max(int64(base_timestamp + each) for each in deltas)
 
 
 def restamp(data: bytes, run: Run, base_timestamp: int, new_base_timestamp: int) -> bytes:

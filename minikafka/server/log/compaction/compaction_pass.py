@@ -51,7 +51,7 @@ from minikafka.server.log.compaction.cleaned_transactions import CleanedTransact
 from minikafka.server.log.compaction.dirty_range import DirtySpan
 from minikafka.server.log.compaction.offset_map import LiveOffsets, OffsetMap
 from minikafka.server.log.compaction.oversized_batches import OversizedBatches
-from minikafka.server.log.compaction.record_positions import record_offsets
+from minikafka.server.log.compaction.record_positions import check_records, record_offsets
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
 from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX, LOG_SUFFIX
@@ -79,11 +79,10 @@ Group = list[tuple[Segment, int]]
 """The segments to merge into one, each paired with the base offset of the following segment."""
 
 BYTES_PER_STEP = 1 << 16
-_MALFORMED = (CorruptRecordError, MalformedRecordError, IndexError)
-"""The exceptions that indicate that a batch's records do not match its header.
-
-`struct.error` means that only while the map is built. Later, it comes from our own encoding.
-"""
+_MALFORMED = (CorruptRecordError, MalformedRecordError)
+"""The exceptions that indicate that a batch's records do not match its header."""
+_SUSPECT = (*_MALFORMED, IndexError, struct.error)
+"""The exceptions that malformed records can cause, but so can an error of our own."""
 _NEVER_MS = 1 << 62
 """No delete horizon is set from this time on. The horizon and each timestamp's distance from it
 must fit into 64 bits. Without a horizon, a tombstone can also expire if the retention is lowered.
@@ -215,8 +214,9 @@ class Compaction:
                         yield from offsets.put_records(data, at, record_offsets(header))
                     except DecompressionLimitError as reason:
                         self._oversized.add(header, reason)
-                    except (*_MALFORMED, struct.error) as fault:
-                        raise _malformed(segment, position, fault) from fault
+                    except _SUSPECT:
+                        yield from _require_well_formed(segment, position, header)
+                        raise
                     if offsets.refuses_keys:
                         # Some keys of this batch may be missing from the map, so the batch is kept
                         # unchanged.
@@ -266,8 +266,9 @@ class Compaction:
                 yield from ahead.cover(position, header.size_bytes)
                 try:
                     retained = yield from self._retain(segment, position, header)
-                except _MALFORMED as fault:
-                    raise _malformed(segment, position, fault) from fault
+                except _SUSPECT:
+                    yield from _require_well_formed(segment, position, header)
+                    raise
                 is_last = segment is last and position + header.size_bytes == segment.size
                 if retained is None and (is_last or self._is_last_of_producer(header)):
                     retained = yield from _placeholder(segment, position, header)
@@ -412,9 +413,16 @@ class Compaction:
         return segments
 
 
-def _malformed(segment: Segment, position: int, fault: Exception) -> CorruptLogError:
-    """Report invalid records that match their CRC. All replicas have them, so it is not damage."""
-    return CorruptLogError(segment.files.path(LOG_SUFFIX), position, str(fault))
+def _require_well_formed(segment: Segment, position: int, header: BatchHeader) -> Steps[None]:
+    """Raise `CorruptLogError` if the records of a batch are invalid although they match their CRC.
+
+    All replicas have those records, so it is not damage.
+    """
+    batch = yield from read_batch(segment, position, header)
+    try:
+        yield from check_records(*records_of(header, batch), record_offsets(header))
+    except _MALFORMED as fault:
+        raise CorruptLogError(segment.files.path(LOG_SUFFIX), position, str(fault)) from fault
 
 
 def _placeholder(segment: Segment, position: int, header: BatchHeader) -> Steps[Retained]:

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 
 from minikafka.records.batch import BatchHeader
 from minikafka.records.boundaries import FIRST_OF_LENGTH
-from minikafka.records.varint import MalformedRecordError, read_varint
+from minikafka.records.varint import MalformedRecordError, read_varint, read_varlong
+from minikafka.runtime.slices import Steps
 
 RECORDS_PER_STEP = 800
 
@@ -45,3 +46,26 @@ def record_bounds(data: bytes, at: int, left: int) -> Sequence[int]:
     if at > len(data):
         raise MalformedRecordError("the last record of the batch is truncated")
     return bounds
+
+
+def check_records(data: bytes, at: int, offsets: range) -> Steps[None]:
+    """Raise `MalformedRecordError` unless `data` has a record for each offset from position `at`.
+
+    This slow check shows whether the data is the reason why a faster parser has failed. Like those
+    parsers, it does not read the headers of a record.
+    """
+    for _ in offsets:
+        try:
+            length, at = read_varint(data, at)
+            end = at + length
+            _, at = read_varlong(data, at + 1)
+            _, at = read_varint(data, at)
+            for _field in ("key", "value"):
+                length, at = read_varint(data, at)
+                at += max(length, 0)
+        except IndexError:
+            raise MalformedRecordError("the last record of the batch is truncated") from None
+        if not at < end <= len(data):
+            raise MalformedRecordError("the fields of a record do not match its declared length")
+        at = end
+        yield
