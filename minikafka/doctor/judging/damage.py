@@ -77,7 +77,7 @@ def judge_damage(state: ClusterState) -> Iterator[Finding]:
             f"Broker {broker_id} has stopped compacting {named('partition', names)}. The error in "
             f"{names[0]} was {faulty[broker_id, partitions[0]].compaction_error.rstrip('.')}.",
             "Remove the cause, and then restart the broker, unless you have changed a config of "
-            "the topic or the broker. Until then, these logs keep growing.",
+            "the topic or a log.cleaner setting. Until then, these logs keep growing.",
             names,
         )
 

@@ -428,6 +428,26 @@ async def test_own_error_is_not_corruption_and_is_retried_after_a_config_change(
     if changed == "topic":
         broker.configure("a", "delete.retention.ms", "1000")
     else:
-        cleaning.cleaner.reconfigure(broker.settings)
+        reconfigure(cleaning, "log.cleaner.io.buffer.load.factor", "0.5")
     await cleaning.wake()
     assert (len(texts(log)), broker.replicas.uncleanable) == (1, {})
+
+
+def reconfigure(cleaning: Cleaning, key: str, value: str) -> None:
+    given = cleaning.broker.settings.originals | {key: value}
+    cleaning.cleaner.reconfigure(BrokerSettings.parse(given))
+
+
+@pytest.mark.parametrize("function", ["offset_map.OffsetMap._put_each", "batch_filter.restamp"])
+async def test_own_index_error_is_not_corruption_and_is_not_retried_for_a_throttle(
+    cleaning: Cleaning, monkeypatch: pytest.MonkeyPatch, function: str
+) -> None:
+    log, broker = cleaning.compacted("a"), cleaning.broker
+    append_sealed(cleaning, log, ("key", None))
+    with monkeypatch.context() as planted:
+        planted.setattr(f"minikafka.server.log.compaction.{function}", lambda *given: given[9])
+        await cleaning.wake()
+    broker.configure("a", "leader.replication.throttled.replicas", "*")
+    reconfigure(cleaning, "num.replica.fetchers", "2")
+    await cleaning.wake()
+    assert broker.replicas.uncleanable == {log: "IndexError: tuple index out of range"}

@@ -9,9 +9,9 @@ Examining all logs and writing their checkpoint each take time for every partiti
 does neither for each log that it compacts.
 
 If a log cannot be compacted, the cleaner logs the reason and skips that log until a config of the
-topic or the broker changes, or until the next restart. After an I/O error, it skips the log only
-for `log.cleaner.backoff.ms`, and a damaged log only until a repair, a restore or a deletion has
-removed the damage.
+topic or a `log.cleaner.*` setting changes, or until the next restart. After an I/O error, it skips
+the log only for `log.cleaner.backoff.ms`, and a damaged log only until a repair, a restore or a
+deletion has removed the damage.
 """
 
 from __future__ import annotations
@@ -210,9 +210,7 @@ class LogCleaner:
     async def _examine(self, partition: Partition, pace: CleanerPace) -> LogToClean | None:
         """Return a partition's log and its dirty range, or None unless compaction is due."""
         log = partition.log
-        if self._tried_with.get(log) != (settings := (log.settings, self.settings)):
-            self._tried_with[log] = settings
-            self._replicas.uncleanable.pop(log, None)
+        self._retry_if_reconfigured(log)
         if "compact" not in log.settings.cleanup_policy or log in self._retry_ms:
             return None
         directory = self._replicas.log_manager.directory_of(log.topic, log.partition)
@@ -231,6 +229,14 @@ class LogCleaner:
             self._failed(log, directory, error)
             return None
         return None if dirty is None else LogToClean(partition, log, directory, dirty)
+
+    def _retry_if_reconfigured(self, log: PartitionLog) -> None:
+        """Forget a log's failure if a setting that may have caused it has changed since."""
+        uncleanable, settings = self._replicas.uncleanable, (log.settings, self.settings)
+        before, self._tried_with[log] = self._tried_with.get(log, settings), settings
+        is_in_question = log in uncleanable and before != settings
+        if is_in_question and _relevant_values(*before) != _relevant_values(*settings):
+            del uncleanable[log]
 
     def _dirty_span(
         self, partition: Partition, log: PartitionLog, directory: LogDirectory, wall_ms: int
@@ -321,6 +327,17 @@ class LogCleaner:
                 error,
                 exc_info=None if is_known else error,
             )
+
+
+def _relevant_values(topic: TopicSettings, broker: BrokerSettings) -> list[object]:
+    """Return the values for whose change a failed compaction is repeated.
+
+    Tools change the replication throttles often, and an attempt can read the whole log.
+    """
+    return [
+        *(value for each, value in topic.values() if ".throttled." not in each.key),
+        *(value for each, value in broker.values() if each.key.startswith("log.cleaner.")),
+    ]
 
 
 def _writer_of(partition: Partition) -> Writer:
