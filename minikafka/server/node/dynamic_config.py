@@ -9,6 +9,7 @@ from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.raft_runtime.inspection import stored_broker_configs
 from minikafka.server.raft_runtime.storage import METADATA_LOG
 from minikafka.server.settings.dynamic import describe_ignored_min_isr, settings_in_effect
+from minikafka.server.settings.topic import describe_kept_records
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -94,7 +95,8 @@ class DynamicBrokerConfig:
         self._last = configs, found.settings
         if found.ignored:
             logger.error(
-                "this node cannot apply these dynamic configs and ignores them: %s",
+                "this node cannot apply these dynamic configs and ignores them: %s%s",
                 ", ".join(found.ignored),
+                describe_kept_records(configs[0] | configs[1]),
             )
         return found.settings

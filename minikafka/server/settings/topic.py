@@ -90,6 +90,22 @@ class TopicSettings(TopicKeys):
         return settings
 
 
+def describe_kept_records(configs: Mapping[str, str]) -> str:
+    """Return the end of a log message about ignored topic or broker configs, or "".
+
+    It names those for which `TopicSettings.resolve` keeps records, so no cleanup stops silently.
+    """
+    names = [
+        name
+        for declared in (TopicSettings.declarations[key] for key in _KEEPING_VALUES)
+        for name in (declared.key, *declared.synonyms)
+        if name in configs and not declared.accepts(configs[name])
+    ]
+    if not names:
+        return ""
+    return f"; the cleanup that depends on {' or '.join(names)} is paused until you correct that"
+
+
 def _static_default(declared: Setting[Any], broker: BrokerSettings) -> Any:
     if not declared.synonyms:
         return declared.default

@@ -451,3 +451,17 @@ async def test_own_index_error_is_not_corruption_and_is_not_retried_for_a_thrott
     reconfigure(cleaning, "num.replica.fetchers", "2")
     await cleaning.wake()
     assert broker.replicas.uncleanable == {log: "IndexError: tuple index out of range"}
+
+
+async def test_unreadable_compaction_lag_keeps_the_records_and_says_so(
+    cleaning: Cleaning, caplog: pytest.LogCaptureFixture
+) -> None:
+    log = cleaning.compacted("a")
+    before = texts(log)
+    cleaning.broker.configure("a", "min.compaction.lag.ms", "1h")
+    await cleaning.wake()
+    assert texts(log) == before
+    assert "the cleanup that depends on min.compaction.lag.ms is paused" in caplog.text
+    cleaning.broker.configure("a", "min.compaction.lag.ms", "0")
+    await cleaning.wake()
+    assert texts(log) == ["1 key=1"]

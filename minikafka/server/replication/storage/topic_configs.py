@@ -7,7 +7,7 @@ import logging
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE, MetadataImage
 from minikafka.server.settings.broker import BrokerSettings
-from minikafka.server.settings.topic import TopicSettings
+from minikafka.server.settings.topic import TopicSettings, describe_kept_records
 
 _LOG = logging.getLogger("minikafka.settings")
 
@@ -38,7 +38,10 @@ class TopicConfigs:
             for key, text in image.topic_configs(topic).items():
                 declared = TopicSettings.declarations.get(key)
                 if declared is None or not declared.accepts(text):
-                    _LOG.warning("this version ignores the config %s of topic %s", key, topic)
+                    kept = describe_kept_records({key: text})
+                    _LOG.warning(
+                        "this version ignores the config %s of topic %s%s", key, topic, kept
+                    )
         return found
 
     def clear(self) -> None:
