@@ -1,6 +1,7 @@
 """Records belong to the task that called a read, even if a helper task runs that read."""
 
 import asyncio
+import copy
 import inspect
 from unittest import mock
 
@@ -9,6 +10,7 @@ from simulation.sdk_world import simulated
 from simulation.test_sdk_poll import A, committed, filled, numbers
 
 from minikafka_client import Consumer
+from minikafka_client.consumer.callers import CALL, notes_caller
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -67,6 +69,30 @@ async def test_the_caller_finishes_its_list_by_any_read_and_does_not_delay_its_c
         assert now() - began < 1
 
 
+@simulated(1)
+async def test_a_task_that_the_caller_starts_commits_what_a_helper_has_read(world):
+    async def store():
+        await consumer.commit()
+
+    async with filled(world, max_poll_records=3, auto_commit_ms=None) as consumer:
+        for end in (3, 6):
+            await asyncio.gather(consumer.poll())
+            await asyncio.gather(store())
+            assert (await committed(consumer))[A] == end
+
+
+async def test_a_task_of_another_event_loop_does_not_become_the_caller():
+    @notes_caller
+    async def read():
+        return CALL.get()
+
+    async def call():
+        return read()
+
+    assert await asyncio.ensure_future(await call()) is not None
+    assert await (await asyncio.to_thread(asyncio.run, call())) is None
+
+
 @pytest.mark.parametrize("count", [1, 2])
 @simulated(1)
 async def test_several_record_iterators_in_helper_tasks_cause_a_warning(world, logged, count):
@@ -80,6 +106,7 @@ async def test_several_record_iterators_in_helper_tasks_cause_a_warning(world, l
 async def test_users_can_mock_the_reads_that_note_their_caller(name):
     real = Consumer("localhost:9092")
     assert all(inspect.iscoroutinefunction(getattr(each, name)) for each in (Consumer, real))
+    assert copy.deepcopy(getattr(Consumer, name)) is getattr(Consumer, name)
     specified = mock.create_autospec(Consumer, instance=True)
     for fake in (specified, mock.AsyncMock(spec=Consumer), mock.MagicMock(spec=Consumer)):
         await getattr(fake, name)(timeout_ms=1)

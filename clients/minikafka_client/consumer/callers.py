@@ -56,6 +56,9 @@ class _NotesCaller:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._method, name)
 
+    def __reduce__(self) -> str:
+        return self._method.__qualname__  # `copy` and `pickle` refer to functions by name.
+
     def __get__(self, instance: object, owner: type | None = None) -> Any:
         return self if instance is None else MethodType(self, instance)
 
@@ -71,7 +74,8 @@ class _NotesCaller:
 
         async def run() -> Any:
             TOKEN.set(previous)
-            if asyncio.current_task() is caller:
+            # A task of another event loop belongs to another thread, so it cannot hold a lease.
+            if asyncio.current_task() is caller or asyncio.get_running_loop() is not loop:
                 return await method(*arguments, **keywords)
             CALL.set(call)
             try:

@@ -266,11 +266,14 @@ class Leases:
 
         `committer` is the asyncio task that is committing offsets, if any. If it is given, the
         records that it is processing count as processed, and so do the records of tasks that have
-        returned.
+        returned, and those that a helper has read for the task that started `committer`.
         """
-        offset = state.position
+        offset, token = state.position, TOKEN.get()
         for lease in self.on(state):
-            if committer is None or not (lease.task is committer or _has_returned(lease.task)):
+            is_own = lease.task is committer or (
+                lease.task is lease.caller and lease.token is token
+            )
+            if committer is None or not (is_own or _has_returned(lease.task)):
                 offset = min(offset, lease.offset)
         return offset
 
