@@ -262,6 +262,19 @@ async def test_partitions_that_are_given_back_stay_first_in_their_order(world):
         assert await consumer.poll(max_records=4) == first
 
 
+@simulated(1)
+async def test_records_that_were_given_back_lose_their_turn_if_a_task_fails(world):
+    async def fail():
+        await consumer.poll(max_records=2)
+        raise LookupError
+
+    async with filled(world) as consumer:
+        first = await consumer.poll(max_records=5)
+        consumer.give_back()
+        await asyncio.gather(fail(), return_exceptions=True)
+        assert (await consumer.poll())[0].partition != first[0].partition
+
+
 @pytest.mark.parametrize(
     ("ending", "method"),
     [("stop", "poll"), ("stop", "next_batch")]

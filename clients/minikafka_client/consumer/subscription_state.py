@@ -194,6 +194,8 @@ class SubscriptionState:
 
     def put_back(self, state: PartitionState, batch: FetchedBatch) -> None:
         state.put_back(batch)
+        # The partition loses its turn, or else a record that always fails would starve the others.
+        self._ready.pop(state, None)
         self.enqueue(state)
 
 
