@@ -503,13 +503,15 @@ async def test_a_deleted_topic_fails_only_a_read_that_needs_it(world, kind, even
                 assert not raised.value.retriable
 
 
-@pytest.mark.parametrize("brokers", ["one for long", "all briefly"])
+@pytest.mark.parametrize("brokers", ["one for long", "all briefly", "the only one that answers"])
 @simulated("1+3")
 async def test_stale_metadata_does_not_fail_a_read(world, monkeypatch, brokers):
     async def answer(cluster, node_id, request, kind, *arguments, **options):
         response = await ask(cluster, node_id, request, kind, *arguments, **options)
-        is_stale = now() < stale_until and (brokers == "all briefly" or node_id != 2)
+        is_stale = now() < stale_until and (brokers != "one for long" or node_id != 2)
         if kind is MetadataResponse and is_stale:
+            if brokers == "the only one that answers" and node_id != 1 and now() > stale_until - 14:
+                raise Timeout("the broker is restarting")
             for topic in response.topics:
                 topic.error_code, topic.partitions = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, []
         return response

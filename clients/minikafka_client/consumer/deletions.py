@@ -1,7 +1,7 @@
 """Fails a bounded read whose topic is deleted before the read has reached its bounds.
 
 Such a read would otherwise wait for ever, or end as if it were complete. A broker with outdated
-metadata also reports a topic as unknown, so only the agreement of all brokers counts.
+metadata also reports a topic as unknown, so most brokers must answer, and all of them must agree.
 """
 
 from __future__ import annotations
@@ -110,11 +110,11 @@ class DeletionWatch:
         return topic_partition in subscriptions.read_to_bound
 
     async def _unknown_to_all(self, names: Collection[str]) -> set[str]:
-        """Return the topics that are unknown to every broker that answers, if any does."""
+        """Return the topics that are unknown to every broker that answers, if a majority does."""
         nodes = self._cluster.nodes if names else ()
         answers = await asyncio.gather(*(self._unknown_to(node_id, names) for node_id in nodes))
         given = [answer for answer in answers if answer is not None]
-        return set.intersection(*given) if given else set()
+        return set.intersection(*given) if 2 * len(given) > len(answers) else set()
 
     async def _unknown_to(self, node_id: int, names: Collection[str]) -> set[str] | None:
         cluster, asked = self._cluster, [MetadataRequestTopic(name=name) for name in names]
