@@ -128,6 +128,7 @@ class LogDirectories:
         directory.space_state = self._space.watch(self._disk, path)
         directory.index_memory = self._index_memory
         self._directories.append(directory)
+        directory.checkpoints.correct_cleaner_offsets()
 
     def _open_new(self, image: MetadataImage) -> None:
         """Format and open the empty log directories.

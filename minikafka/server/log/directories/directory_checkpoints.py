@@ -205,12 +205,14 @@ class DirectoryCheckpoints:
     def write_corrections(self) -> None:
         """Write the files that loading has changed. This blocks, so use it only at startup."""
         for file in self._files:
-            if file.is_outdated:
-                try:
-                    file.write_now()
-                except OSError as error:
-                    # The node must start. If the fault lasts, a periodic write will report it.
-                    _LOG.warning("postponed the correction of a checkpoint file: %s", error)
+            _correct(file)
+
+    def correct_cleaner_offsets(self) -> None:
+        """Rewrite the cleaner's file if Kafka may fail on it. This blocks.
+
+        It need not wait for the logs, which a node without a quorum never loads.
+        """
+        _correct(self._cleaner)
 
     async def write_removals(self) -> None:
         """Rewrite the files that still have entries of logs that have left this directory.
@@ -303,6 +305,15 @@ class DirectoryCheckpoints:
         """Write the given and the noted high watermarks. Kafka does this every 5 seconds."""
         self.note_high_watermarks(offsets)
         await self._high_watermarks.write()
+
+
+def _correct(file: OffsetCheckpoint) -> None:
+    if file.is_outdated:
+        try:
+            file.write_now()
+        except OSError as error:
+            # The node must start. If the fault lasts, a periodic write will report it.
+            _LOG.warning("postponed the correction of a checkpoint file: %s", error)
 
 
 def _final_start(log: PartitionLog) -> int:
