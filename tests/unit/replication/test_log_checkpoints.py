@@ -282,6 +282,29 @@ async def test_no_cleaner_entry_is_in_two_directories_after_a_start(data, first_
     assert decode_offsets(files[0]).get(KEY, 0) == first_dirty
 
 
+async def test_clean_stop_corrects_the_entry_that_a_full_disk_kept_at_startup():
+    node = await Node().fill()
+    path = f"{node.paths[0]}/{CLEANER_OFFSETS}"
+    written = node.disk.read_bytes(path)
+    node.disk.replace(path, OLD_FORM)
+    node.device.fail("create", path, error=errno.ENOSPC, times=None)
+    node.crash()
+    assert node.disk.read_bytes(path) == OLD_FORM
+    node.device.heal()
+    await node.close(clean=True)
+    assert node.disk.read_bytes(path) == written
+
+
+async def test_failed_move_leaves_no_cleaner_offset_in_its_target():
+    node = await Node().fill()
+    await copy_to_second_directory(node)
+    node.device.fail("create", f"{node.paths[1]}/{CLEANER_OFFSETS}", error=errno.ENOSPC)
+    node.change("t", directories=node.directory_ids[1:] * 2)
+    await until_moved(node)
+    await node.close(clean=True)
+    assert (node.saved(0)[3], node.saved(1)[3]) == (40, None)
+
+
 async def test_cleaner_offset_of_a_missing_log_goes_when_another_directory_replaces_it():
     node = await Node().fill()
     node.disk.rename(node.log.directory, "/sim/elsewhere")

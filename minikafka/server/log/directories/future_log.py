@@ -165,9 +165,14 @@ def replace_log(
     start_offset = future.marks.final_start(future.log_start_offset)
     offsets = LogOffsets(future.log_end_offset, start_offset, high_watermark, first_dirty)
     has_gaps = source.gaps.are_allowed or future.gaps.are_allowed
-    directory.checkpoints.replace((topic, partition), offsets, gaps_allowed=has_gaps)
     path = directory.log_path(topic, partition)
-    disk.rename(future.directory, path)
+    try:
+        directory.checkpoints.replace((topic, partition), offsets, gaps_allowed=has_gaps)
+        disk.rename(future.directory, path)
+    except OSError:
+        # Kafka's cleaner dies if two directories have a cleaner offset for one log.
+        directory.checkpoints.forget((topic, partition))
+        raise
     try:
         disk.fsync_dir_now(directory.path)
         log = _reopen(directory, future, source.producers, source, wall_ms)
