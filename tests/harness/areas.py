@@ -41,7 +41,7 @@ AREAS = {
     "node": """
         unit/node/* unit/runtime/* unit/metrics/* unit/extras */*setting* */*config* platforms/*
         conformance/loop_behaviour cluster/node/* cluster/log/restart simulation/busy_node
-        simulation/node_clock simulation/windows_rules
+        simulation/node_clock simulation/windows_rules simulation/descriptor_shortage
     """,
     "sdk": """
         unit/client/* unit/channel/* unit/public_docstrings */sdk_* simulation/services/*

@@ -307,6 +307,17 @@ async def test_creating_an_existing_log_fails(tmp_path: Path) -> None:
     await directory.close(clean=False)
 
 
+@pytest.mark.parametrize("name", ["+probe-0.0-delete", "probe.0-delete"])
+async def test_probe_of_any_release_is_removed(tmp_path: Path, name: str) -> None:
+    formatted(tmp_path)
+    (tmp_path / name).mkdir()
+    directory = opened(tmp_path)
+    assert directory.scan(NOW_MS) == []
+    await directory.purge(NOW_MS)
+    assert not (tmp_path / name).exists()
+    await directory.close(clean=False)
+
+
 async def test_probe_left_by_a_crash_does_not_turn_an_unusable_name_into_a_disk_failure(
     tmp_path: Path,
 ) -> None:
