@@ -5,9 +5,9 @@ time of its removal in milliseconds:
 
     00000000000000000123.1767225600000.cut
 
-Both minikafka and Apache Kafka ignore these files, and retention does not count them. The files of
-the last five removals are kept. So are all restored files that could not be taken back, which have
-`restored-` before the time. `minikafka dump-log` can read them.
+Neither minikafka nor Apache Kafka loads these files, and retention does not count them. The files
+of the last five removals are kept. So are all restored files that could not be taken back, which
+have `restored-` before the time. `minikafka dump-log` can read them.
 
 See docs/design/replication.md#offline-repair.
 """
