@@ -136,9 +136,15 @@ class Dialer:
         try:
             return await attempt()
         except ConnectFailed as error:
-            if not _is_hang_up(error):
+            # Two more attempts must fit, or the caller's timeout would hide the hang-up.
+            if not _is_hang_up(error) or deadline - now() < timeout_s * 2 / 3:
                 raise
-        oldest = await attempt(at_most=0)
+            try:
+                async with asyncio.timeout((deadline - now()) / 2):
+                    oldest = await attempt(at_most=0)
+            except TimeoutError:
+                # Another protocol's server may wait for more bytes than this request has.
+                raise error from error.__cause__
         with ExitStack() as unless_used:
             unless_used.callback(oldest.close)
             try:

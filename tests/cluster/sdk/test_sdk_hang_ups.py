@@ -1,5 +1,8 @@
 """The SDK tells a service that hangs up on new versions of ApiVersions from a restart."""
 
+import asyncio
+from contextlib import closing, suppress
+
 import pytest
 from harness.protocol.relay import Relay
 from harness.sdk.sdk_topics import new_topic
@@ -7,7 +10,7 @@ from harness.sdk.sdk_topics import new_topic
 from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ConnectFailed
 from minikafka.protocol.apis import ApiKey
-from minikafka_client import Producer
+from minikafka_client import Producer, Timeout
 
 
 @pytest.fixture
@@ -61,6 +64,19 @@ async def test_a_restarting_broker_still_confirms_its_identity(shared_broker, re
         await producer.send(topic, b"x")
         assert len(seen) > count
         assert (await connect_to_broker(producer, shared_broker)).identity.is_confirmed
+
+
+async def test_the_error_names_the_hang_up_if_version_0_gets_no_answer():
+    async def serve(reader, writer):
+        with closing(writer), suppress(ConnectionError, asyncio.IncompleteReadError):
+            request = await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
+            if int.from_bytes(request[2:4]) == 0:
+                await reader.read()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        bootstrap = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        with pytest.raises(Timeout, match="closed by the broker"):
+            await Producer(bootstrap, connect_timeout_ms=2000).start()
 
 
 async def test_a_node_does_not_fall_back(relay):
