@@ -211,7 +211,9 @@ async def test_the_examples_of_the_guide(python, own_broker):
     # The test is async because a notebook, too, runs its cells inside an event loop.
     guide, bootstrap = load_examples("client/blocking.md"), own_broker.bootstrap
     assert guide.import_lines(bootstrap, ["a", "x" * 2_000_000]) == 1
-    workers = [python("-c", f"import guide; guide.{f}({bootstrap!r})") for f in ("work", "serve")]
+    workers = [
+        python("-c", f"import guide; guide.{f}({bootstrap!r})") for f in ("work", "show_all")
+    ]
     assert guide.peek(bootstrap, "lines") == [b"a"]
     for worker in workers:
         assert worker.stdout.readline() == "b'a'\n"

@@ -221,7 +221,7 @@ def test_workers_read_everything_and_commit_after_sigterm(kafka):
     with (
         process(consuming, f"asyncio.run(serve({kafka.bootstrap!r}))") as billing,
         process(blocking, f"work({kafka.bootstrap!r})") as printer,
-        process(blocking, f"serve({kafka.bootstrap!r})") as server,
+        process(blocking, f"show_all({kafka.bootstrap!r})") as server,
     ):
         for output in (billing, printer):
             values = [ast.literal_eval(output.readline().split()[-1].decode()) for _ in NUMBERS]

@@ -16,7 +16,7 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 from harness.brokers.broker import PROJECT, RunningBroker
 from harness.documents import examples
-from harness.sdk.manual_loop import SESSION_TIMEOUT_MS, TOPIC, Process
+from harness.sdk.manual_loop import SESSION_TIMEOUT_MS, STEP_TIMEOUT_S, TOPIC, Process
 from harness.waiting import wait_until
 
 from minikafka_client import ClientError, NewTopic
@@ -31,6 +31,8 @@ SETTINGS = {
     "group.min.session.timeout.ms": "1000",
     "group.share.min.heartbeat.interval.ms": "200",
     "group.share.heartbeat.interval.ms": "200",
+    # Each fetch that times out on a busy machine can use up a delivery.
+    "group.share.delivery.count.limit": "10",
 }
 PARTITIONS = 2
 OUTAGE_MS = SESSION_TIMEOUT_MS + 2000
@@ -44,7 +46,7 @@ def functions():
     """Yield the page and the syntax tree of each function in the manual, except for tests."""
     docs = PROJECT / "docs"
     for page in ["../README.md", *(each.relative_to(docs) for each in sorted(docs.rglob("*.md")))]:
-        if "consumer" in (source := examples(str(page))).lower():
+        if re.search("(?i)consumer|service", source := examples(str(page))):
             for node in ast.parse(source).body:
                 if not getattr(node, "name", "").startswith("test_"):
                     yield str(page), node
@@ -61,13 +63,19 @@ def reads_in_a_loop(function):
     return False
 
 
+def runs_a_service(function):
+    """Return whether the function has a service. `await run` is only short for such a one."""
+    return bool(re.search(r"(Service|(?<!await) run)\(", ast.unparse(function)))
+
+
 def discover():
     """Return the page and the name of each function whose loop can be resumed."""
     found = []
     for page, node in functions():
         name = getattr(node, "name", "the top level")
         is_exempt = name in READS_ONCE and "group=" not in ast.unparse(node)
-        if reads_in_a_loop(node) and not is_exempt and not page.startswith("testing"):
+        has_loop = reads_in_a_loop(node) or runs_a_service(node)
+        if has_loop and not is_exempt and not page.startswith("testing"):
             found.append((page, name))
     return found
 
@@ -169,7 +177,7 @@ class Stage:
         def describe():
             return what + "".join(loop.logs() for loop in waiting)
 
-        wait_until(step, what=describe, interval_s=0.2, timeout_s=120)
+        wait_until(step, what=describe, interval_s=0.2, timeout_s=STEP_TIMEOUT_S)
 
     def wait_for_progress(self, process):
         before = {loop: loop.handled(process).total() for loop in self.loops}

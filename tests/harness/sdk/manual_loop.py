@@ -13,17 +13,19 @@ import asyncio
 import os
 import signal
 import sys
+import threading
 import time
 from functools import partial
 from pathlib import Path
 from types import ModuleType
 
 from harness.waiting import wait_until
-from minikafka_client import ClientError
+from minikafka_client import ClientError, Timeout
 
 TOPIC = "numbers"
 SESSION_TIMEOUT_MS = 4000
 CALL_TIMEOUT_MS = 2000
+STEP_TIMEOUT_S = 120
 _JOB_INTERVAL_S = 0.5
 
 
@@ -37,9 +39,13 @@ class Process:
         self._is_impatient = timeouts == "short"
         self._consumer = None
         self._is_stopping = False
+        self._obeying = threading.Lock()
         for name in ("Consumer", "ShareConsumer"):
             if kind := getattr(self._page, name, None):
                 setattr(self._page, name, partial(self._new_consumer, kind))
+        for name in ("Service", "ShareService", "run"):
+            if kind := getattr(self._page, name, None):
+                setattr(self._page, name, partial(self._new_service, kind))
         # A loop's own handler replaces this one.
         signal.signal(signal.SIGTERM, self._stop)
 
@@ -113,18 +119,37 @@ class Process:
         kind, self._page.Producer = self._page.Producer, new_producer
         asyncio.run(self._page.audit(self._bootstrap))
 
+    def shipping(self):
+        self._page.print = lambda _, value: self._handle(value.encode())
+        asyncio.run(self._page.shipping(self._bootstrap).run())
+
+    def renderer(self):
+        self._page.print = lambda _, value, *attempt: self._handle(value.encode())
+        asyncio.run(self._page.renderer(self._bootstrap).run())
+
+    def show_all(self):
+        self._page.print = lambda value, **_: self._handle(value)
+        self._page.show_all(self._bootstrap)
+
     def _new_consumer(self, kind, bootstrap, *_topics, **options):
+        if self._is_impatient and "group" in options and kind.__name__ == "Consumer":
+            options.setdefault("auto_commit_ms", 100)
+        self._consumer = kind(bootstrap, TOPIC, **self._adjust(kind, options))
+        return self._consumer
+
+    def _new_service(self, kind, handler, bootstrap, *_topics, **options):
+        return kind(handler, bootstrap, TOPIC, **self._adjust(kind, options))
+
+    def _adjust(self, kind, options):
         if "group" in options:
             options["group"] = self._loop
-        if "group" in options and kind.__name__ == "Consumer":
+        if "group" in options and not kind.__name__.startswith("Share"):
             options["heartbeat_interval_ms"] = 200
             if self._is_impatient:
-                options.setdefault("auto_commit_ms", 100)
                 options["session_timeout_ms"] = SESSION_TIMEOUT_MS
         if self._is_impatient:
             options["request_timeout_ms"] = options["api_timeout_ms"] = CALL_TIMEOUT_MS
-        self._consumer = kind(bootstrap, TOPIC, **options)
-        return self._consumer
+        return options
 
     def _repeat(self, job):
         """Run a job that ends by itself again and again, as a scheduler would."""
@@ -152,16 +177,28 @@ class Process:
 
     def _obey(self):
         file = self._files.with_suffix(".order")
-        if not (order := file.exists() and file.read_text()):
-            return
-        file.unlink()
+        with self._obeying:  # The blocking service calls its handler in several threads.
+            if not (order := file.exists() and file.read_text()):
+                return
+            file.unlink()
         if order == "hold":
             holding = self._files.with_suffix(".holding")
             holding.touch()
-            wait_until(lambda: not holding.exists())
+            wait_until(lambda: not holding.exists(), timeout_s=2 * STEP_TIMEOUT_S)
         else:
             os.kill(os.getpid(), signal.SIGTERM if order == "stop" else signal.SIGKILL)
 
 
+def main(loop, bootstrap, files, timeouts):
+    while True:
+        try:
+            return getattr(Process(loop, bootstrap, files, timeouts), loop)()
+        except Timeout as error:
+            # The short timeouts are meant for the outage, but a busy machine exceeds them too.
+            if Path(files).with_suffix(".handled").exists():
+                raise
+            sys.stderr.write(f"the start failed: {error}\n")
+
+
 if __name__ == "__main__":
-    getattr(Process(*sys.argv[1:]), sys.argv[1])()
+    main(*sys.argv[1:])
