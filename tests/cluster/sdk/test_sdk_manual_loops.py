@@ -1,6 +1,6 @@
 """Runs each loop of the manual as a process through a stop, a kill, a rebalance and an outage.
 
-The loops are discovered in the pages. A new one needs a method in `harness/sdk/manual_loop.py`.
+The loops are discovered in the pages. A new one needs a method in `manual_loop.py`.
 """
 
 import ast
@@ -14,9 +14,9 @@ from collections import Counter
 from contextlib import ExitStack, closing, suppress
 
 import pytest
+from cluster.sdk.manual_loop import SESSION_TIMEOUT_MS, STEP_TIMEOUT_S, TOPIC, Process
 from harness.brokers.broker import PROJECT, RunningBroker
 from harness.documents import examples
-from harness.sdk.manual_loop import SESSION_TIMEOUT_MS, STEP_TIMEOUT_S, TOPIC, Process
 from harness.waiting import wait_until
 
 from minikafka_client import ClientError, NewTopic

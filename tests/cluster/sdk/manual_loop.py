@@ -20,6 +20,7 @@ from pathlib import Path
 from types import ModuleType
 
 from harness.waiting import wait_until
+
 from minikafka_client import ClientError, Timeout
 
 TOPIC = "numbers"
