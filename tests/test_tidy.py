@@ -58,6 +58,12 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/admin/client.py", rules.sizes, "Admin", _SDK),
     ("clients/minikafka_client/consumer/consumer.py", rules.sizes, "Consumer", _SDK),
     ("clients/*/consumer/consumer.py", rules.sizes, "__init__", "it only lists the options"),
+    (
+        "minikafka/server/log/directories/directory_checkpoints.py",
+        rules.sizes,
+        "DirectoryCheckpoints has",
+        "the three rules in its docstring hold across all four files, which most methods change",
+    ),
     ("minikafka/server/log/partition_log.py", rules.sizes, "PartitionLog has", _ONE_OWNER),
     ("minikafka/server/log/partition_log.py", rules.sizes, "lines in a file", _ONE_OWNER),
     ("minikafka/sim/*", rules.log_boundary, "segment", "it damages and audits the segments"),
