@@ -192,7 +192,7 @@ class TransactionManager:
         except ClientError as error:
             if transaction is self._latest:
                 self.fail(error)
-                raise
+            raise
         transaction.offsets_in_flight -= 1
         # The caller must not commit another task's transaction.
         if transaction is not self._latest:
