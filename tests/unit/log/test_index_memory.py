@@ -301,3 +301,19 @@ async def test_zeros_that_kafka_has_preallocated_are_overwritten() -> None:
     node.write(100)
     node.log.roll(NOW_MS)
     assert_dense(node, restart_count=1)
+
+
+async def test_truncation_does_not_take_a_wrong_index_entry_for_damage() -> None:
+    node = Node()
+    node.write(200)
+    await node.restart("clean")
+    data = bytearray(node.disk.read_bytes(FIRST + ".index"))
+    entries = list(iter_unpack(">ii", data))
+    # A search for the offset of one entry does not look at the entry before it.
+    data[8 * 49 + 7] ^= 1
+    node.disk.replace(FIRST + ".index", bytes(data))
+    await node.restart("clean")
+    node.log.truncate_to(entries[50][0])
+    assert not node.log.damage
+    assert node.log.log_end_offset == entries[50][0]
+    assert_finds(node.log, range(entries[50][0]))

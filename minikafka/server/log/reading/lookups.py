@@ -25,7 +25,6 @@ from minikafka.records.varint import MalformedRecordError, int64, read_varint, r
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.segments.indexing import (
-    find_offset,
     indexed_position,
     load_timestamps,
     time_entry,
@@ -109,7 +108,6 @@ def latest(segments: LogSegments, max_record_bytes: int) -> Steps[RecordPosition
 
 def _position_of(segments: LogSegments, segment: Segment, offset: int) -> Steps[int]:
     """Return the position of the index entry before `offset`, and free unneeded indexes."""
-    yield from find_offset(segment, offset)
     position = yield from indexed_position(segment, offset)
     if segment is not segments.active:
         segment.forget_indexes()

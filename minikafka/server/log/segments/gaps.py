@@ -19,7 +19,7 @@ from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError
-from minikafka.server.log.segments.indexing import find_offset, indexed_position
+from minikafka.server.log.segments.indexing import indexed_position
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
 from minikafka.server.settings.topic import TopicSettings
@@ -105,7 +105,6 @@ def end_of_batches(segment: Segment) -> Steps[int]:
     Raises `CorruptLogError` if the end of the segment is unreadable.
     """
     end_offset, limit = segment.base_offset, segment.base_offset + MAX_RELATIVE_OFFSET
-    yield from find_offset(segment, limit)  # This checks the last index entry.
     position = yield from indexed_position(segment, limit)
     while position < segment.size:
         block = yield from segment.read_block(position)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
-from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.runtime.slices import ResultT, Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import (
     BatchLocation,
@@ -141,8 +141,7 @@ def _read_timestamps(segment: Segment) -> Steps[tuple[int, TimeEntry]]:
     # If the time index is empty, scan the headers. Kafka uses the file's age instead.
     position = 0
     if largest.timestamp >= 0:  # The last batches reveal a time index that has lost its end.
-        yield from find_offset(segment, last := segment.base_offset + MAX_RELATIVE_OFFSET)
-        position = yield from indexed_position(segment, last)
+        position = yield from indexed_position(segment, segment.base_offset + MAX_RELATIVE_OFFSET)
     while position < segment.size and not segment.indexes.has_timestamps:
         yield
         block = yield from segment.read_block(position)
@@ -174,14 +173,21 @@ def find_offset(segment: Segment, offset: int) -> Steps[BatchLocation]:
     Without such a batch, the result has the size 0 and lies at the end of the segment. Raises
     `CorruptLogError` if the `.log` file is corrupt.
     """
+    return _with_right_index(_search, segment, offset)
+
+
+def _with_right_index(
+    search: Callable[[Segment, int], Steps[ResultT]], segment: Segment, offset: int
+) -> Steps[ResultT]:
+    """Run `search`. At a mismatch, blame the `.log` file only if a rebuilt index has one too."""
     indexes = segment.indexes
     try:
-        return (yield from _search(segment, offset))
+        return (yield from search(segment, offset))
     except NoBatchError as fault:
         reason = str(fault)
     yield from _replace_wrong(segment, indexes, reason)
     try:
-        return (yield from _search(segment, offset))
+        return (yield from search(segment, offset))
     except NoBatchError as fault:
         raise segment.mark_damaged(fault) from fault
 
@@ -209,8 +215,21 @@ def _search(segment: Segment, offset: int) -> Steps[BatchLocation]:
 
 
 def indexed_position(segment: Segment, offset: int) -> Steps[int]:
-    """Return the position of the last index entry up to `offset`. `find_offset` checks it."""
-    return (yield from entries_at_offset(segment, offset)).lookup(offset - segment.base_offset)[1]
+    """Return the position of the last index entry up to `offset`, or 0 if there is none.
+
+    The entry is compared with its batch. Raises `CorruptLogError` if the `.log` file is corrupt.
+    """
+    return _with_right_index(_confirm_entry, segment, offset)
+
+
+def _confirm_entry(segment: Segment, offset: int) -> Steps[int]:
+    index = yield from entries_at_offset(segment, offset)
+    relative, position = index.lookup(offset - segment.base_offset)
+    if relative >= 0:
+        yield from segment.warm(position, _SEARCH_READ_BYTES)
+        last = segment.base_offset + relative
+        find_batch(segment.open_file(), last, position, segment.size, last, position + 1)
+    return position
 
 
 def time_entry(segment: Segment, limit_ms: int) -> Steps[TimeEntry]:
@@ -238,8 +257,9 @@ def _look_up_time(segment: Segment, limit_ms: int) -> Steps[tuple[int, int]]:
 def truncation_point(segment: Segment, offset: int, position: int) -> Steps[TruncationPoint]:
     """Prepare the removal of the batches from `offset` on, which begin at the byte `position`."""
     relative, indexes = offset - segment.base_offset, None
-    while indexes is not segment.indexes:  # Either search may cause a rebuild.
+    while indexes is not segment.indexes:  # Each search may cause a rebuild.
         indexes = segment.indexes
+        start = yield from indexed_position(segment, offset - 1)
         offsets = yield from _around(
             segment, load_offset_index, "offset", OffsetIndex.BY_OFFSET, relative
         )
@@ -247,7 +267,7 @@ def truncation_point(segment: Segment, offset: int, position: int) -> Steps[Trun
     timestamp, relative_offset = times.entries.last_below(relative)
     indexed = TimeEntry(timestamp, segment.base_offset + relative_offset)
     # The time index is brought up to date whenever the offset index gets an entry.
-    headers = segment.headers(offsets.entries.lookup(relative - 1)[1], position)
+    headers = segment.headers(start, position)
     return TruncationPoint(offset, position, _largest_of(segment, indexed, headers), offsets, times)
 
 
