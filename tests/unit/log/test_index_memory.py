@@ -317,3 +317,18 @@ async def test_truncation_does_not_take_a_wrong_index_entry_for_damage() -> None
     assert not node.log.damage
     assert node.log.log_end_offset == entries[50][0]
     assert_finds(node.log, range(entries[50][0]))
+
+
+async def test_truncation_does_not_take_its_largest_timestamp_from_a_wrong_entry() -> None:
+    largest = []
+    for flipped in (0, 1):
+        node = Node()
+        node.write(30)
+        await node.restart("clean")
+        data = bytearray(node.disk.read_bytes(FIRST + ".timeindex"))
+        data[12 * 13 + 5] ^= flipped
+        node.disk.replace(FIRST + ".timeindex", bytes(data))
+        await node.restart("clean")
+        node.log.truncate_to(15)
+        largest.append(node.log.segments.active.indexes.largest)
+    assert largest[0] == largest[1]

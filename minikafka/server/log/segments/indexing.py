@@ -234,8 +234,14 @@ def _confirm_entry(segment: Segment, offset: int) -> Steps[int]:
 
 def time_entry(segment: Segment, limit_ms: int) -> Steps[TimeEntry]:
     """Return the last time index entry up to `limit_ms`, after comparing it with its batch."""
+    return _confirmed_time_entry(_look_up_time, segment, limit_ms)
+
+
+def _confirmed_time_entry(
+    look_up: Callable[[Segment, int], Steps[tuple[int, int]]], segment: Segment, key: int
+) -> Steps[TimeEntry]:
     indexes = segment.indexes
-    timestamp, relative = yield from _look_up_time(segment, limit_ms)
+    timestamp, relative = yield from look_up(segment, key)
     if (timestamp, relative) != (NO_TIMESTAMP, 0):
         offset = segment.base_offset + relative
         batch = yield from find_offset(segment, offset)
@@ -245,7 +251,7 @@ def time_entry(segment: Segment, limit_ms: int) -> Steps[TimeEntry]:
         if header is None or header.max_timestamp != timestamp:
             reason = f"no batch has timestamp {timestamp} at offset {offset}"
             yield from _replace_wrong(segment, indexes, reason)
-            timestamp, relative = yield from _look_up_time(segment, limit_ms)
+            timestamp, relative = yield from look_up(segment, key)
     return TimeEntry(timestamp, segment.base_offset + relative)
 
 
@@ -254,9 +260,17 @@ def _look_up_time(segment: Segment, limit_ms: int) -> Steps[tuple[int, int]]:
     return window.entries.lookup(limit_ms)
 
 
+def _last_time_below(segment: Segment, relative: int) -> Steps[tuple[int, int]]:
+    window = yield from _around(segment, load_time_index, "time", TimeIndex.BY_OFFSET, relative)
+    return window.entries.last_below(relative)
+
+
 def truncation_point(segment: Segment, offset: int, position: int) -> Steps[TruncationPoint]:
     """Prepare the removal of the batches from `offset` on, which begin at the byte `position`."""
     relative, indexes = offset - segment.base_offset, None
+    # This entry may become the largest timestamp. Damage at its batch must not prevent truncation.
+    with suppress(CorruptLogError):
+        yield from _confirmed_time_entry(_last_time_below, segment, relative)
     while indexes is not segment.indexes:  # Each search may cause a rebuild.
         indexes = segment.indexes
         start = yield from indexed_position(segment, offset - 1)
