@@ -1,7 +1,7 @@
 """Derives the site's navigation from docs/README.md, and gives headings GitHub's anchors.
 
-Each section of that index becomes a part of the sidebar, with the pages in the first column of its
-table. Below a README.md appear the other pages of its folder that it links to.
+Each heading of that index that is followed by a list becomes a part of the sidebar, with the page
+that opens each item. Below a README.md appear the other pages of its folder that it links to.
 """
 
 import posixpath
@@ -17,8 +17,8 @@ from docutils import nodes
 from sphinx.application import Sphinx
 
 INDEX = "docs/README"
-SECTION = re.compile(r"(?ms)^## (.*?)\n(.*?)(?=^## |\Z)")
-ROW = re.compile(r"(?m)^\| \[(.*?)\]\((\S+?)\.md\)")
+SECTION = re.compile(r"(?ms)^###? (.*?)\n(.*?)(?=^##|\Z)")
+ITEM = re.compile(r"(?m)^- \[(.*?)\]\((\S+?)\.md\)")
 LINK_IN_FOLDER = re.compile(r"\]\(([\w-]+)\.md[#)]")
 SCROLL_TO_CURRENT_PAGE = """addEventListener("DOMContentLoaded", () => {
   const top = document.querySelector(".current-page")?.getBoundingClientRect().top ?? 0;
@@ -28,10 +28,10 @@ SCROLL_TO_CURRENT_PAGE = """addEventListener("DOMContentLoaded", () => {
 
 @cache
 def listed_pages(root: Path) -> dict[str, tuple[str, str]]:
-    """Return the section and the title of each page in the index. A page's first row counts."""
+    """Return the section and the title of each page in the index. A page's first item counts."""
     pages = {"README": ("", "Home"), INDEX: ("", "Contents")}
-    for section, table in SECTION.findall((root / f"{INDEX}.md").read_text(encoding="utf-8")):
-        for title, path in ROW.findall(table):
+    for section, text in SECTION.findall((root / f"{INDEX}.md").read_text(encoding="utf-8")):
+        for title, path in ITEM.findall(text):
             pages.setdefault(posixpath.normpath(f"docs/{path}"), (section, title))
     return pages
 
