@@ -16,8 +16,8 @@ from scenarios.replication import replication_scenarios as scenarios
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.replication import reading
-from minikafka.server.replication.fetch_session import FetchSession
+from minikafka.server.replication.fetch import reading
+from minikafka.server.replication.fetch.fetch_session import FetchSession
 from minikafka.server.replication.follower import fetcher, truncation
 from minikafka.server.replication.follower.fetch_session_handler import FetchSessionHandler
 from minikafka.server.replication.follower.fetcher import ReplicaFetcher

@@ -37,7 +37,7 @@ from minikafka.server.raft_core.vote_handler import VoteHandler
 from minikafka.server.raft_core.voters import VoterSet
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.replay import MetadataReplay
-from minikafka.server.replication import reading
+from minikafka.server.replication.fetch import reading
 from minikafka.server.replication.follower import fetcher, truncation
 from minikafka.server.replication.leader import isr, isr_manager
 from minikafka.server.replication.partition import Partition

@@ -27,8 +27,8 @@ from minikafka.server.log.recovery.restored_files import RestoredFiles
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import entries_at_position
 from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.replication.fetch.reading import PartitionReader
 from minikafka.server.replication.leader import isr_manager
-from minikafka.server.replication.reading import PartitionReader
 from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka.server.replication.repair.log_checker import LogChecker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs

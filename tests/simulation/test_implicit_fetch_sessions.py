@@ -25,8 +25,8 @@ from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.records.builder import build_batch
 from minikafka.server.api.partitions import fetch as fetch_api
 from minikafka.server.api.partitions import fetch_wide
-from minikafka.server.replication import implicit_session
-from minikafka.server.replication.implicit_session import ImplicitSession
+from minikafka.server.replication.fetch import implicit_session
+from minikafka.server.replication.fetch.implicit_session import ImplicitSession
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 

@@ -23,7 +23,7 @@ from minikafka.server.coordinators.runtime.interfaces import BrokerParts
 from minikafka.server.coordinators.share_service import ShareCoordinators
 from minikafka.server.coordinators.transaction_service import transaction_coordinators
 from minikafka.server.replication.appending import RecordAppender
-from minikafka.server.replication.reading import PartitionReader
+from minikafka.server.replication.fetch.reading import PartitionReader
 from minikafka.server.replication.transaction_verification import TransactionVerification
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from minikafka.server.log.directories.space_monitor import WatchedSpace
     from minikafka.server.metadata.image import MetadataImage, TopicImage
     from minikafka.server.raft_runtime.manager import RaftManager
-    from minikafka.server.replication.fetch_session import FetchSessionCache
+    from minikafka.server.replication.fetch.fetch_session import FetchSessionCache
     from minikafka.server.replication.purgatory import Purgatory
     from minikafka.server.replication.replica_manager import ReplicaManager
     from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer

@@ -24,7 +24,7 @@ from minikafka.server.network.listeners import Listeners
 from minikafka.server.node.assignments_manager import AssignmentsManager
 from minikafka.server.node.dynamic_listeners import DynamicListeners
 from minikafka.server.node.lifecycle import BrokerLifecycleManager
-from minikafka.server.replication.fetch_session import FetchSessionCache
+from minikafka.server.replication.fetch.fetch_session import FetchSessionCache
 from minikafka.server.replication.follower.fetcher_context import FetcherContext
 from minikafka.server.settings.memory_budgets import memory_budgets
 from minikafka.wording import counted

@@ -27,7 +27,7 @@ from minikafka.server.log.writing import snapshotter
 from minikafka.server.raft_core.vote_handler import VoteHandler
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.manager import RaftManager
-from minikafka.server.replication import reading
+from minikafka.server.replication.fetch import reading
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.pending_read import PendingRead
 from minikafka.server.replication.storage import maintenance

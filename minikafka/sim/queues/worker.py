@@ -18,7 +18,7 @@ from minikafka.records.batch import walk
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
 from minikafka.server.broker_services.share.acknowledgements import AcknowledgeType
-from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
+from minikafka.server.replication.fetch.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
 from minikafka.sim.cluster.parameters import Random, between
 from minikafka.sim.queues.context import POISON, QueueContext
 from minikafka.sim.queues.parameters import GROUP, HEARTBEAT_S, JOBS

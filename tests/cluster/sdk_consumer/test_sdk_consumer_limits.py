@@ -9,7 +9,7 @@ from harness.sdk.consumer_scenario import World, scenario, take
 from harness.waiting import eventually
 from simulation.workers.scenario import QUEUE_SETTINGS
 
-from minikafka.server.replication.reading import PartitionReader
+from minikafka.server.replication.fetch.reading import PartitionReader
 from minikafka.server.settings.keys.replication import RACK_AWARE
 from minikafka_client import Consumer, Producer, Service, ShareConsumer, ShareService, fetched
 from minikafka_client.share import worker

@@ -56,7 +56,7 @@ from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.replay import replay_record
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.server import Server
-from minikafka.server.replication.fetch_session import FetchSessionCache
+from minikafka.server.replication.fetch.fetch_session import FetchSessionCache
 from minikafka.server.replication.follower.fetcher_context import FetcherContext
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory

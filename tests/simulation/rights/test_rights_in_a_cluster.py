@@ -14,7 +14,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_acls import CreateAclsRequest
 from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from minikafka.server.replication.fetched_partitions import FetchedPartitions
+from minikafka.server.replication.fetch.fetched_partitions import FetchedPartitions
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT
 from minikafka.sim.rights.checker import NO_UNAUTHORIZED_ACCESS

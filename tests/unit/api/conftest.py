@@ -55,7 +55,7 @@ from minikafka.server.dispatch.dispatcher import Dispatcher
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.replay import replay_record
-from minikafka.server.replication.fetch_session import FetchSessionCache
+from minikafka.server.replication.fetch.fetch_session import FetchSessionCache
 from minikafka.server.replication.leader.follower_fetch_waits import FollowerFetchWaits
 from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka.server.replication.leader.isr_manager import IsrManager

@@ -12,13 +12,13 @@ from minikafka.protocol.messages.fetch import (
     FetchTopic,
     ForgottenTopic,
 )
-from minikafka.server.replication import fetch_session
-from minikafka.server.replication.fetch_session import (
+from minikafka.server.replication.fetch import fetch_session
+from minikafka.server.replication.fetch.fetch_session import (
     IDLE_EVICTION_MS,
     FetchSessionCache,
 )
-from minikafka.server.replication.fetched_partitions import FetchedPartitions, PartitionFetch
-from minikafka.server.replication.reading import FetchParams
+from minikafka.server.replication.fetch.fetched_partitions import FetchedPartitions, PartitionFetch
+from minikafka.server.replication.fetch.reading import FetchParams
 
 TOPIC_ID = UUID(int=12345)
 

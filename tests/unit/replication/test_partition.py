@@ -11,8 +11,8 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
 from minikafka.server.metadata.topic_image import PartitionImage
 from minikafka.server.replication.appended import Appended
+from minikafka.server.replication.fetch.reading import diverging_epoch
 from minikafka.server.replication.partition import Partition
-from minikafka.server.replication.reading import diverging_epoch
 
 TOPIC_ID = uuid.UUID(int=5 << 90)
 

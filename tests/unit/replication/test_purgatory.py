@@ -13,7 +13,7 @@ from unit.log.making import open_log
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
 from minikafka.runtime.slices import slices_of
-from minikafka.server.replication.fetched_partitions import FetchedPartitions
+from minikafka.server.replication.fetch.fetched_partitions import FetchedPartitions
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
 

@@ -21,7 +21,7 @@ from minikafka.server.metadata.difference import difference
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.replay import replay_record
 from minikafka.server.replication.appending import RecordAppender
-from minikafka.server.replication.fetched_partitions import FetchedPartitions
+from minikafka.server.replication.fetch.fetched_partitions import FetchedPartitions
 from minikafka.server.replication.storage.creation_queue import LOGS_PER_TURN, LogCreationQueue
 
 IO_ERROR = OSError(5, "Input/output error")

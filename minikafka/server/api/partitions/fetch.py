@@ -13,9 +13,8 @@ Changes by version:
 - v16: node endpoints (KIP-951)
 - v17, v18: fields for the metadata quorum
 
-This module only translates requests and responses. `replication.reading` decides which records are
-readable, and `replication.delayed_fetch` waits until there are enough. A consumer without a
-fetch session gets an implicit one (`replication.implicit_session`).
+This module only translates requests and responses. The package `replication.fetch` keeps the
+sessions, decides which records are readable, and waits until there are enough.
 """
 
 from __future__ import annotations
@@ -33,15 +32,15 @@ from minikafka.server.api.partitions.fetch_wide import MAX_PARTITIONS, narrow_do
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import Result, handles
 from minikafka.server.dispatch.throttling import MeteredContext
-from minikafka.server.replication.delayed_fetch import UNRESOLVED, DelayedFetch, FetchResults
-from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION
-from minikafka.server.replication.fetched_partitions import (
+from minikafka.server.replication.fetch.delayed_fetch import UNRESOLVED, DelayedFetch, FetchResults
+from minikafka.server.replication.fetch.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION
+from minikafka.server.replication.fetch.fetched_partitions import (
     CONSUMER,
     FetchedPartitions,
     PartitionFetch,
 )
+from minikafka.server.replication.fetch.reading import FetchParams, PartitionRead
 from minikafka.server.replication.partition import NO_EPOCH
-from minikafka.server.replication.reading import FetchParams, PartitionRead
 from minikafka.server.security.authorizer.permissions import Permission
 
 READ_UNCOMMITTED = 0

@@ -24,14 +24,14 @@ from minikafka.protocol.messages.fetch import (
 from minikafka.protocol.types import EncodedArray
 from minikafka.server.api.partitions.leader_hints import add_leader_hints
 from minikafka.server.dispatch.context import RequestContext
-from minikafka.server.replication.delayed_fetch import UNRESOLVED, FetchResults
-from minikafka.server.replication.fetched_partitions import (
+from minikafka.server.replication.fetch.delayed_fetch import UNRESOLVED, FetchResults
+from minikafka.server.replication.fetch.fetched_partitions import (
     CONSUMER,
     FetchedPartitions,
     PartitionFetch,
 )
-from minikafka.server.replication.implicit_session import ImplicitSession, SessionTopic
-from minikafka.server.replication.reading import PartitionRead
+from minikafka.server.replication.fetch.implicit_session import ImplicitSession, SessionTopic
+from minikafka.server.replication.fetch.reading import PartitionRead
 
 _VERSION_OF_LEADER_HINTS = 16
 

@@ -25,13 +25,13 @@ from minikafka.protocol.messages.fetch import (
 from minikafka.protocol.packed_fetch import PackedTopics
 from minikafka.runtime.slices import Steps
 from minikafka.server.api.partitions.fetch_response import by_topic, partition_data
-from minikafka.server.replication.delayed_fetch import UNRESOLVED, FetchResult, FetchResults
-from minikafka.server.replication.fetched_partitions import (
+from minikafka.server.replication.fetch.delayed_fetch import UNRESOLVED, FetchResult, FetchResults
+from minikafka.server.replication.fetch.fetched_partitions import (
     FetchedPartitions,
     PartitionFetch,
     key_of,
 )
-from minikafka.server.replication.reading import (
+from minikafka.server.replication.fetch.reading import (
     FetchParams,
     PartitionRead,
     PartitionReader,

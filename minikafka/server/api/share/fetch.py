@@ -32,7 +32,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.dispatch.throttling import MeteredContext
 from minikafka.server.metadata.features import SHARE_VERSION, require_feature
-from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
+from minikafka.server.replication.fetch.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
 from minikafka.server.replication.requested_partition import RequestedPartition
 from minikafka.server.security.authorizer.permissions import Permission
 

@@ -15,7 +15,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.broker_services.share.log_batches import LogBatches
 from minikafka.server.broker_services.share.sessions import TopicIdPartition
 from minikafka.server.log.reading.requests import BatchRange, ReadRequest
-from minikafka.server.replication.delayed_fetch import UNRESOLVED
+from minikafka.server.replication.fetch.delayed_fetch import UNRESOLVED
 from minikafka.server.replication.pending_read import PendingRead, read_or_pause
 from minikafka.server.security.authorizer.permissions import Permission
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.replication.delayed_operation import DelayedOperation
-from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH, next_epoch
+from minikafka.server.replication.fetch.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH, next_epoch
 
 if TYPE_CHECKING:
     from uuid import UUID

@@ -16,7 +16,7 @@ from minikafka.protocol.messages.fetch import (
     FetchTopic,
     ForgottenTopic,
 )
-from minikafka.server.replication.fetch_metadata import INITIAL_EPOCH, NO_SESSION, next_epoch
+from minikafka.server.replication.fetch.fetch_metadata import INITIAL_EPOCH, NO_SESSION, next_epoch
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

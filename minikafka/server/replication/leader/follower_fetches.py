@@ -20,7 +20,7 @@ from minikafka.server.replication.throttling import ReplicationQuota
 
 if TYPE_CHECKING:
     from minikafka.server.metadata.image import MetadataImage
-    from minikafka.server.replication.fetched_partitions import PartitionFetch
+    from minikafka.server.replication.fetch.fetched_partitions import PartitionFetch
     from minikafka.server.replication.leader.follower_fetch_waits import FollowerFetchWaits
     from minikafka.server.replication.leader.follower_state import Follower
     from minikafka.server.replication.leader.isr_manager import IsrManager

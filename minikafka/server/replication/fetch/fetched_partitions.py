@@ -12,7 +12,7 @@ from collections.abc import Hashable
 from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
-from minikafka.server.replication.fetch_metadata import NO_SESSION
+from minikafka.server.replication.fetch.fetch_metadata import NO_SESSION
 from minikafka.server.replication.partition import NO_EPOCH, Partition
 from minikafka.server.replication.requested_partition import RequestedPartition
 

@@ -7,26 +7,26 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.topic_names import MAX_LENGTH
-from minikafka.server.replication.fetch_metadata import (
+from minikafka.server.replication.fetch.fetch_metadata import (
     FINAL_EPOCH,
     INITIAL_EPOCH,
     NO_SESSION,
     next_epoch,
 )
-from minikafka.server.replication.fetched_partitions import (
+from minikafka.server.replication.fetch.fetched_partitions import (
     CONSUMER,
     FetchedPartitions,
     PartitionFetch,
     key_of,
 )
-from minikafka.server.replication.implicit_session import ImplicitSessionCache
+from minikafka.server.replication.fetch.implicit_session import ImplicitSessionCache
 
 if TYPE_CHECKING:
     from random import Random
 
     from minikafka.protocol.messages.fetch import FetchRequest
     from minikafka.server.replication.delayed_operation import DelayedOperation
-    from minikafka.server.replication.reading import FetchParams
+    from minikafka.server.replication.fetch.reading import FetchParams
     from minikafka.server.security.authorizer.caller import Caller
 
 # As in Kafka, a session that has been idle for this long can be evicted for a new one.

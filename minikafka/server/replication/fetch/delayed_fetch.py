@@ -15,17 +15,20 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.server.replication.fetched_partitions import CONSUMER
+from minikafka.server.replication.fetch.fetched_partitions import CONSUMER
+from minikafka.server.replication.fetch.reading import PartitionRead, without_records
 from minikafka.server.replication.pending_read import ReadState
-from minikafka.server.replication.reading import PartitionRead, without_records
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from minikafka.server.replication.fetched_partitions import FetchedPartitions, PartitionFetch
+    from minikafka.server.replication.fetch.fetched_partitions import (
+        FetchedPartitions,
+        PartitionFetch,
+    )
+    from minikafka.server.replication.fetch.reading import FetchParams, PartitionReader
     from minikafka.server.replication.pending_read import PendingRead
     from minikafka.server.replication.purgatory import Purgatory
-    from minikafka.server.replication.reading import FetchParams, PartitionReader
 
 FetchResult = tuple["PartitionFetch", "PartitionRead | KafkaError"]
 FetchResults = list[FetchResult]

@@ -18,7 +18,7 @@ from minikafka.runtime.disk import FileRegion
 from minikafka.server.log.errors import CorruptLogError, is_unreadable
 from minikafka.server.log.reading.requests import NoBatches, ReadRequest
 from minikafka.server.metadata.directory_ids import DAMAGED
-from minikafka.server.replication.fetched_partitions import CONSUMER
+from minikafka.server.replication.fetch.fetched_partitions import CONSUMER
 from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
 from minikafka.server.replication.partition import NO_EPOCH, Partition
@@ -28,7 +28,7 @@ from minikafka.server.security.authorizer.permissions import Permission
 if TYPE_CHECKING:
     from minikafka.server.log.formats.transaction_index import AbortedTransaction
     from minikafka.server.metadata.image import MetadataImage
-    from minikafka.server.replication.fetched_partitions import PartitionFetch
+    from minikafka.server.replication.fetch.fetched_partitions import PartitionFetch
     from minikafka.server.replication.replica_manager import ReplicaManager
     from minikafka.server.security.authorizer.caller import Caller
     from minikafka.server.settings.broker import BrokerSettings

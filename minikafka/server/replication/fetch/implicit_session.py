@@ -19,7 +19,7 @@ from itertools import filterfalse
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
-from minikafka.server.replication.fetched_partitions import (
+from minikafka.server.replication.fetch.fetched_partitions import (
     FetchedPartitions,
     PartitionFetch,
     key_of,
@@ -28,7 +28,7 @@ from minikafka.server.replication.fetched_partitions import (
 if TYPE_CHECKING:
     from minikafka.protocol.packed_fetch import PackedFetchCodec, PackedTopics
     from minikafka.server.replication.delayed_operation import DelayedOperation
-    from minikafka.server.replication.reading import FetchParams
+    from minikafka.server.replication.fetch.reading import FetchParams
     from minikafka.server.replication.topic_traffic import TopicTraffic
 
 MAX_TOTAL_WEIGHT: Final = 80_000

@@ -1,0 +1,1 @@
+"""Serves the Fetch requests of consumers and followers."""
