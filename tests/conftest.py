@@ -1,6 +1,7 @@
 """Makes the test run repeatable, tunes it for speed, and detects leaked file descriptors."""
 
 import gc
+import logging
 import os
 import sys
 import time
@@ -53,6 +54,14 @@ def pytest_sessionfinish():
     """Save the data of `make coverage`, because xdist kills a worker that is slow to exit."""
     if (coverage := sys.modules.get("coverage")) and (measuring := coverage.Coverage.current()):
         measuring.save()
+
+
+@pytest.fixture
+def quiet():
+    """Log only errors, which the scenarios check. Capturing the other messages would be slow."""
+    logging.disable(logging.WARNING)
+    yield
+    logging.disable(logging.NOTSET)
 
 
 @pytest.fixture

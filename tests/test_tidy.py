@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from harness import tidy_rules as rules
-from harness.areas import AREAS, patterns_matching
+from harness.areas import AREAS, areas_of, name_of
 from harness.project_files import text_files
 from harness.tidy_rules import Module, Offence, Project, Rule
 
@@ -287,11 +287,13 @@ def test_nothing_names_a_private_place() -> None:
 
 def test_the_areas_cover_all_tests(pytestconfig: pytest.Config) -> None:
     suites = [ROOT / suite for suite in pytestconfig.getini("testpaths")]
-    matches = {path: patterns_matching(path) for s in suites for path in s.rglob("test_*.py")}
-    uncovered = [str(path.relative_to(ROOT)) for path, found in matches.items() if not found]
-    assert not uncovered, "add these files to an area in tests/harness/areas.py"
-    declared = {(area, pattern) for area, patterns in AREAS.items() for pattern in patterns.split()}
-    assert not declared.difference(*matches.values()), "these patterns match no test"
+    files = [path for suite in suites for path in suite.rglob("test_*.py")]
+    uncovered = [str(path.relative_to(ROOT)) for path in files if not areas_of(path)]
+    assert not uncovered, "name these files after an area of tests/harness/areas.py"
+    names = [name_of(path) for path in files]
+    patterns = " ".join(AREAS.values()).split()
+    unused = [each for each in patterns if not any(fnmatch(name, each) for name in names)]
+    assert not unused, "these patterns match no test"
 
 
 def test_every_excuse_is_still_needed(found: dict[str, list[tuple[Rule, Offence]]]) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 
 @dataclass(frozen=True)

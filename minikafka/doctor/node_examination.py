@@ -63,7 +63,7 @@ from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.derived import security_protocols
 from minikafka.server.settings.keys.listeners import parse_host_and_port
 from minikafka.server.settings.keys.sasl import system_properties
-from minikafka.text_file import TextFileError
+from minikafka.text.text_file import TextFileError
 from minikafka_client.config import ClientConfig
 
 _UNSEEN_WHILE_STALLED: Final = "the node's directories and its cluster: the node does not respond."

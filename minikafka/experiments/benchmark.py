@@ -18,7 +18,7 @@ from minikafka.experiments.lab.loads import (
 from minikafka.experiments.lab.meters import now_s
 from minikafka.experiments.lab.payloads import random_values
 from minikafka.experiments.lab.target import Target
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 PARTITIONS: Final = 6
 

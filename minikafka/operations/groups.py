@@ -16,7 +16,7 @@ from minikafka.operations.topics import (
     partitions_of,
 )
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
-from minikafka.wording import counted, some_of
+from minikafka.text.wording import counted, some_of
 from minikafka_client import (
     BrokerError,
     ErrorCode,

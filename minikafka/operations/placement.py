@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from minikafka.operations.errors import OperationError
 from minikafka.operations.preferred_leaders import balance_leaders, spread_successors
 from minikafka.operations.topics import partition_name
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 from minikafka_client import TopicPartition
 
 _CANDIDATES: Final = 6

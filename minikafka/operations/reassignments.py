@@ -19,7 +19,7 @@ from minikafka.operations.topics import (
     partition_name,
     partition_states,
 )
-from minikafka.wording import some_of
+from minikafka.text.wording import some_of
 from minikafka_client import (
     BrokerError,
     ClientError,

@@ -9,7 +9,7 @@ from minikafka.operations.errors import OperationError
 from minikafka.operations.reassignments import Move, Replicas, plan_moves
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics, partition_name, partition_states
-from minikafka.wording import counted, some_of
+from minikafka.text.wording import counted, some_of
 from minikafka_client import TopicPartition
 
 

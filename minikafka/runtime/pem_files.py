@@ -6,7 +6,7 @@ from os import PathLike
 from pathlib import Path
 from ssl import SSLContext
 
-from minikafka.text_file import TextFileError, decode_text
+from minikafka.text.text_file import TextFileError, decode_text
 
 
 def in_utf8(path: str | PathLike[str]) -> AbstractContextManager[str | PathLike[str]]:

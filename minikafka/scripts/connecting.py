@@ -16,7 +16,7 @@ from minikafka.cli.connecting.client_security import is_security_key
 from minikafka.cli.exits import UsageError
 from minikafka.runtime.printable import printable
 from minikafka.server.node.configuration_files import read_properties
-from minikafka.text_file import TextFileError
+from minikafka.text.text_file import TextFileError
 from minikafka_client import Timeout
 
 Table = Mapping[str, tuple[str, Callable[[str], Any]]]

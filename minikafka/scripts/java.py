@@ -12,7 +12,7 @@ from typing import Final
 
 from minikafka.cli.exits import UsageError
 from minikafka.runtime.printable import printable
-from minikafka.wording import with_setting_names
+from minikafka.text.wording import with_setting_names
 from minikafka_client import BrokerError, SaslError, TlsError
 
 _PACKAGE: Final = "org.apache.kafka.common"

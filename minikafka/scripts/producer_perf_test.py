@@ -16,7 +16,6 @@ from typing import Final
 from minikafka.cli.connecting.client_configs import Arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, ToolError, UsageError, discard_stdout
-from minikafka.properties import printable_argument
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.system import is_broken_stdout
 from minikafka.scripts.connecting import Table, file_properties, start_within, with_time_limit
@@ -29,6 +28,7 @@ from minikafka.scripts.producer_properties import (
     log_failure,
     producer_arguments,
 )
+from minikafka.text.properties import printable_argument
 from minikafka_client import ClientError, Producer
 from minikafka_client.producer.delivery import Delivery, ProduceResult
 

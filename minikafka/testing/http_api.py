@@ -17,7 +17,6 @@ from itertools import count
 from socketserver import ThreadingTCPServer
 from typing import Any, Final, TypeVar
 
-from minikafka.properties import format_properties
 from minikafka.runtime.http.connection_table import (
     IDLE_TIMEOUT_S,
     ConnectionTable,
@@ -31,6 +30,7 @@ from minikafka.testing.faults import AsyncFaults
 from minikafka.testing.processes.layout import HOST
 from minikafka.testing.security.client_settings import PLAIN_DATA
 from minikafka.testing.state import Snapshot
+from minikafka.text.properties import format_properties
 
 T = TypeVar("T")
 

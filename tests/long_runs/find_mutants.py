@@ -12,21 +12,21 @@ import sys
 import time
 from pathlib import Path
 
-from simulation import (
+from mutants import (
     address_mutants,
+    broker_mutants,
     cluster_mutants,
     combined_mutants,
-    mutants,
     queue_mutants,
     transaction_mutants,
 )
-from simulation.mutant import SEEDS
+from mutants.mutant import SEEDS
 
 from minikafka.sim.combined.workload import run_combined
 
 RECORDED = Path(__file__).parents[1] / "mutants" / "seeds.json"
 FAMILIES = {
-    "broker": mutants.MUTANTS,
+    "broker": broker_mutants.MUTANTS,
     "cluster": cluster_mutants.MUTANTS,
     "transactions": transaction_mutants.MUTANTS,
     "queues": queue_mutants.MUTANTS,

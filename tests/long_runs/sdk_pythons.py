@@ -28,7 +28,11 @@ QUICK_TESTS = (
     "tests/cluster/sdk/test_sdk_producer_promises.py",
     "tests/cluster/sdk/test_sdk_service.py",
 )
-ALL_TESTS = ("tests/unit/client", "tests/cluster/sdk/test_sdk_*.py", "tests/cluster/sdk_consumer")
+ALL_TESTS = (
+    "tests/unit/client",
+    "tests/cluster/sdk/test_sdk_*.py",
+    "tests/simulation/sdk/consumer",
+)
 # Only these packages are installed, because the whole `test` extra takes minutes.
 QUICK_PACKAGES = ("pytest", "pytest-asyncio", "pytest-timeout", "opentelemetry-sdk")
 HARNESS_PACKAGES = ("aiokafka", "confluent-kafka", "kafka-python")

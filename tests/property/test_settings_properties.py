@@ -3,11 +3,11 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.properties import PropertiesError
 from minikafka.server.settings.broker import BrokerSettings, find_setting
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.accepted import accepted_settings
 from minikafka.server.settings.properties import parse_properties
+from minikafka.text.properties import PropertiesError
 
 LETTERS = st.characters(exclude_categories=("Cs",))
 KEYS = sorted([*BrokerSettings.declarations, *accepted_settings()])

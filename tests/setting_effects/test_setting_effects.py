@@ -45,10 +45,10 @@ NOT_IN_KAFKA = {
     "minikafka.create.topics": "cluster/node/test_image_variables.py",
     "minikafka.disk.reserve.bytes": "cluster/log/test_disk_full.py",
     "minikafka.disk.stall.timeout.ms": "cluster/log/test_disk_stalls.py",
-    "minikafka.early.fencing.enable": "simulation/test_vanished_brokers.py",
-    "minikafka.log.check.bytes.per.second": "simulation/test_log_checker.py",
+    "minikafka.early.fencing.enable": "simulation/quorum/test_vanished_brokers.py",
+    "minikafka.log.check.bytes.per.second": "simulation/replication/test_log_checker.py",
     "minikafka.log.format": "unit/node/test_process_logging.py",
-    "minikafka.log.index.memory.bytes": "simulation/test_log_index_memory.py",
+    "minikafka.log.index.memory.bytes": "simulation/log/test_log_index_memory.py",
     "minikafka.log.level": "cluster/node/test_upgrade_while_running.py",
     "minikafka.max.request.elements": "cluster/wire/test_wide_requests.py",
     "minikafka.memory.limit.bytes": "cluster/node/test_memory_limit.py",
@@ -61,15 +61,15 @@ NOT_IN_KAFKA = {
 }
 """The settings that only minikafka has, and the file that tests each."""
 QUOTA_SETTINGS = {"controller.quota.window.num", "controller.quota.window.size.seconds"}
-"""These settings are tested in `simulation/test_client_quotas.py`."""
+"""These settings are tested in `simulation/security/test_client_quotas.py`."""
 SASL_SETTINGS = {
     *SaslSettings.declarations,
     "connection.failed.authentication.delay.ms",
     "connections.max.reauth.ms",
 }
-"""These settings need SASL listeners, and are tested in `simulation/sasl` and `unit/security`."""
+"""These need SASL listeners, and are tested in `simulation/security/sasl` and `unit/security`."""
 ACL_SETTINGS = set(AuthorizerSettings.declarations)
-"""These settings need several principals, and are tested in `simulation/rights`."""
+"""These settings need several principals, and are tested in `simulation/security/rights`."""
 TLS_SETTINGS = {*SslSettings.declarations, "security.inter.broker.protocol"}
 """The simulation has no TLS, so these settings are tested in `unit/security/tls`."""
 
@@ -105,7 +105,7 @@ def test_every_setting_has_a_test():
         assert key.startswith("minikafka.")
         assert key in (Path(__file__).parents[1] / file).read_text().replace("_", ".")
     tests = Path(__file__).parents[1]
-    files = [*tests.glob("simulation/sasl/*.py"), *tests.glob("unit/security/*.py")]
+    files = [*tests.glob("simulation/security/sasl/*.py"), *tests.glob("unit/security/*.py")]
     of_logins = "".join(file.read_text() for file in files)
     assert [key for key in SASL_SETTINGS if key not in of_logins] == []
 

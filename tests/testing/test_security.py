@@ -10,7 +10,7 @@ import confluent_kafka
 import pytest
 from aiokafka import AIOKafkaProducer
 from harness.waiting import wait_until
-from simulation.rights.stage import producing
+from simulation.security.rights.stage import producing
 from testing.foreign_clients import PATIENCE_S
 from testing.projects import ROOT, Project
 

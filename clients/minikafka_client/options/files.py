@@ -3,8 +3,8 @@
 from os import PathLike
 from pathlib import Path
 
-from minikafka.properties import parse_properties, printable_keys, without_quotes
-from minikafka.text_file import TextFileError, decode_text
+from minikafka.text.properties import parse_properties, printable_keys, without_quotes
+from minikafka.text.text_file import TextFileError, decode_text
 from minikafka_client.errors import ConfigError
 
 

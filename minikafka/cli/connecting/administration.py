@@ -16,8 +16,8 @@ from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageError
 from minikafka.operations import Broker, Gap, OperationError, Survey, list_brokers
 from minikafka.operations.liveness import LivenessCheck
-from minikafka.properties import printable_argument
-from minikafka.wording import some_of
+from minikafka.text.properties import printable_argument
+from minikafka.text.wording import some_of
 from minikafka_client import Admin
 
 Action = Callable[[Admin, Namespace], Awaitable[int]]

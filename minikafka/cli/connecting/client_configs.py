@@ -22,10 +22,10 @@ from minikafka.cli.connecting.client_security import (
 )
 from minikafka.cli.connecting.java_stores import JAVA_KEYS
 from minikafka.cli.exits import UsageError
-from minikafka.properties import QUOTED, printable_argument, printable_keys, without_quotes
 from minikafka.server.node.configuration_files import read_properties
-from minikafka.text_file import TextFileError
-from minikafka.wording import with_setting_names
+from minikafka.text.properties import QUOTED, printable_argument, printable_keys, without_quotes
+from minikafka.text.text_file import TextFileError
+from minikafka.text.wording import with_setting_names
 from minikafka_client.options.translation import sdk_name
 from minikafka_client.options.values import assignors, offset_reset
 

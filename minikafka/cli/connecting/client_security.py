@@ -9,8 +9,8 @@ from urllib.parse import unquote, urlsplit
 from minikafka.cli.connecting.java_stores import JAVA_KEYS, tls_arguments
 from minikafka.cli.exits import UsageError
 from minikafka.runtime.system import path_of_file_url
-from minikafka.text_file import decode_text
-from minikafka.wording import SETTING_OF_ARGUMENT, with_setting_names
+from minikafka.text.text_file import decode_text
+from minikafka.text.wording import SETTING_OF_ARGUMENT, with_setting_names
 from minikafka_client import ConfigError, TokenProvider
 from minikafka_client.options.aliases import CONVERTED, REFUSED
 from minikafka_client.options.translation import sdk_name, translate

@@ -10,7 +10,7 @@ from minikafka.server.node.configuration import load_file
 from minikafka.server.raft_runtime.storage import own_voter
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
-from minikafka.text_file import TextFileError
+from minikafka.text.text_file import TextFileError
 
 
 def read_node_settings(path: str) -> BrokerSettings:

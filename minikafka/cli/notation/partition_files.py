@@ -22,8 +22,8 @@ from typing import Any, Final, TypeVar
 
 from minikafka.cli.exits import ToolError
 from minikafka.server.node.configuration_files import read_text
-from minikafka.text_file import TextFileError, decode_text
-from minikafka.wording import some_of
+from minikafka.text.text_file import TextFileError, decode_text
+from minikafka.text.wording import some_of
 from minikafka_client import TopicPartition
 
 T = TypeVar("T")

@@ -6,7 +6,7 @@ import asyncio
 import sys
 from typing import Final
 
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 _EVERY_S: Final = 0.25
 _UNITS: Final = ("B", "KiB", "MiB", "GiB")

@@ -9,7 +9,7 @@ from minikafka.console.watching.history import some_of
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka.operations.group_kinds import SHARE
 from minikafka.operations.topics import partition_name
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 from minikafka_client import TopicPartition
 
 _WINDOW_MS: Final = 60_000

@@ -11,7 +11,7 @@ from typing import Final
 from minikafka.console.watching.history import TimelineEvent, Tone, some_of
 from minikafka.console.watching.topology import Topology
 from minikafka.operations.topics import partition_name
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 from minikafka_client import PartitionInfo, TopicPartition
 
 _NO_CONTROLLER: Final = (

@@ -7,8 +7,8 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from heapq import nsmallest
 from typing import Final, Generic, Literal, NamedTuple, TypeVar
 
-from minikafka import wording
 from minikafka.console.arguments import Json
+from minikafka.text import wording
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")

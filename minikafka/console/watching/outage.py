@@ -13,7 +13,7 @@ from minikafka.protocol.topic_names import (
     SHARE_GROUP_STATE_TOPIC,
     TRANSACTION_STATE_TOPIC,
 )
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 from minikafka_client import ClientError, TopicPartition
 
 _STORED_IN: Final = {

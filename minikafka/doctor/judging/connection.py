@@ -11,7 +11,7 @@ from typing import Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import named, some
 from minikafka.doctor.observations import ANOTHER_NODE, ConnectionPath, Obstacle, Probe
-from minikafka.wording import with_setting_names
+from minikafka.text.wording import with_setting_names
 
 _HUGE_REQUESTS: Final = (
     "If a broker logs a request size of 1195725856 bytes, it received an HTTP request. A size of "

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import command, duration, named, partition_names
 from minikafka.doctor.observations import Activity, OpenTransaction
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
     from minikafka.operations import GroupLag, PartitionProgress

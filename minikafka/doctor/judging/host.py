@@ -11,7 +11,7 @@ from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.disks import judge_local_disk
 from minikafka.doctor.judging.wording import named, size, some
 from minikafka.doctor.observations import Directory, Host, Obstacle, Probe
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings

@@ -17,7 +17,7 @@ from minikafka.protocol.topic_names import (
     TRANSACTION_STATE_TOPIC,
 )
 from minikafka.server.settings.dynamic import describe_ignored_min_isr
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
     from minikafka_client import PartitionInfo, TopicPartition

@@ -5,7 +5,7 @@ from typing import Final
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.observations import Stalls
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 _FIND_LOCATION: Final = (
     'Search the node\'s log for "event loop" to see where it was. If that is a file operation, '

@@ -12,7 +12,7 @@ from minikafka.operations.errors import OperationError
 from minikafka.operations.reading import RangeReader, open_reader
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import offsets_at, partition_name
-from minikafka.wording import some_of
+from minikafka.text.wording import some_of
 from minikafka_client import EARLIEST, LATEST, BrokerError, ClientError, TopicPartition
 
 

@@ -23,7 +23,7 @@ from minikafka.server.metadata.image import (
 )
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 from minikafka.server.settings.describe import is_sensitive
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator, Sequence

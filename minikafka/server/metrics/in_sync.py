@@ -9,7 +9,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, Final
 
 from minikafka.server.metadata.image import NO_LEADER
-from minikafka.wording import counted, some_of
+from minikafka.text.wording import counted, some_of
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable

@@ -30,7 +30,7 @@ from minikafka.server.settings.environment import IN_IMAGE
 from minikafka.server.settings.keys.accepted import is_removed
 from minikafka.server.settings.keys.sasl import require_allowed_urls, system_properties
 from minikafka.server.settings.presets import DATA_DIRECTORY, DEV, internal_replication
-from minikafka.text_file import TextFileError
+from minikafka.text.text_file import TextFileError
 
 USAGE_ERROR = 2
 

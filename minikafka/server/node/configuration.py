@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from minikafka.properties import PropertiesError, printable_argument, printable_keys
 from minikafka.runtime.system import has_lost_backslashes
 from minikafka.server.node.config_providers import resolve_references
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.settings.broker import BrokerSettings, unknown_keys
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import has_variables
+from minikafka.text.properties import PropertiesError, printable_argument, printable_keys
 
 if TYPE_CHECKING:
     from minikafka.server.settings.environment.translation import Translation

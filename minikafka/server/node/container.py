@@ -25,7 +25,7 @@ from minikafka.server.settings.environment.bitnami import CONFIG
 from minikafka.server.settings.environment.data_directory import BITNAMI_DATA, DataDirectory
 from minikafka.server.settings.environment.mounts import MOUNT_TABLE
 from minikafka.server.settings.environment.translation import Sources, Translation, translate
-from minikafka.text_file import TextFileError
+from minikafka.text.text_file import TextFileError
 
 _NAMES_PER_LINE: Final = 40
 

@@ -29,7 +29,7 @@ from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.server.replication.storage.log_flusher import LogFlusher
 from minikafka.server.replication.storage.maintenance import Maintenance
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
     from collections.abc import Callable

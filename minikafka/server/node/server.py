@@ -27,7 +27,7 @@ from minikafka.server.node.lifecycle import BrokerLifecycleManager
 from minikafka.server.replication.fetch.fetch_session import FetchSessionCache
 from minikafka.server.replication.follower.fetcher_context import FetcherContext
 from minikafka.server.settings.memory_budgets import memory_budgets
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine

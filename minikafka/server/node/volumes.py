@@ -11,7 +11,7 @@ from minikafka.server.log.formats.checkpoints import META_PROPERTIES
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.raft_runtime.storage import METADATA_LOG, StorageError
 from minikafka.server.settings.broker import BrokerSettings
-from minikafka.text_file import TextFileError
+from minikafka.text.text_file import TextFileError
 
 
 def is_formatted(path: str) -> bool:

@@ -1,7 +1,7 @@
 """Parses a node's properties file, with errors that name the broker's settings."""
 
-from minikafka import properties
 from minikafka.server.settings.broker import find_setting, unprefixed
+from minikafka.text import properties
 
 
 def parse_properties(text: str) -> dict[str, str]:

@@ -19,11 +19,11 @@ from harness.tools.console import ConsoleClient
 from minikafka.cli.commands.console import arguments
 from minikafka.cli.commands.console import command as console_command
 from minikafka.cli.connecting.arguments import REGISTRY_VARIABLE
-from minikafka.properties import format_properties
 from minikafka.registry.api.access import Access
 from minikafka.registry.api.bodies import BODY_MAX_BYTES
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.testing import Cluster
+from minikafka.text.properties import format_properties
 
 A = record("R", "a")
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.properties import parse_properties
+from minikafka.text.properties import parse_properties
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the image has bash 5")
 

@@ -1,16 +1,18 @@
-"""Runs the examples in the SDK's overview and its pages on producing, transactions and services."""
+"""Runs the examples of the SDK's overview and main pages against a broker process."""
 
 import asyncio
+import re
 import signal
+import sys
 from collections.abc import Iterator
 
 import pytest
 from harness.brokers.broker import RunningBroker
-from harness.documents import load_examples
+from harness.documents import examples, load_examples
 from harness.sdk.sdk_topics import committed_values
 from harness.waiting import eventually
 
-from minikafka_client import BrokerError, Consumer, Producer
+from minikafka_client import Admin, BrokerError, Consumer, Producer
 
 pytestmark = pytest.mark.own_broker
 
@@ -73,3 +75,24 @@ async def test_service_examples(broker: RunningBroker, capsys: pytest.CaptureFix
     await running
     assert page.probe(service)[0] == 503
     assert capsys.readouterr().out == "shipping books\n"
+
+
+async def test_sigterm_commits_and_leaves(broker: RunningBroker) -> None:
+    bootstrap, name = broker.bootstrap, "sdk-sigterm"
+    async with Producer(bootstrap) as producer:
+        await producer.send(name, b"1")
+    program = re.sub("orders|billing", name, examples("client/consuming.md"))
+    program += f"asyncio.run(serve({bootstrap!r}))"
+    service = await asyncio.create_subprocess_exec(
+        sys.executable, "-uc", program, stdout=asyncio.subprocess.PIPE
+    )
+    assert service.stdout is not None
+    try:
+        assert await asyncio.wait_for(service.stdout.readline(), 60) == b"0 0 None b'1'\n"
+    finally:
+        service.terminate()
+        await service.communicate()
+    assert service.returncode == 0
+    async with Admin(bootstrap) as admin:
+        assert list((await admin.list_group_offsets(name)).values()) == [1]
+        assert not (await admin.describe_group(name)).members

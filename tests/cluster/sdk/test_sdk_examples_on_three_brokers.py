@@ -5,7 +5,7 @@ Here most topics have one partition on each broker.
 
 Two examples cannot use this cluster, because they start three brokers of their own: the nodes that
 Getting started runs by hand (`test_shipped_configs.py`), and the simulation in
-docs/testing/services.md (`simulation/services/test_fixture.py`).
+docs/testing/services.md (`simulation/kit/test_fixture.py`).
 """
 
 import ast

@@ -13,8 +13,8 @@ from harness.security.certificates import Identity, jks
 from long_runs.image import building
 from long_runs.image.containers import DATA
 from long_runs.image.start_commands import NODE_WITH_SCRAM, SCRIPT, STARTS
-from minikafka.properties import format_properties
 from minikafka.server.settings.jaas_text import jaas_entry
+from minikafka.text.properties import format_properties
 
 SETUPS = tomllib.loads(Path(__file__).with_name("public_setups.toml").read_text(encoding="utf-8"))
 BITNAMI = "/opt/bitnami/kafka"

@@ -20,7 +20,7 @@ from minikafka.cli.connecting.client_configs import (
 )
 from minikafka.cli.connecting.schema_registry import new_registry
 from minikafka.cli.exits import UsageError
-from minikafka.wording import SETTING_OF_ARGUMENT
+from minikafka.text.wording import SETTING_OF_ARGUMENT
 from minikafka_client.security.settings import Security
 
 

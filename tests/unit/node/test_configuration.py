@@ -2,10 +2,10 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.properties import PropertiesError
 from minikafka.server.node.configuration import load, parse_overrides
 from minikafka.server.node.configuration_files import read_properties
-from minikafka.text_file import TextFileError
+from minikafka.text.properties import PropertiesError
+from minikafka.text.text_file import TextFileError
 
 SAVED = "log.dirs=/data/z\u00fcrich\nnode.id=7\n"
 

@@ -15,7 +15,7 @@ from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.sasl import JWT_VALIDATOR, require_allowed_urls
-from minikafka.text_file import TextFileError
+from minikafka.text.text_file import TextFileError
 from minikafka_client import ConfigError
 from minikafka_client.options.translation import translate
 from minikafka_client.security.settings import Security, SecurityOptions

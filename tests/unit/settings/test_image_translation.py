@@ -4,7 +4,6 @@ import errno
 
 import pytest
 
-from minikafka.properties import format_properties
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import has_variables
@@ -13,6 +12,7 @@ from minikafka.server.settings.environment.translation import Sources, translate
 from minikafka.server.settings.jaas import read_entry
 from minikafka.server.settings.keys.sasl import system_properties
 from minikafka.server.settings.properties import parse_properties
+from minikafka.text.properties import format_properties
 
 IMAGE = {"MINIKAFKA_IMAGE": "1"}
 ZOOKEEPER = {"KAFKA_ZOOKEEPER_CONNECT": "zookeeper:2181"}

@@ -2,8 +2,8 @@
 
 import pytest
 
-from minikafka.properties import PropertiesError
 from minikafka.server.settings.properties import parse_properties
+from minikafka.text.properties import PropertiesError
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.terminal.confirmation import ask_yes_no, is_interactive
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations.access import matching_acls
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 from minikafka_client import (
     Acl,
     AclFilter,

@@ -18,7 +18,7 @@ from minikafka.experiments.lab.meters import OtherLoad, describe_machine
 from minikafka.experiments.lab.target import open_target
 from minikafka.experiments.report.page import load_notices
 from minikafka.experiments.table import cell_text
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 _LOAD_SAMPLE_S: Final = 0.5
 _COLUMNS: Final = {

@@ -12,7 +12,7 @@ from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations import Health, Survey, cluster_health
 from minikafka.operations.topics import partition_name
-from minikafka.wording import some_of
+from minikafka.text.wording import some_of
 from minikafka_client import Timeout, TopicPartition
 
 

@@ -25,7 +25,7 @@ from minikafka.operations.retirement import (
 )
 from minikafka.operations.throttles import throttled_on
 from minikafka.protocol.json_form import uuid_text
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 _Listeners = dict[str, tuple[str, int]]
 

@@ -28,7 +28,7 @@ from minikafka.operations.dead_letters import (
     open_scan,
     plan_resend,
 )
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 from minikafka_client import Admin
 
 

@@ -16,7 +16,7 @@ from minikafka.cli.terminal.output import by_topic_text, print_json, print_messa
 from minikafka.operations import GroupLag, PartitionProgress, Survey, group_lags, list_groups
 from minikafka.operations.group_kinds import SHARE
 from minikafka.operations.groups import lags_of_listed
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 from minikafka_client import StreamsGroupDescription, StreamsMemberDescription
 
 _OFFSET_COLUMNS: Final = ("topic", "partition", "offset", "end", "lag", "lost", "member")

@@ -26,7 +26,7 @@ from minikafka.operations import (
 from minikafka.operations.errors import NoOffsetsError
 from minikafka.operations.group_kinds import SHARE, describe_any_group, stored_offsets
 from minikafka.operations.topics import partition_name
-from minikafka.wording import some_of
+from minikafka.text.wording import some_of
 from minikafka_client import EARLIEST, LATEST, MAX_TIMESTAMP, TopicPartition
 
 

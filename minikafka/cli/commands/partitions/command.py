@@ -34,7 +34,7 @@ from minikafka.operations.reassignments import (
 )
 from minikafka.operations.throttles import start_with_throttle
 from minikafka.operations.topics import partition_name
-from minikafka.wording import counted, some_of
+from minikafka.text.wording import counted, some_of
 from minikafka_client import TopicPartition
 
 

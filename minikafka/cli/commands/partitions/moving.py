@@ -13,7 +13,7 @@ from minikafka.operations import Survey
 from minikafka.operations.reassignments import Move, Replicas, await_moves, move_progress
 from minikafka.operations.rounds import PlanRun
 from minikafka.operations.throttles import remove_throttles
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 from minikafka_client import TopicPartition
 
 _STILL_RUNNING: Final = (

@@ -19,7 +19,7 @@ from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, UsageError
 from minikafka.protocol.hosts import is_loopback
 from minikafka.runtime.pem_files import load_certificate
-from minikafka.text_file import TextFileError, decode_text
+from minikafka.text.text_file import TextFileError, decode_text
 
 
 def run(options: Namespace) -> int:

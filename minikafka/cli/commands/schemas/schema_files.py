@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from minikafka.cli.exits import ToolError, UsageError
-from minikafka.text_file import TextFileError, decode_text
+from minikafka.text.text_file import TextFileError, decode_text
 from minikafka_client.schema_registry import Schema, SchemaReference, SchemaRegistry
 from minikafka_client.schema_registry.schemas import SchemaType
 

@@ -15,7 +15,7 @@ from minikafka.cli.commands.scripts.samples import wants_samples, write_samples
 from minikafka.cli.exits import OK, ToolError
 from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.system import RUNS_BATCH_FILES
-from minikafka.wording import some_of
+from minikafka.text.wording import some_of
 
 _MARK: Final = "Written by `minikafka scripts`."
 _ARGUMENTS: Final = " ".join(python_command("-m", "minikafka.scripts")[1:])

@@ -7,8 +7,8 @@ from typing import NoReturn
 
 from minikafka.cli.commands.start_container.choice import choose
 from minikafka.cli.exits import USAGE, UsageError
-from minikafka.properties import format_properties
-from minikafka.text_file import TextFileError
+from minikafka.text.properties import format_properties
+from minikafka.text.text_file import TextFileError
 
 
 def start_container(words: Sequence[str]) -> NoReturn:

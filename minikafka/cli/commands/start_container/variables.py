@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from minikafka.cli.exits import UsageError
-from minikafka.properties import join_continued_lines
+from minikafka.text.properties import join_continued_lines
 
 _SERVICE_LINK: Final = r"\w+_(SERVICE_(HOST=|PORT)|PORT_\d+_(TCP|UDP)|PORT=(tcp|udp)://)"
 _SECURITY: Final = (

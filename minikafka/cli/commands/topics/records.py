@@ -19,7 +19,7 @@ from minikafka.cli.terminal.output import print_rows
 from minikafka.operations import Survey, topic_changes
 from minikafka.operations.topic_changes import ALL_RECORDS, plan_record_deletion
 from minikafka.operations.topics import first_offsets_from, partition_name
-from minikafka.wording import counted, some_of
+from minikafka.text.wording import counted, some_of
 from minikafka_client import TopicPartition
 
 _COLUMNS: Final = {"topic": "topic", "partition": "partition", "start offset": "startOffset"}

@@ -13,7 +13,7 @@ from minikafka.cli.exits import OK, UsageError
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations.access import change_credentials
 from minikafka.protocol.scram import SCRAM_BY_NAME
-from minikafka.text_file import TextFileError, decode_text
+from minikafka.text.text_file import TextFileError, decode_text
 from minikafka_client import Admin
 
 

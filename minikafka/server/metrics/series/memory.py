@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.runtime.slices import Steps
 from minikafka.server.metrics.exposition import label
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

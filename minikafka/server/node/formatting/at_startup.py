@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import NoReturn
 
 from minikafka.format_options import add_format_options
-from minikafka.properties import QUOTED
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.server.log.formats.checkpoints import uuid_text
 from minikafka.server.node.formatting.errors import FormatError, OptionError
@@ -18,6 +17,7 @@ from minikafka.server.node.volumes import is_formatted
 from minikafka.server.raft_runtime.storage import METADATA_LOG, is_sole_voter
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.environment import FORMAT_VARIABLE
+from minikafka.text.properties import QUOTED
 
 _LOG = logging.getLogger("minikafka.storage")
 

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.directory_ids import LOST, MIGRATING, UNASSIGNED, is_real_directory
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator

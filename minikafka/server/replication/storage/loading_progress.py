@@ -5,7 +5,7 @@ import logging
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.jobs import observing
 from minikafka.runtime.slices import Steps
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 _LOG = logging.getLogger("minikafka.log")
 

@@ -24,7 +24,7 @@ from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.settings.broker import BrokerSettings
-from minikafka.wording import counted
+from minikafka.text.wording import counted
 
 logger = logging.getLogger("minikafka.replicas")
 

@@ -18,7 +18,7 @@ from minikafka.server.settings.keys.sasl import (
     require_known_class,
 )
 from minikafka.server.settings.kinds import parse_list
-from minikafka.text_file import TextFileError, decode_text
+from minikafka.text.text_file import TextFileError, decode_text
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.sasl.provider import Endpoint, tls_options
 from minikafka.server.security.sasl.signed_tokens import JwtValidator, VerificationKey, read_key_set
-from minikafka.text_file import decode_text
+from minikafka.text.text_file import decode_text
 
 if TYPE_CHECKING:
     from pathlib import Path

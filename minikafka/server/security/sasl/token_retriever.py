@@ -14,7 +14,7 @@ from minikafka.channel.sasl_mechanisms import AuthenticationFailed
 from minikafka.server.security.sasl.oauthbearer import InvalidToken, time_claim_ms
 from minikafka.server.security.sasl.provider import Endpoint
 from minikafka.server.security.sasl.unsecured_tokens import read_token
-from minikafka.text_file import TextFileError, decode_text
+from minikafka.text.text_file import TextFileError, decode_text
 
 if TYPE_CHECKING:
     from minikafka.runtime.clock import WallClock

@@ -5,11 +5,11 @@ settings.
 from collections.abc import Mapping
 from typing import Protocol
 
-from minikafka.properties import join_continued_lines
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import IN_IMAGE, is_image_variable
 from minikafka.server.settings.keys.listeners import LISTENERS, Listener, parse_protocol_map
 from minikafka.server.settings.kinds import parse_list
+from minikafka.text.properties import join_continued_lines
 
 
 class Files(Protocol):

@@ -10,7 +10,6 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from minikafka.properties import PropertiesError
 from minikafka.server.settings.broker import find_setting, is_known, unknown_keys, unprefixed
 from minikafka.server.settings.environment import FORMAT_VARIABLE, bitnami, safety, topology
 from minikafka.server.settings.environment.accounts import Accounts
@@ -28,6 +27,7 @@ from minikafka.server.settings.environment.names import (
 from minikafka.server.settings.keys.accepted import is_removed
 from minikafka.server.settings.keys.sasl import system_properties
 from minikafka.server.settings.properties import parse_properties
+from minikafka.text.properties import PropertiesError
 
 _MOUNTED_FILES: Final = (
     "/mnt/shared/config/server.properties",

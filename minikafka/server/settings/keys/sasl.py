@@ -7,9 +7,9 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from minikafka.properties import join_continued_lines
 from minikafka.server.settings.declare import Declared, SettingError, optional, setting
 from minikafka.server.settings.kinds import BOOLEAN, INT, LIST, LONG, PASSWORD, PLUGIN, STRING
+from minikafka.text.properties import join_continued_lines
 
 JAVA_PACKAGE: Final = "org.apache.kafka.common.security."
 JWT_VALIDATOR: Final = JAVA_PACKAGE + "oauthbearer.OAuthBearerValidatorCallbackHandler"

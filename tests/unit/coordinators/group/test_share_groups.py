@@ -1,6 +1,6 @@
 """Tests of share group membership (KIP-932).
 
-Share state is tested in `simulation/test_share_group_states.py`.
+Share state is tested in `simulation/groups/test_share_group_states.py`.
 """
 
 from __future__ import annotations

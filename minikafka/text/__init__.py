@@ -1,0 +1,8 @@
+"""Reads and words text, for nodes, tools and the SDK. Nothing here does I/O.
+
+| Module | Contents |
+|---|---|
+| `text_file` | the detection of a file's encoding |
+| `properties` | the grammar of Java's properties files |
+| `wording` | phrases that the messages of several tools share |
+"""
