@@ -3,7 +3,7 @@
 They use Avro's binary encoding, except that a top-level `bytes` value has no length prefix.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from functools import partial
 from io import BytesIO
 from typing import Any
@@ -18,7 +18,7 @@ from minikafka_client.schema_registry.avro_types import AvroType, full_name, par
 from minikafka_client.schema_registry.avro_writing import Checks, declaration
 from minikafka_client.schema_registry.client import SchemaRegistry
 from minikafka_client.schema_registry.reading import Decode, RegistryDeserializer, T
-from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema, SchemaSource, as_schema
+from minikafka_client.schema_registry.schemas import ResolvedSchema, SchemaSource, as_schema
 from minikafka_client.schema_registry.subjects import SubjectNameStrategy, topic_name_strategy
 from minikafka_client.schema_registry.writing import DocumentSerializer
 from minikafka_client.serialization.interfaces import SerializationContext
@@ -172,20 +172,6 @@ def value_decoder(
         return record["value"]
 
     return partial(resolution.limits.apply, decode)
-
-
-def parse_with_references(schema: Schema, references: Mapping[str, Schema]) -> Any:
-    """Parse an Avro schema and the schemas that it refers to.
-
-    Args:
-        schema: The schema to parse.
-        references: The referenced schemas by name, each after its own dependencies.
-
-    Returns:
-        The parsed schema in the form that fastavro accepts.
-    """
-    root = parse(ResolvedSchema(schema, references))
-    return parse_schema(declaration(root, set(), is_bare=False), _ignore_default_error=True)
 
 
 def _as_record(node: Any) -> Any:

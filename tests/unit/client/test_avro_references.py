@@ -1,14 +1,15 @@
 """Avro types from referenced schemas can be used in fields, unions, arrays and maps."""
 
 import json
-from io import BytesIO
 from typing import Any
 
 import pytest
-from fastavro import schemaless_reader, schemaless_writer
 
 from minikafka_client.schema_registry import Schema
-from minikafka_client.schema_registry.avro import parse_with_references
+from minikafka_client.schema_registry.avro import value_decoder, value_encoder
+from minikafka_client.schema_registry.avro_reading import Resolution
+from minikafka_client.schema_registry.avro_types import parse
+from minikafka_client.schema_registry.schemas import ResolvedSchema
 
 
 def record(name: str, **types: Any) -> dict[str, Any]:
@@ -36,6 +37,6 @@ CASES = {
 def test_a_value_is_read_as_it_was_written(case: str) -> None:
     document, value = CASES[case]
     references = {each["name"]: Schema(json.dumps(each)) for each in REFERENCED}
-    parsed = parse_with_references(Schema(json.dumps(document)), references)
-    schemaless_writer(buffer := BytesIO(), parsed, value)
-    assert schemaless_reader(BytesIO(buffer.getvalue()), parsed, None) == value
+    root = parse(ResolvedSchema(Schema(json.dumps(document)), references))
+    decode = value_decoder(root, root, Resolution(lambda *_: False), validate=True)
+    assert decode(value_encoder(root, validate=True)(value)) == value
