@@ -13,6 +13,7 @@ from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.keys.authorizer import AuthorizerSettings
 from minikafka.server.settings.keys.sasl import SaslSettings
 from minikafka.server.settings.keys.ssl import SslSettings
+from minikafka.server.settings.topic import TopicSettings
 from setting_effects import (
     connections,
     coordinators,
@@ -60,6 +61,13 @@ NOT_IN_KAFKA = {
     "minikafka.uvloop.enable": "unit/node/test_main_process.py",
 }
 """The settings that only minikafka has, and the file that tests each."""
+ONLY_FOR_TOPICS = {
+    "errors.deadletterqueue.group.enable": "simulation/groups/share_leader/test_dead_letters.py",
+    "follower.replication.throttled.replicas": "scenarios/replication/throttle_scenarios.py",
+    "internal.segment.bytes": "unit/settings/test_topic_settings.py",
+    "leader.replication.throttled.replicas": "scenarios/replication/throttle_scenarios.py",
+}
+"""The topic settings that take no default from a broker setting, and the file that tests each."""
 QUOTA_SETTINGS = {"controller.quota.window.num", "controller.quota.window.size.seconds"}
 """These settings are tested in `simulation/security/test_client_quotas.py`."""
 SASL_SETTINGS = {
@@ -108,6 +116,18 @@ def test_every_setting_has_a_test():
     files = [*tests.glob("simulation/security/sasl/*.py"), *tests.glob("unit/security/*.py")]
     of_logins = "".join(file.read_text() for file in files)
     assert [key for key in SASL_SETTINGS if key not in of_logins] == []
+
+
+def test_every_topic_setting_has_a_test():
+    """The test of a broker setting covers the topic setting whose default it is."""
+    of_brokers = {k for k, s in BrokerSettings.declarations.items() if s.acted_upon}
+    assert ONLY_FOR_TOPICS.keys() == {
+        key
+        for key, declared in TopicSettings.declarations.items()
+        if declared.acted_upon and of_brokers.isdisjoint(declared.synonyms)
+    }
+    for key, file in ONLY_FOR_TOPICS.items():
+        assert key in (Path(__file__).parents[1] / file).read_text().replace("_", ".")
 
 
 def test_every_probe_runs_on_processes():

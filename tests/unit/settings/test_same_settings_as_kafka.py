@@ -12,7 +12,7 @@ from long_runs.setting_comparison.values import OWN
 
 from minikafka.server.settings.alter import Operation, alter_broker
 from minikafka.server.settings.broker import BrokerSettings, find_setting
-from minikafka.server.settings.declare import Setting, SettingError
+from minikafka.server.settings.declare import Declared, Setting, SettingError
 from minikafka.server.settings.resources import (
     client_metrics_settings,
     group_settings,
@@ -122,7 +122,8 @@ def test_combinations_are_accepted_or_rejected_as_by_kafka() -> None:
 
 def declared(kind: str) -> Mapping[str, Setting[Any]]:
     if kind == "topic":
-        return TopicSettings.declarations
+        keys = TopicSettings.declarations
+        return {key: each for key, each in keys.items() if not key.startswith("minikafka.")}
     return group_settings() if kind == "group" else client_metrics_settings()
 
 
@@ -152,6 +153,13 @@ def test_topic_group_and_client_metrics_configs_match_kafka(kind: str) -> None:
         if (refusal is None) != (reason(kind, {key: value}) is None)
     ]
     assert differences == []
+
+
+@pytest.mark.parametrize("bundle", [BrokerSettings, TopicSettings])
+def test_our_own_keys_are_internal(bundle: type[Declared]) -> None:
+    """DescribeConfigs then lists the same keys as Kafka does, unless one of ours is set."""
+    ours = [each for key, each in bundle.declarations.items() if key.startswith("minikafka.")]
+    assert [each.key for each in ours if not each.internal] == []
 
 
 def test_listed_stricter_checks_still_apply() -> None:
