@@ -16,7 +16,7 @@ def minikafka() -> int:
     try:
         if sys.argv[1:2] in (["console"], ["registry"], ["up"]):
             exit_on_stop_signal()
-        from minikafka.cli.main import main
+        from minikafka.cli.main import main  # noqa: PLC0415  # Ctrl-C may come during imports.
 
         return main()
     except KeyboardInterrupt:
@@ -26,7 +26,7 @@ def minikafka() -> int:
 def minikafka_broker() -> int:
     """Run the `minikafka-broker` command and return its exit status."""
     try:
-        from minikafka.server.node.main import main
+        from minikafka.server.node.main import main  # noqa: PLC0415  # Ctrl-C may come during imports.
 
         return main()
     except KeyboardInterrupt:

@@ -70,7 +70,6 @@ def install_hint(extra: str) -> str:
 def _instruction(environment: str, requirements: list[str]) -> str:
     packages = " ".join(requirements)
     options = " ".join(f"--with {requirement}" for requirement in requirements)
-    # Every node imports this module, and importing pathlib would add 4 ms to its startup.
     *_, parent, name = f"/{environment}".replace(os.sep, "/").split("/")
     if os.access(f"{environment}/pipx_metadata.json", os.F_OK):
         if parent == "venvs":
@@ -89,7 +88,7 @@ def _instruction(environment: str, requirements: list[str]) -> str:
 
 def _is_made_by_uv(environment: str) -> bool:
     try:
-        with open(f"{environment}/pyvenv.cfg", "rb") as file:  # noqa: PTH123  # As above.
+        with open(f"{environment}/pyvenv.cfg", "rb") as file:
             return any(line.startswith(b"uv =") for line in file)
     except OSError:
         return False  # This is not a virtual environment.

@@ -9,7 +9,7 @@ The marker PYTEST_DONT_REWRITE stops pytest from warning when this package is im
 has loaded the minikafka plugin.
 """
 
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # Each client loads on first use.
 from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.errors import ErrorCode

@@ -263,7 +263,7 @@ def _stricter(first: BatchLimits, second: BatchLimits) -> BatchLimits:
 
 
 async def decode_in_thread(batch: FetchedBatch) -> DecodedBatch:
-    return await asyncio.to_thread(batch._decode, batch._limits)
+    return await asyncio.to_thread(batch._decode, batch._limits)  # noqa: TID251  # A huge batch would block the loop.
 
 
 def detach(batch: FetchedBatch) -> None:

@@ -8,7 +8,8 @@ been parsed (docs/design/platforms.md#late-imports).
 from __future__ import annotations
 
 import sys
-from importlib import import_module
+from difflib import get_close_matches
+from importlib import import_module  # noqa: TID251  # Each command loads only its own code.
 from typing import TYPE_CHECKING, Final, TextIO
 
 from minikafka import __version__
@@ -115,15 +116,15 @@ def main(words: Sequence[str] | None = None) -> int:
             sys.stdout.write(USAGE_TEXT)
             return OK
         case "broker":
-            from minikafka.server.node.main import main as run_broker
+            from minikafka.server.node.main import main as run_broker  # noqa: PLC0415  # Only this command needs it.
 
             return run_broker(rest)
         case "start-container":
-            from minikafka.cli.commands.start_container.command import start_container
+            from minikafka.cli.commands.start_container.command import start_container  # noqa: PLC0415  # Only this command needs it.
 
             return start_container(rest)
         case "completion":
-            from minikafka.cli.completion import complete
+            from minikafka.cli.completion import complete  # noqa: PLC0415  # Only this command needs it.
 
             return complete(
                 rest, USAGE_TEXT, lambda tool: _parser(tool) if tool in _TOOLS else None
@@ -131,8 +132,6 @@ def main(words: Sequence[str] | None = None) -> int:
         case _ if command in _TOOLS:
             return _run_tool(command, rest)
         case _:
-            from difflib import get_close_matches
-
             close = get_close_matches(command, [*_TOOLS, "broker", "completion", "version"], 1, 0.7)
             advice = f"; did you mean {close[0]!r}?\n" if close else f"\n\n{USAGE_TEXT}"
             sys.stderr.write(f"minikafka: unknown command {command!r}{advice}")

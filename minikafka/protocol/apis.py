@@ -10,7 +10,7 @@ make the broker close the connection.
 from __future__ import annotations
 
 from enum import IntEnum
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # Schemas load on first use.
 from typing import Final
 
 from minikafka.protocol.schema import FOREVER

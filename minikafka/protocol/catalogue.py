@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # It lists the modules of a package.
 from pkgutil import walk_packages
 
 from minikafka.protocol import messages, records

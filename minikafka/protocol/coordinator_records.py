@@ -8,7 +8,7 @@ tombstone) deletes the object. Each topic numbers its record types independently
 
 from __future__ import annotations
 
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # Schemas load on first use.
 from struct import Struct as Layout
 from struct import error as LayoutError
 from typing import Final

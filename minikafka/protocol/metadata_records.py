@@ -10,7 +10,7 @@ The tiered storage topic `__remote_log_metadata` uses the same frame for its fou
 
 from __future__ import annotations
 
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # Schemas load on first use.
 from typing import Final
 
 from minikafka.protocol.codec import decoder, encode

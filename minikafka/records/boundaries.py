@@ -62,7 +62,7 @@ class RecordParts(NamedTuple):
 
 
 # A function call for each field would double the running time.
-def walk_records(body: Buffer, count: int) -> tuple[int, int, bool]:  # noqa: C901, PLR0915
+def walk_records(body: Buffer, count: int) -> tuple[int, int, bool]:  # noqa: C901, PLR0915  # See above.
     """Check that `body` contains exactly `count` well-formed records. `count` must be at least 1.
 
     Return the largest timestamp delta, the smallest timestamp delta (both in ms), and whether any

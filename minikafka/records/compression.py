@@ -261,7 +261,7 @@ def _decompress_frames(
 
 def _cramjam(codec_name: str) -> Any:
     try:
-        import cramjam
+        import cramjam  # noqa: PLC0415  # It is an optional package.
     except ImportError:
         raise MissingExtraError(codec_name) from None
     return cramjam

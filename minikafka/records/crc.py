@@ -46,7 +46,7 @@ def load_extension() -> Crc32c | None:
 
 def _bind_c_function(path: str) -> Crc32c | None:
     """Return the checksum function for x86 processors in an initialized extension, if it has it."""
-    import _cffi_backend as cffi
+    import _cffi_backend as cffi  # noqa: PLC0415  # Only PyPy has it.
 
     c_type = cffi.FFI().typeof
     array, signature = c_type("char[]"), c_type("uint32_t(*)(uint32_t, char *, unsigned long)")
@@ -65,7 +65,7 @@ def _bind_c_function(path: str) -> Crc32c | None:
 
 def load_package() -> Crc32c:
     """Import the `crc32c` package normally and return its checksum function."""
-    from crc32c import crc32c as packaged
+    from crc32c import crc32c as packaged  # noqa: PLC0415  # The package loads slowly.
 
     return cast(Crc32c, packaged)
 

@@ -28,7 +28,7 @@ def run_in_new_loop(work: Coroutine[Any, Any, T], *, prefers_uvloop: bool = Fals
     factory: Callable[[], asyncio.AbstractEventLoop] = SelectorLoop
     if prefers_uvloop:
         with suppress(ImportError):
-            import uvloop
+            import uvloop  # noqa: PLC0415  # Some platforms lack it.
 
             factory = uvloop.new_event_loop
     with asyncio.Runner(loop_factory=factory) as runner:

@@ -22,7 +22,7 @@ def python_environment(*directories: os.PathLike[str]) -> dict[str, str]:
     a checkout, which need not be installed, the child searches that checkout too.
     """
     environment = dict(os.environ)
-    root = os.path.dirname(minikafka.__path__[0])  # noqa: PTH120  # pathlib loads slowly.
+    root = os.path.dirname(minikafka.__path__[0])
     checkout = [root] if root == sys.path[0] else []
     if checkout or directories:
         paths = (*checkout, *map(os.fspath, directories), environment.get("PYTHONPATH"))

@@ -42,7 +42,7 @@ def as_path(content: bytes) -> Iterator[str]:
     """
     if sys.platform == "win32":
         with TemporaryDirectory(prefix="minikafka-") as directory:
-            with open(f"{directory}/content", "wb") as file:  # noqa: PTH123  # pathlib loads slowly.
+            with open(f"{directory}/content", "wb") as file:
                 file.write(content)
             yield file.name
     else:

@@ -50,7 +50,7 @@ def follow_stdin(callback: Callable[[], object]) -> None:
     The pipe also closes if the parent is killed. This function can be passed to
     `call_when_orphaned` as `parent`.
     """
-    from minikafka.runtime.pipes import PipeWatch  # Imported late for a faster startup.
+    from minikafka.runtime.pipes import PipeWatch  # noqa: PLC0415  # Few nodes need it.
 
     PipeWatch(0, callback)
 

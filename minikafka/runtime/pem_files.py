@@ -18,7 +18,7 @@ def in_utf8(path: str | PathLike[str]) -> AbstractContextManager[str | PathLike[
         if Path(path).is_file():  # A pipe could not be read a second time.
             content = Path(path).read_bytes()
             if (converted := decode_text(content).encode()) != content:
-                from minikafka.runtime.memory_files import as_path  # tempfile loads slowly.
+                from minikafka.runtime.memory_files import as_path  # noqa: PLC0415  # tempfile loads slowly.
 
                 return as_path(converted)
     return nullcontext(path)

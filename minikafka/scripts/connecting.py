@@ -51,7 +51,7 @@ def client_arguments(
     found.pop("bootstrap", None)
     uses_sasl = str(found.get("security_protocol")).upper().startswith("SASL")
     if uses_sasl and found.keys().isdisjoint(("sasl_username", "sasl_token_provider")):
-        from minikafka.scripts.jaas_login import jaas_login
+        from minikafka.scripts.jaas_login import jaas_login  # noqa: PLC0415  # Only SASL needs it.
 
         found |= jaas_login(os.environ)
     return found

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from datetime import datetime
-from time import perf_counter
+from time import perf_counter  # noqa: TID251  # The script reports real time.
 from typing import Final, NamedTuple
 
 from minikafka.cli.connecting.client_configs import Arguments
@@ -169,7 +169,7 @@ class _Measurement:
             self._rebalancing_since_s = None
 
     def _date(self) -> str:
-        return date_text(self._options.get("date-format") or _DATE_FORMAT, datetime.now())
+        return date_text(self._options.get("date-format") or _DATE_FORMAT, datetime.now())  # noqa: TID251  # The script reports real time.
 
 
 def _arguments(options: Options) -> Arguments:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from contextlib import redirect_stderr, redirect_stdout
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # Each script loads only its own code.
 from io import TextIOWrapper
 
 from minikafka.cli.commands.scripts.names import CLASS_OF_SCRIPT, SCRIPTS

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import count, repeat
 from pathlib import Path
 from random import Random
-from time import perf_counter
+from time import perf_counter  # noqa: TID251  # The script reports real time.
 from typing import Final
 
 from minikafka.cli.connecting.client_configs import Arguments

@@ -6,7 +6,7 @@ the run. `docs/internals/simulation.md` describes the options and has examples.
 
 import argparse
 import os
-import secrets
+import secrets  # noqa: TID251  # A search starts at a new seed.
 import sys
 import time
 from collections.abc import Collection, Iterator
@@ -43,7 +43,7 @@ def main() -> int:
     workload, options = arguments.workload, _options(arguments)
     start_logging = partial(configure_logging, arguments.log_level)
     start_logging()
-    summary, started = Summary(workload, options), time.perf_counter()
+    summary, started = Summary(workload, options), time.perf_counter()  # noqa: TID251  # This is real time.
     run, seeds = partial(run_seed, workload, options), _seeds(arguments, started)
     jobs = arguments.jobs or os.cpu_count() or 1
     outcomes = run_in_processes(run, seeds, jobs, start_logging) if jobs > 1 else map(run, seeds)
@@ -55,7 +55,7 @@ def main() -> int:
     except KeyboardInterrupt:
         status = _INTERRUPTED
     if arguments.seed is None:
-        print(*summary.lines(arguments.first, time.perf_counter() - started), sep="\n")
+        print(*summary.lines(arguments.first, time.perf_counter() - started), sep="\n")  # noqa: TID251  # This is real time.
     has_missed = summary.missed_branches or summary.missed_pairs
     return 1 if summary.failed or (arguments.all_branches and has_missed) else status
 
@@ -99,7 +99,7 @@ def _seeds(arguments: argparse.Namespace, started: float) -> Iterator[int]:
     if arguments.minutes is None:
         return iter(range(arguments.first, arguments.first + arguments.seeds))
     deadline = started + 60 * arguments.minutes
-    return takewhile(lambda _: time.perf_counter() < deadline, count(arguments.first))
+    return takewhile(lambda _: time.perf_counter() < deadline, count(arguments.first))  # noqa: TID251  # This is real time.
 
 
 def _first_seed(text: str) -> int:

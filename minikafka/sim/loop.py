@@ -201,7 +201,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
             except Exception as error:  # noqa: BLE001  # the caller receives any exception
                 failure = error
                 # mirrors the else branch
-                deliver = lambda: future.set_exception(failure)  # noqa: E731
+                deliver = lambda: future.set_exception(failure)  # noqa: E731  # as below
             else:
                 deliver = lambda: future.set_result(result)  # noqa: E731  # too short for a def
             self.at(self.now + self._executor_random() * _EXECUTOR_S, arrive, deliver)

@@ -8,7 +8,7 @@ import time
 import traceback
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
+from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait  # noqa: TID251  # Seeds run in parallel.
 from itertools import combinations, islice
 from typing import Final, NamedTuple
 
@@ -48,7 +48,7 @@ _PAIRS_SHOWN: Final = 40
 
 def run_seed(workload: str, options: Options, seed: int) -> ClusterOutcome:
     """Run one seed. An exception in the simulation itself fails the seed, but not the search."""
-    began_s = time.process_time()
+    began_s = time.process_time()  # noqa: TID251  # This is real time.
     # Garbage is collected once per seed, when all objects of the run have become unreachable.
     gc.disable()
     try:
@@ -61,7 +61,7 @@ def run_seed(workload: str, options: Options, seed: int) -> ClusterOutcome:
         # A full collection is needed now and then, because finalizers keep some objects alive.
         gc.collect(0 if seed % 20 else 2)
         gc.enable()
-    return outcome._replace(cpu_s=time.process_time() - began_s)
+    return outcome._replace(cpu_s=time.process_time() - began_s)  # noqa: TID251  # This is real time.
 
 
 def configure_logging(level: str) -> None:

@@ -11,7 +11,7 @@ process. All other modules run in the test's process.
 Every pytest run imports this package to load its plugin, so the public names are imported lazily.
 """
 
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # Each name loads on first use.
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -88,13 +88,13 @@ class _RequestReader(RawIOBase):
 
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
-        self._deadline = time.monotonic() + IDLE_TIMEOUT_S
+        self._deadline = time.monotonic() + IDLE_TIMEOUT_S  # noqa: TID251  # Clients send in real time.
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: Any) -> int:
-        left_s = self._deadline - time.monotonic()
+        left_s = self._deadline - time.monotonic()  # noqa: TID251  # Clients send in real time.
         if left_s <= 0:
             raise TimeoutError
         self._connection.settimeout(left_s)

@@ -12,7 +12,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # It bypasses the other tools' patches.
 from typing import Any
 
 from minikafka.testing.errors import ClusterError

@@ -5,6 +5,8 @@ Every pytest run loads this module, so the rest of the test kit is imported only
 PYTEST_DONT_REWRITE
 """
 
+# ruff: noqa: PLC0415  # Every pytest run loads the plugin, and pays only for what it uses.
+
 from __future__ import annotations
 
 import re

@@ -67,8 +67,7 @@ async def test_failures_of_unawaited_records_raise_a_single_error(
             open_target(Options(bootstrap=kafka.bootstrap)) as target,
             target.topic(8) as topic,
         ):
-            # The error is raised when the inner block exits.
-            with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):  # noqa: PT012
+            with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):  # noqa: PT012  # The block's exit raises.
                 async with target.producer() as producer:
                     for partition in range(8):
                         producer.post(topic, b"value", partition=partition)

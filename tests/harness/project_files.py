@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
@@ -9,8 +10,13 @@ NOT_OURS = {".git", ".venv", "data", "dist", "build", "results", "node_modules",
 HIDDEN_FOLDERS = {".ci", ".github"}
 
 
-def text_files() -> Iterator[tuple[str, str]]:
-    """Yield the relative path and the content of each file that is not binary."""
+@cache
+def text_files() -> tuple[tuple[str, str], ...]:
+    """Return the relative path and the content of each file that is not binary."""
+    return tuple(_read_text_files())
+
+
+def _read_text_files() -> Iterator[tuple[str, str]]:
     for folder, folders, files in os.walk(ROOT):
         folders[:] = sorted(
             name

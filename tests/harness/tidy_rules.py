@@ -1,8 +1,9 @@
-"""The project's rules for the shape of code, as functions from a parsed module to its offences.
+"""The style rules that ruff cannot check, as functions from a parsed module to its offences.
 
-A rule looks at one `Module` and yields (line, sentence); through its `Project` it sees what the
-module takes from other files. Which rules apply to which folder, and who is excused for what
-reason, stands in the tables of `test_tidy.py`.
+A rule looks at one `Module`, and yields a line number and a sentence for each offence. The tables
+in `test_tidy.py` say which rules apply to which folder, and list the exceptions with their reasons.
+Ruff's rules are in `pyproject.toml`. Ruff has a single list of banned names, from which `runtime`
+is exempt, so a name that is banned in other places is checked here.
 """
 
 import ast
@@ -10,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property
 from pathlib import PurePosixPath
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from minikafka.protocol.errors import ErrorCode
 
@@ -18,6 +19,7 @@ FILE_LINES_MAX = 600  # Without docstrings.
 FUNCTION_LINES_MAX = 70  # Without its docstring.
 CLASS_METHODS_MAX = 25
 
+T = TypeVar("T")
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 SHAPELESS_NAMES = {"utils", "util", "helpers", "helper", "common", "misc", "base"}
 
@@ -39,27 +41,31 @@ class Outline(NamedTuple):
 
 
 class Project:
-    """All source files by their paths. Their outlines are kept, their trees are not."""
+    """All source files by their paths. Their outlines are kept, but their trees are not."""
 
     def __init__(self, sources: Mapping[str, str]) -> None:
         self._sources = sources
         self._paths = {_dotted(path): path for path in sources}
-        self._outlines: dict[str, Outline] = {}
+        self.outlines: dict[str, Outline] = {}
+        self._imported: dict[str, set[str]] = {}
         self._reached: dict[str, set[str]] = {}
 
     def module(self, path: str) -> "Module":
-        """The file at `path`, to be looked at by rules."""
+        """Parse the file at `path`."""
         return Module(self, path, self._sources[path])
 
     def outline(self, path: str) -> Outline:
-        """What others see of the file at `path`."""
-        if path not in self._outlines:
-            self._outlines[path] = self.module(path).outline()
-        return self._outlines[path]
+        """Return what other files see of the file at `path`."""
+        if path not in self.outlines:
+            self.outlines[path] = self.module(path).outline
+        return self.outlines[path]
+
+    def is_pausable(self, name: str) -> bool:
+        """Return whether all of the server's functions of this name return `Steps`."""
+        return name in self._pausable_names
 
     @cached_property
-    def pausable_names(self) -> set[str]:
-        """The function names that always mean a function that returns `Steps` in the server."""
+    def _pausable_names(self) -> set[str]:
         pausable: set[str] = set()
         others = {*dir(dict), *dir(str)}
         for path, source in self._sources.items():
@@ -86,17 +92,28 @@ class Project:
         origin = outline.imported.get(class_name, name)
         return self.methods(origin) if origin != name else set()
 
+    def imported_by(self, path: str) -> set[str]:
+        """Return the other files of ours that the file at `path` imports."""
+        if path not in self._imported:
+            files = map(self.path_of, self.outline(path).imports)
+            self._imported[path] = {each for each in files if each and each != path}
+        return self._imported[path]
+
     def reached_from(self, path: str) -> set[str]:
-        """The files that the one at `path` imports, or that those import, and so on."""
+        """Return the files that the file at `path` imports, directly or not."""
         if path not in self._reached:
             reached: set[str] = set()
-            new = [path]
-            while new:
-                found = map(self.path_of, self.outline(new.pop()).imports)
-                new += {each for each in found if each is not None and each not in reached}
-                reached.update(new)
+            pending = [path]
+            while pending:
+                new = self.imported_by(pending.pop()) - reached
+                reached |= new
+                pending += new
             self._reached[path] = reached
         return self._reached[path]
+
+    def cycles_of(self, path: str) -> set[str]:
+        """Return the files that the file at `path` imports, and that lead back to it."""
+        return {other for other in self.imported_by(path) if path in self.reached_from(other)}
 
 
 def _dotted(path: str) -> str:
@@ -106,13 +123,20 @@ def _dotted(path: str) -> str:
 
 
 class Module:
-    """One source file: its path in the project, its text, its tree, and what its names mean."""
+    """One parsed source file. A rule learns about other files only through `ask`."""
 
     def __init__(self, project: Project, path: str, source: str) -> None:
-        self.project = project
+        self._project = project
         self.path = path
         self.source = source
         self.tree = ast.parse(source)
+        self.answers: dict[tuple[str, str], object] = {}
+        """The result of each call of `ask`, by the method's name and its argument."""
+
+    def ask(self, question: Callable[[Project, str], T], argument: str) -> T:
+        """Call a method of the project, and record its answer for the cache of offences."""
+        answer = self.answers[question.__name__, argument] = question(self._project, argument)
+        return answer
 
     @cached_property
     def nodes(self) -> list[ast.AST]:
@@ -143,6 +167,7 @@ class Module:
             and isinstance(node.value.value, str)
         ]
 
+    @cached_property
     def outline(self) -> Outline:
         """What others see of this file."""
         imports: dict[str, int] = {}
@@ -173,9 +198,6 @@ class Module:
             return f"{owner}.{node.attr}" if owner else None
         return None
 
-    def functions(self) -> Iterator[Function]:
-        return (node for node in self.nodes if isinstance(node, Function))
-
 
 def sizes(module: Module) -> Iterator[Offence]:
     """Files, functions and classes that nobody can hold in their head."""
@@ -189,7 +211,7 @@ def sizes(module: Module) -> Iterator[Offence]:
                 yield Offence(node.lineno, f"{node.name} has {lines} lines, {FUNCTION_LINES_MAX=}")
         elif isinstance(node, ast.ClassDef):
             # Counting private methods would reward splitting a class whose state stays shared.
-            methods = module.project.methods(f"{_dotted(module.path)}.{node.name}")
+            methods = module.ask(Project.methods, f"{_dotted(module.path)}.{node.name}")
             public = sum(not name.startswith("_") for name in methods)
             if public > CLASS_METHODS_MAX:
                 what = f"{node.name} has {public} public methods, {CLASS_METHODS_MAX=}"
@@ -204,12 +226,6 @@ def _lines_of(function: Function) -> int:
         assert first.end_lineno is not None
         lines -= first.end_lineno - first.lineno + 1
     return lines
-
-
-def docstring(module: Module) -> Iterator[Offence]:
-    """Every module that is not empty must have a docstring."""
-    if module.source.strip() and not ast.get_docstring(module.tree):
-        yield Offence(1, "no module docstring")
 
 
 _NUMBER = r"\d{1,3}(?![\w%-]|[.,]\d| (?:ms|s|bytes|[KMG]iB)\b)"
@@ -238,39 +254,18 @@ def names(module: Module) -> Iterator[Offence]:
             yield Offence(1, f"a file or folder named {part} says nothing about what is in it")
 
 
-def repeatable(module: Module) -> Iterator[Offence]:
-    """Time, randomness and identity come from the runtime, or a seeded run cannot be replayed."""
-    clocks = ("time", "monotonic", "perf_counter", "process_time", "thread_time")
-    banned = {f"time.{clock}{unit}" for clock in clocks for unit in ("", "_ns")}
-    banned |= {"time.sleep", "uuid.uuid1", "uuid.uuid4", "uuid.getnode"}
-    banned |= {"os.urandom", "os.getrandom", "datetime.date.today"}
-    banned |= {f"datetime.datetime.{name}" for name in ("now", "utcnow", "today")}
-    for node in module.nodes:
-        name = module.dotted(node)
-        if name is None:
-            continue
-        if name in banned or name.startswith("secrets."):
-            yield Offence(_line(node), f"{name} makes a run unrepeatable")
-        elif name.startswith("random.") and name != "random.Random":
-            yield Offence(_line(node), f"{name} is not the random.Random that was handed in")
-
-
 def supervised(module: Module) -> Iterator[Offence]:
-    """Tasks belong to a Scope, threads to the runtime; a bare task fails unheard."""
-    threads = {
-        "asyncio.to_thread",
-        "threading.Thread",
-        "threading.Timer",
-        "_thread.start_new_thread",
-    }
+    """Only the runtime starts tasks and threads through the event loop's methods.
+
+    Ruff bans the functions that do the same, but it cannot ban a method.
+    """
     for node in module.nodes:
-        name = module.dotted(node) or ""
-        if name in {"asyncio.create_task", "asyncio.ensure_future", "asyncio.TaskGroup"}:
-            yield Offence(_line(node), f"{name}: tasks are spawned in a runtime.tasks.Scope")
-        elif name in threads or name.startswith("concurrent.futures."):
-            yield Offence(_line(node), f"{name}: threads live in the runtime only")
-        elif isinstance(node, ast.Attribute) and node.attr in {"create_task", "run_in_executor"}:
-            yield Offence(_line(node), f".{node.attr}: tasks and threads live in the runtime")
+        if (
+            isinstance(node, ast.Attribute)
+            and node.attr in ("create_task", "run_in_executor")
+            and module.dotted(node) is None
+        ):
+            yield Offence(node.lineno, f".{node.attr}: tasks and threads live in the runtime")
 
 
 def waiting(module: Module) -> Iterator[Offence]:
@@ -294,7 +289,7 @@ def pausing(module: Module) -> Iterator[Offence]:
     def is_steps(node: ast.expr) -> bool:
         if isinstance(node, ast.Call):
             name = getattr(node.func, "attr", None) or getattr(node.func, "id", None)
-            return name in module.project.pausable_names
+            return name is not None and module.ask(Project.is_pausable, name)
         return isinstance(node, ast.Name | ast.Attribute) and ast.unparse(node) in variables
 
     for node in module.nodes:
@@ -354,19 +349,23 @@ def _cleans_up(node: ast.AST) -> bool:
     return isinstance(node, ast.Try) and bool(node.finalbody)
 
 
-def exceptions(module: Module) -> Iterator[Offence]:
-    """Only supervision catches what it does not know; catching to raise again is no catching."""
+def suppressing(module: Module) -> Iterator[Offence]:
+    """Find `suppress(Exception)`, which ruff's rule against a blind `except` misses."""
     for node in module.nodes:
-        if isinstance(node, ast.ExceptHandler) and not _raises_again(node):
-            caught = _exception_names(node.type)
-            for name in caught & {"everything", "Exception", "BaseException"}:
-                yield Offence(
-                    node.lineno, f"an except clause for {name} hides what nobody expected"
-                )
-        elif isinstance(node, ast.Call) and module.dotted(node.func) == "contextlib.suppress":
+        if isinstance(node, ast.Call) and module.dotted(node.func) == "contextlib.suppress":
             for argument in node.args:
                 if _exception_names(argument) & {"Exception", "BaseException"}:
                     yield Offence(node.lineno, "suppress() hides what nobody expected")
+
+
+_BARE_NOQA = re.compile(r"(?m)# (?:ruff: )?noqa: [A-Z]+\d+(?:, [A-Z]+\d+)*$")
+
+
+def explained(module: Module) -> Iterator[Offence]:
+    """An exception from one of ruff's rules gives its reason on the same line."""
+    for found in _BARE_NOQA.finditer(module.source):
+        line = module.source.count("\n", 0, found.start()) + 1
+        yield Offence(line, f"`{found[0]}` gives no reason")
 
 
 def leftovers(module: Module) -> Iterator[Offence]:
@@ -385,41 +384,17 @@ def leftovers(module: Module) -> Iterator[Offence]:
 
 
 def _exception_names(node: ast.expr | None) -> set[str]:
-    if node is None:
-        return {"everything"}
     if isinstance(node, ast.Tuple):
         return set().union(*map(_exception_names, node.elts))
     return {node.id} if isinstance(node, ast.Name) else set()
 
 
-def _raises_again(handler: ast.ExceptHandler) -> bool:
-    last = handler.body[-1]
-    if not isinstance(last, ast.Raise):
-        return False
-    is_chained = isinstance(last.cause, ast.Name) and last.cause.id == handler.name
-    return last.exc is None or is_chained
-
-
-def imports(module: Module) -> Iterator[Offence]:
-    """Imports stand at the top, where they are seen; a lazy one is a decision with a reason."""
-    for function in module.functions():
-        for node in ast.walk(function):
-            if isinstance(node, ast.Import | ast.ImportFrom):
-                yield Offence(node.lineno, f"{ast.unparse(node)} inside {function.name}")
-    for node in module.nodes:
-        if isinstance(node, ast.Call):
-            if module.dotted(node.func) == "importlib.import_module":
-                yield Offence(node.lineno, "importlib.import_module loads behind the reader's back")
-            elif isinstance(node.func, ast.Name) and node.func.id == "__import__":
-                yield Offence(node.lineno, "__import__ loads behind the reader's back")
-
-
 def circles(module: Module) -> Iterator[Offence]:
-    """Imports go one way, those for types too: else no file is read without all the others."""
-    for name, line in module.project.outline(module.path).imports.items():
-        other = module.project.path_of(name)
-        if other and other != module.path and module.path in module.project.reached_from(other):
-            yield Offence(line, f"{other} imports this file, too, or others that do")
+    """Imports go one way, including those for types, so that a file can be read on its own."""
+    if cycles := module.ask(Project.cycles_of, module.path):
+        for name, line in module.outline.imports.items():
+            if (other := module.ask(Project.path_of, name)) in cycles:
+                yield Offence(line, f"{other} imports this file, directly or not")
 
 
 def module_state(module: Module) -> Iterator[Offence]:
@@ -444,9 +419,6 @@ def module_state(module: Module) -> Iterator[Offence]:
             read_only = annotation is not None and "Mapping[" in ast.unparse(annotation)
             if (empty or made) and not read_only:
                 yield Offence(statement.lineno, f"module state: {ast.unparse(statement)[:60]}")
-    for node in module.nodes:
-        if isinstance(node, ast.Global):
-            yield Offence(node.lineno, f"global {', '.join(node.names)}")
 
 
 _PLATFORM_NAMES = {"sys.platform", "os.name", "os.uname", "platform.system", "platform.platform"}
@@ -459,7 +431,7 @@ def portable(module: Module) -> Iterator[Offence]:
 
     mypy finds the calls that one system lacks. This rule finds the checks that would hide them.
     """
-    for name, line in module.project.outline(module.path).imports.items():
+    for name, line in module.outline.imports.items():
         if name.partition(".")[0] in _PLATFORM_MODULES:
             yield Offence(line, f"{name} does not exist on every platform")
     for node in module.nodes:
@@ -477,7 +449,7 @@ def portable(module: Module) -> Iterator[Offence]:
 def log_boundary(module: Module) -> Iterator[Offence]:
     """Only `PartitionLog` changes a log's offsets, and only its package knows the segments."""
     is_outside = not module.path.startswith("minikafka/server/log/")
-    for name, line in module.project.outline(module.path).imports.items():
+    for name, line in module.outline.imports.items():
         if is_outside and name.startswith("minikafka.server.log.segments"):
             yield Offence(line, f"{name} is private to the log")
     for node in module.nodes:
@@ -525,6 +497,8 @@ _PRIVATE = re.compile(
 
 def private_names(text: str) -> Iterator[Offence]:
     """For any text, not only Python: places that exist on no reader's machine."""
+    if not any(word in text for word in ("library", "work/", "/shared")):
+        return  # This is much faster than the pattern.
     for number, line in enumerate(text.splitlines(), 1):
         if found := _PRIVATE.search(line):
             yield Offence(number, f"mentions {found[0]}")

@@ -80,7 +80,7 @@ def test_no_broker_outlives_up(start: Start, tmp_path: Path, end: str) -> None:
     assert (up.wait(TIMEOUT_S) == 0) is (end != "kill")
     for node_id in (1, 2, 3):
         directory, log = data / f"broker-{node_id}", data / f"broker-{node_id}.log"
-        wait_until(lambda: is_unlocked(directory) and b"INFO stopped" in log.read_bytes())  # noqa: B023
+        wait_until(lambda: is_unlocked(directory) and b"INFO stopped" in log.read_bytes())  # noqa: B023  # It is called at once.
         assert (directory / ".kafka_cleanshutdown").exists()
 
 

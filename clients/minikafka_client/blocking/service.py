@@ -159,7 +159,7 @@ class _Workers:
         self._unfinished = [each for each in (*self._unfinished, job) if not each.has_ended]
         if len(self._unfinished) > self._count:
             self._count += 1
-            threading.Thread(target=self._work, name="minikafka-handler", daemon=True).start()
+            threading.Thread(target=self._work, name="minikafka-handler", daemon=True).start()  # noqa: TID251  # The handler may block.
         self._jobs.put(job)
 
     def close(self) -> None:

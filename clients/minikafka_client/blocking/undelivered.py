@@ -122,6 +122,6 @@ class UndeliveredReporter:
     def _report(self, record: UndeliveredRecord, size_bytes: int) -> None:
         try:
             self._callback(record)
-        except (Exception, SystemExit):
+        except (Exception, SystemExit):  # The other records must still be reported.
             logger.exception("on_undelivered raised an exception for a record of %s", record.topic)
         self._reported_bytes += size_bytes

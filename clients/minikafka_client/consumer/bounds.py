@@ -188,7 +188,7 @@ class EndWatch:
 
     async def _is_stable(self, coordinator: GroupCoordinator) -> bool:
         """Return whether every partition has an owner, and this member has all that it is due."""
-        from minikafka_client.admin.groups import GroupAdmin
+        from minikafka_client.admin.groups import GroupAdmin  # noqa: PLC0415  # Few consumers need the admin code.
 
         assigned = set(self._subscriptions.assigned)
         group = await GroupAdmin(self._cluster).describe_group(coordinator.group_id)

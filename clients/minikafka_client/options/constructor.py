@@ -32,7 +32,7 @@ def accepts_aliases(
         def construct(self: object, /, *arguments: Any, **options: Any) -> None:
             has_mapping = bool(arguments) and isinstance(arguments[0], Mapping)
             if has_mapping or not options.keys() <= native:
-                from minikafka_client.options.translation import translate_call
+                from minikafka_client.options.translation import translate_call  # noqa: PLC0415  # Only Kafka-style options need it.
 
                 arguments, options = translate_call(role, native, arguments, options)
             init(self, *arguments, **options)

@@ -6,7 +6,7 @@ could do harm.
 
 import threading
 from collections.abc import Callable, Collection, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor  # noqa: TID251  # Deep values need a large stack.
 from typing import Any, Final, TypeVar
 
 from minikafka_client.schema_registry.avro_types import PRIMITIVES, AvroType

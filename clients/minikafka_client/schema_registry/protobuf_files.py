@@ -7,7 +7,7 @@ the registry can run protoc.
 
 import re
 from contextlib import suppress
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # A schema names the modules.
 from typing import Final
 
 from minikafka_client.extras import requires_extra

@@ -125,7 +125,7 @@ class Security(NamedTuple):
         """
         if self.sasl is None:
             return None
-        from minikafka_client.security.authenticator import Authenticator
+        from minikafka_client.security.authenticator import Authenticator  # noqa: PLC0415  # Only SASL needs it.
 
         return Authenticator(self.sasl)
 

@@ -55,7 +55,7 @@ class TokenCache:
             result = self._provider()
         else:
             try:
-                result = await asyncio.to_thread(self._provider)
+                result = await asyncio.to_thread(self._provider)  # noqa: TID251  # The provider may block.
             except RuntimeError as error:
                 if "event loop" not in str(error):
                     raise

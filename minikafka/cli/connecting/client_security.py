@@ -110,7 +110,6 @@ def _token_file(url: str) -> TokenProvider:
     path = Path(path_of_file_url(unquote(urlsplit(url).path)))
 
     async def read() -> str:
-        # The file is small and local, and is read once per connection.
-        return decode_text(path.read_bytes())  # noqa: ASYNC240
+        return decode_text(path.read_bytes())  # noqa: ASYNC240  # The file is small and local.
 
     return read

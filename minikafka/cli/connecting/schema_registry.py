@@ -46,7 +46,7 @@ def names_registry(options: Namespace) -> bool:
 def new_registry(options: Namespace, arguments: Arguments) -> SchemaRegistry:
     """Create a schema registry client with the result of `registry_connection`."""
     url, keywords = registry_connection(options, arguments)
-    from minikafka_client.schema_registry import SchemaRegistry
+    from minikafka_client.schema_registry import SchemaRegistry  # noqa: PLC0415  # It needs an extra.
 
     return SchemaRegistry(url, **keywords)
 
@@ -59,7 +59,7 @@ def registry_connection(options: Namespace, arguments: Arguments) -> tuple[str, 
     are not installed.
     """
     with registry_extra():
-        from minikafka_client.schema_registry import SchemaRegistry
+        from minikafka_client.schema_registry import SchemaRegistry  # noqa: PLC0415  # It needs an extra.
 
     arguments = dict(arguments)
     # The source needs no handling, because credentials are used wherever they are given.

@@ -23,7 +23,7 @@ _PARENT, _MINOR_FAULTS, _USER_TICKS, _SYSTEM_TICKS = 1, 7, 11, 12
 
 def now_s() -> float:
     """Return the time of a monotonic clock that the simulation does not replace."""
-    return time.perf_counter()
+    return time.perf_counter()  # noqa: TID251  # It measures real time.
 
 
 def child_pids(parent: int) -> list[int]:
@@ -109,12 +109,12 @@ class Stopwatch:
         self._compiling_s = sum(map(_compiling_s, broker_pids))
         self._user_s, self._page_faults, self._machine_cpu_s = _read_counters(broker_pids)
         self._broker_cpu_s = cpu_s(broker_pids)
-        self._client_cpu_s = time.process_time()
+        self._client_cpu_s = time.process_time()  # noqa: TID251  # It measures real time.
         self._started_s = now_s()
 
     def read(self) -> Usage:
         elapsed_s = now_s() - self._started_s
-        client_cpu_s = time.process_time() - self._client_cpu_s
+        client_cpu_s = time.process_time() - self._client_cpu_s  # noqa: TID251  # It measures real time.
         broker_cpu_s = cpu_s(self._pids) - self._broker_cpu_s
         user_s, page_faults, machine_cpu_s = _read_counters(self._pids)
         # The total can decrease, because a JVM stops compiler threads that it no longer needs.

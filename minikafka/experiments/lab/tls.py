@@ -31,7 +31,7 @@ async def open_tls_target() -> AsyncIterator[Target]:
 
 def _write_keys(directory: str) -> tuple[Path, Path]:
     """Write a CA certificate, and the broker's key with its certificate. Return both paths."""
-    from minikafka.testing.security.authority import Authority
+    from minikafka.testing.security.authority import Authority  # noqa: PLC0415  # It needs an extra.
 
     authority, trusted, own = Authority(), Path(directory, "ca.pem"), Path(directory, "key.pem")
     trusted.write_bytes(authority.certificate)

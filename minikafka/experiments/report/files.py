@@ -53,7 +53,7 @@ def _to_svg(chart: Chart) -> str:
     # make the import fail.
     os.environ.pop("MPLBACKEND", None)
     try:
-        from minikafka.experiments.report.charts import to_svg
+        from minikafka.experiments.report.charts import to_svg  # noqa: PLC0415  # It needs an extra.
     except ModuleNotFoundError as error:
         raise missing_extra("matplotlib") from error
     return to_svg(chart)

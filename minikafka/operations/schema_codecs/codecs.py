@@ -123,12 +123,12 @@ class SchemaCodecs:
         stored = await self.registry.resolve(schema_id, subject)
         kind = stored.schema.schema_type
         if kind == "AVRO":
-            from minikafka.operations.schema_codecs.avro import AvroFormat
+            from minikafka.operations.schema_codecs.avro import AvroFormat  # noqa: PLC0415  # It needs an extra.
 
             with _as_value_error():
                 return Codec(schema_id, kind, AvroFormat(stored))
         if kind == "PROTOBUF":
-            from minikafka.operations.schema_codecs.protobuf import ProtobufFormat
+            from minikafka.operations.schema_codecs.protobuf import ProtobufFormat  # noqa: PLC0415  # It needs an extra.
 
             compiled = await self.registry.resolve_descriptors(schema_id, subject)
             with _as_value_error():

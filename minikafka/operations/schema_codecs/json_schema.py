@@ -41,7 +41,7 @@ class JsonSchemaFormat:
 
     @cached_property
     def _validate(self) -> Callable[[bytes], object]:
-        from minikafka_client.schema_registry.json_schema import validating_parser
+        from minikafka_client.schema_registry.json_schema import validating_parser  # noqa: PLC0415  # It needs an extra.
 
         return validating_parser(self._schema)
 

@@ -10,7 +10,7 @@ import json
 import logging
 import socket
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor  # noqa: TID251  # The parsers would block the loop.
 from functools import partial
 from ssl import SSLContext
 from typing import Final, NoReturn, Self

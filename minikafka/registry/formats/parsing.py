@@ -4,7 +4,7 @@ The libraries for each format are imported only when that format is first used.
 """
 
 from collections.abc import Sequence
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # Each format needs other packages.
 from typing import Final
 
 from minikafka.extras import install_hint

@@ -3,8 +3,6 @@
 Files on btrfs and overlayfs report an anonymous device, so the mount table must be consulted.
 """
 
-# ruff: noqa: PTH119, PTH120, PTH123, PTH207  # Importing pathlib would slow down a node's start.
-
 import os
 import re
 from contextlib import suppress

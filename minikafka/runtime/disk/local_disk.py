@@ -13,7 +13,7 @@ worker thread waits and retries (docs/design/requests.md#file-descriptors).
 import asyncio
 import os
 from collections.abc import Callable, Sequence
-from concurrent.futures import Executor
+from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import closing, suppress
 from functools import partial
 from threading import Lock as ThreadLock
@@ -98,8 +98,6 @@ class _Thread:
 
     async def run(self, work: Callable[..., None], *arguments: object) -> None:
         if self._executor is None:
-            from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
-
             self._executor = ThreadPoolExecutor(1, thread_name_prefix=self._name)
         loop = asyncio.get_running_loop()
         await loop.run_in_executor(self._executor, self._do, loop, work, arguments)
@@ -381,8 +379,6 @@ def _sync_paths(calls: DiskCalls, paths: tuple[str, ...], locks: Sequence[LocalL
     calls.run("flush", paths[0], start_syncing_everything)  # A file may link to another disk.
     if is_confirmed:
         return
-    from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
-
     # sync(2) reports no errors, so each file still needs an fsync.
     with ThreadPoolExecutor(_SYNCS_AT_ONCE, thread_name_prefix="minikafka-sync") as pool:
         for every in (paths, directories):

@@ -81,7 +81,7 @@ class OpenFiles:
         """Return what limits the unwritten data on the device of an open file, if anything can."""
         if sys.platform == "linux":
             with suppress(ImportError, OSError):  # Without free descriptors, a later call retries.
-                from minikafka.runtime.disk.writeback import Writeback, dirty_limit_bytes
+                from minikafka.runtime.disk.writeback import Writeback, dirty_limit_bytes  # noqa: PLC0415  # Only large logs need it.
 
                 if (device := os.fstat(fd).st_dev) not in self.writebacks:
                     limit_bytes = dirty_limit_bytes(device)

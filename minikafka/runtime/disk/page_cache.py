@@ -11,10 +11,11 @@ See docs/design/disks.md#cold-reads.
 
 import asyncio
 import errno
+import mmap
 import os
 import sys
 from collections.abc import Callable
-from concurrent.futures import Executor
+from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import suppress
 from functools import cache, partial
 from io import FileIO
@@ -100,8 +101,7 @@ def _residency_check() -> Callable[[int, int, int], bool]:
     """Return an implementation of `is_cached` that uses mincore(2), which starts no I/O."""
     if sys.platform != "linux":
         return lambda *_: True
-    import ctypes  # Importing ctypes late saves 2.5 ms at startup.
-    import mmap
+    import ctypes  # noqa: PLC0415  # It loads slowly, and some Pythons lack it.
 
     libc = ctypes.CDLL(None)
     pointer, length, integer = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int
@@ -126,8 +126,6 @@ def _residency_check() -> Callable[[int, int, int], bool]:
 
 def read_from_device(path: str, position: int, size: int) -> bytes:
     """Read a byte range with direct I/O, or normally if the file system does not support that."""
-    import mmap
-
     start = position - position % mmap.PAGESIZE
     length = -(-(position + size - start) // mmap.PAGESIZE) * mmap.PAGESIZE
     try:
@@ -184,8 +182,6 @@ class Prefetcher:
 
     def _pool(self) -> Executor:
         if self._executor is None:
-            from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
-
             self._executor = ThreadPoolExecutor(_THREAD_COUNT, thread_name_prefix=self._name)
         return self._executor
 

@@ -59,7 +59,7 @@ def _fallocate() -> Fallocate | None:
     """
     if sys.platform != "linux":
         return None
-    import ctypes  # Importing ctypes late saves 2.5 ms at startup.
+    import ctypes  # noqa: PLC0415  # It loads slowly, and some Pythons lack it.
 
     function = getattr(ctypes.CDLL(None), "fallocate", None)
     if function is not None:

@@ -7,8 +7,6 @@ Linux it also counts if the block device is constantly busy and keeps completing
 See docs/design/disks.md#stalled-disks.
 """
 
-# ruff: noqa: PTH108, PTH123  # Importing pathlib would slow down the start of a node.
-
 import os
 from contextlib import suppress
 from threading import Thread

@@ -25,7 +25,7 @@ def confirm_all_writes(fd: int) -> bool:
         return False
     version = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
     try:
-        import ctypes  # Importing ctypes late saves 2.5 ms at startup.
+        import ctypes  # noqa: PLC0415  # It loads slowly, and some Pythons lack it.
 
         is_reliable = version >= _FIRST_RELIABLE_LINUX and _type_of(fd) in _RELIABLE_FILE_SYSTEMS
         if not is_reliable or ctypes.CDLL(None).syncfs(fd) != 0:
@@ -42,7 +42,7 @@ def _type_of(fd: int) -> bytes | None:
         return None
     device = os.fstat(fd).st_dev
     number = b"%d:%d" % (os.major(device), os.minor(device))
-    with open("/proc/self/mountinfo", "rb") as mounts:  # noqa: PTH123  # pathlib loads slowly.
+    with open("/proc/self/mountinfo", "rb") as mounts:
         for line in mounts:
             if line.split()[2] == number:
                 return line.partition(b" - ")[2].split()[0]

@@ -216,7 +216,7 @@ def descriptor_limits() -> tuple[int, int]:
     """Return the soft and the hard limit on open files, each capped at 1,048,576."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if sys.platform == "darwin":
-        import ctypes
+        import ctypes  # noqa: PLC0415  # Only macOS needs it.
 
         # macOS accepts any limit, but enforces at most kern.maxfilesperproc, as this call reports.
         soft = ctypes.CDLL(None).getdtablesize()

@@ -78,7 +78,7 @@ class NodeServices:
         """The earliest time at which to log the next connection that expected another node."""
         self.authorizer: StandardAuthorizer | None = None
         if settings.authorizer_class_name:
-            from minikafka.server.security.authorizer import standard_authorizer
+            from minikafka.server.security.authorizer import standard_authorizer  # noqa: PLC0415  # Only ACLs need it.
 
             self.authorizer = standard_authorizer.StandardAuthorizer(
                 settings, image, is_loaded=self.has_caught_up, audit=AuditLog(loop.time)
@@ -193,7 +193,7 @@ class BrokerServices(NodeServices):
         """The component that creates and deletes share group state. Its module is imported on first
         use.
         """
-        from minikafka.server.broker_services.share.group_states import GroupStates
+        from minikafka.server.broker_services.share.group_states import GroupStates  # noqa: PLC0415  # Only share groups need it.
 
         return GroupStates(self.groups, self.share.persister, self.image, self.scope)
 
@@ -203,8 +203,8 @@ class BrokerServices(NodeServices):
 
         See docs/design/platforms.md#late-imports.
         """
-        from minikafka.server.broker_services.share.dead_letters.parts import DeadLetterParts
-        from minikafka.server.broker_services.share.managers import ShareManagers
+        from minikafka.server.broker_services.share.dead_letters.parts import DeadLetterParts  # noqa: PLC0415  # Only share groups need it.
+        from minikafka.server.broker_services.share.managers import ShareManagers  # noqa: PLC0415  # Only share groups need it.
 
         return ShareManagers(
             self.settings,

@@ -40,9 +40,7 @@ if TYPE_CHECKING:
 def _decide_after_startup(
     state: ControllerState, request: Any, context: ControllerRequestContext
 ) -> Decision[Any]:
-    # Imported on first use, like the other code that a node does not need at startup.
-    # See docs/design/platforms.md#late-imports.
-    from minikafka.server.controller_core.deciders import DECIDERS
+    from minikafka.server.controller_core.deciders import DECIDERS  # noqa: PLC0415  # It would slow the start.
 
     return DECIDERS[request.api_key](state, request, context)
 

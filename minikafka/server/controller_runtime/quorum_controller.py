@@ -252,7 +252,7 @@ class QuorumController:
             require_permissions(request, caller)
         unknown_hosts: frozenset[str] = frozenset()
         if request.api_key == ApiKey.ALTER_CLIENT_QUOTAS and self._is_active:
-            from minikafka.server.controller_runtime.quota_hosts import find_unknown_hosts
+            from minikafka.server.controller_runtime.quota_hosts import find_unknown_hosts  # noqa: PLC0415  # Only IP quotas need it.
 
             unknown_hosts = await find_unknown_hosts(request)
         if not (self._is_active and self._quorum.is_leader):

@@ -27,9 +27,7 @@ def group_coordinators(
     running_patterns: set[Pattern] = set()
 
     def make_shard() -> GroupCoordinatorShard:
-        # Imported on first use, because it would add a tenth to the startup time.
-        # See docs/design/platforms.md#late-imports.
-        from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+        from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard  # noqa: PLC0415  # It would slow the start.
 
         return GroupCoordinatorShard(settings, random, broker.image, running_patterns)
 

@@ -32,9 +32,7 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
 
     def __init__(self, settings: BrokerSettings, broker: BrokerParts) -> None:
         def make_shard() -> ShareCoordinatorShard:
-            # Imported on first use, because most brokers never serve a share group.
-            # See docs/design/platforms.md#late-imports.
-            from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
+            from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard  # noqa: PLC0415  # Only share groups need it.
 
             return ShareCoordinatorShard(settings, broker.image)
 

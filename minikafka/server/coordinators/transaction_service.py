@@ -41,9 +41,7 @@ def transaction_coordinators(
         return broker.image.features.get(TRANSACTION_VERSION, 0)
 
     def make_shard() -> TransactionCoordinatorShard:
-        # Imported on first use, because most nodes start without transactions.
-        # See docs/design/platforms.md#late-imports.
-        from minikafka.server.coordinators.transaction import coordinator_shard, state
+        from minikafka.server.coordinators.transaction import coordinator_shard, state  # noqa: PLC0415  # Only transactions need it.
 
         rules = state.TransactionRules(
             max_timeout_ms=settings.transaction_max_timeout_ms,

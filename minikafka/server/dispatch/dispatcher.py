@@ -155,7 +155,7 @@ class Dispatcher(Generic[ServicesT, ContextT]):
         """
         try:
             result = api.handler(context, request)
-        except Exception as error:
+        except Exception as error:  # This is supervision; see `error_response`.
             if _is_malformed_request(error):
                 raise
             result = error_response(context, request, api.refusal, error)

@@ -21,7 +21,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from copy import copy
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # Handlers load on first use.
 from operator import attrgetter
 from typing import Any, Final, TypeVar
 

@@ -61,8 +61,7 @@ class ResponseQueue(list["Exchange"]):
             self.append(exchange)
         try:
             serve(exchange, frame)
-        # A failed request only closes its own connection.
-        except Exception as error:  # noqa: BLE001
+        except Exception as error:  # noqa: BLE001  # It closes only this connection.
             self.fail(error)
         if exchange.state < READY and not is_queued:
             self.append(exchange)

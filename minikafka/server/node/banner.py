@@ -1,5 +1,6 @@
 """Builds the banner or the JSON line that a node prints on standard output when it is ready."""
 
+import json
 import os
 from collections.abc import Callable, Sequence
 
@@ -19,8 +20,6 @@ def ready_line(
     """Return the line of JSON that a node prints when it is ready. The fields `bootstrap` and
     `port` refer to the first client listener.
     """
-    import json
-
     listeners = {
         name: f"{connectable_host(host)}:{port}" for name, host, port in (*addresses, *controllers)
     }

@@ -373,7 +373,7 @@ class Broker:
 
     def _serve_metrics(self) -> None:
         if self._settings.minikafka_metrics_port >= 0:
-            from minikafka.server.metrics.endpoint import MetricsEndpoint
+            from minikafka.server.metrics.endpoint import MetricsEndpoint  # noqa: PLC0415  # Few nodes need it.
 
             self._metrics = MetricsEndpoint(
                 self._settings, self.status, self._disk, self._wall_clock
@@ -389,7 +389,7 @@ class Broker:
     async def _provision(self, controller: NodeToControllerChannel) -> None:
         settings = self._settings
         if settings.minikafka_create_topics or settings.minikafka_scram_users:
-            from minikafka.server.node.provisioning import provision
+            from minikafka.server.node.provisioning import provision  # noqa: PLC0415  # Few nodes need it.
 
             await unless_failed(self.failed, provision(settings, controller, self._scope))
 

@@ -69,7 +69,7 @@ def run_command(args: Sequence[str]) -> int:
         set_up_logging(settings.minikafka_log_level, settings.minikafka_log_format)
         announce = _announcement(line, settings, temporary=temporary)
         if loaded.translation is not None:
-            from minikafka.server.node.container import prepare
+            from minikafka.server.node.container import prepare  # noqa: PLC0415  # Only containers need it.
 
             announce = prepare(loaded.translation, settings, announce)
         _warn_of_unknown(loaded)
@@ -115,7 +115,7 @@ def _prepare_volumes(
     """Check the node's directories, and apply `STORAGE_FORMAT_ARGS` if they are empty."""
     require_usable(settings)
     if loaded.translation is not None and loaded.translation.format_arguments.strip():
-        from minikafka.server.node.formatting.at_startup import format_if_empty
+        from minikafka.server.node.formatting.at_startup import format_if_empty  # noqa: PLC0415  # Only containers need it.
 
         format_if_empty(settings, loaded.translation.format_arguments, cluster_id)
 
@@ -157,8 +157,7 @@ def _names_a_directory(loaded: LoadedConfig) -> bool:
 
 
 def _temporary_directory(cleanup: ExitStack) -> str:
-    # Import tempfile only for --dev, because the import takes 3 ms.
-    from tempfile import TemporaryDirectory
+    from tempfile import TemporaryDirectory  # noqa: PLC0415  # It loads slowly, for --dev only.
 
     return cleanup.enter_context(TemporaryDirectory(prefix="minikafka-"))
 

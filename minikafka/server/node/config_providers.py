@@ -136,7 +136,7 @@ def _allowed(key: str, values: Mapping[str, str]) -> Callable[[str], bool]:
     text = values.get(key, "").strip()
     paths = parse_list(text.rstrip(", ") or text)  # Commas alone must not allow every path.
     for path in paths:
-        if not isabs(path) or not os.access(path, os.F_OK):  # noqa: PTH117  # pathlib is slow.
+        if not isabs(path) or not os.access(path, os.F_OK):
             raise SettingError(key, path, "must be an absolute path that exists")
 
     def is_allowed(path: str) -> bool:

@@ -96,7 +96,7 @@ def load(
     given = {**(from_file or {}), **from_overrides}
     values, found = {**defaults, **given}, None
     if has_variables(environ):
-        from minikafka.server.node.container import translate_environment
+        from minikafka.server.node.container import translate_environment  # noqa: PLC0415  # Only containers need it.
 
         found = translate_environment(environ, from_file, from_overrides, defaults)
         given, values = found.given, found.values

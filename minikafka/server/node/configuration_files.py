@@ -17,7 +17,7 @@ def read_text(path: str) -> str:
 
     Raises `TextFileError` if it is not a text file, and `OSError` if it cannot be read.
     """
-    with open(path, "rb") as file:  # noqa: PTH123  # Importing pathlib would add 4 ms to startup.
+    with open(path, "rb") as file:
         content = file.read()
     try:
         return decode_text(content)

@@ -51,7 +51,7 @@ class LocalFiles:
     def mount_table(self) -> str:
         try:
             # The table contains paths of the host, which can have any encoding.
-            with open(MOUNT_TABLE, "rb") as file:  # noqa: PTH123  # pathlib loads slowly.
+            with open(MOUNT_TABLE, "rb") as file:
                 return os.fsdecode(file.read())
         except OSError as error:
             if lacks_descriptors(error):  # Without the table, the node could overlook its volume.
@@ -118,8 +118,8 @@ def _prepare_data_directory(directory: DataDirectory) -> None:
     # The image cannot contain the link, because Docker would copy it into a new volume.
     try:
         with suppress(FileNotFoundError):
-            os.rmdir(BITNAMI_DATA)  # noqa: PTH106  # pathlib loads slowly.
-        os.symlink(directory.path, BITNAMI_DATA)  # noqa: PTH211  # As above.
+            os.rmdir(BITNAMI_DATA)
+        os.symlink(directory.path, BITNAMI_DATA)
     except OSError as error:
         _LOG.info("%s cannot become a link to %s: %s", BITNAMI_DATA, directory.path, error.strerror)
 

@@ -67,4 +67,4 @@ def _path(directory: str, name: str) -> str:
 
 
 def _is_absolute(path: str) -> bool:
-    return path.startswith("/") or os.path.isabs(path)  # noqa: PTH117  # pathlib loads slowly.
+    return path.startswith("/") or os.path.isabs(path)

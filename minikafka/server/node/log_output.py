@@ -7,6 +7,7 @@ repeated messages, so callers do not have to.
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import os
 import re
@@ -83,8 +84,6 @@ class JsonFormatter(logging.Formatter):
     """
 
     def format(self, record: logging.LogRecord) -> str:
-        import json
-
         fields = {
             "time": _local_time(record),
             "level": record.levelname,

@@ -16,7 +16,7 @@ def main(args: Sequence[str] | None = None) -> int:
     restart_with_tuning()
     pause_collector()  # `process` resumes it after the startup.
     exit_on_stop_signal()  # There is nothing to shut down until `process` installs its handlers.
-    from minikafka.server.node.command import run_command
+    from minikafka.server.node.command import run_command  # noqa: PLC0415  # The lines above prepare for it.
 
     status = run_command(sys.argv[1:] if args is None else args)
     skip_final_collection()

@@ -109,7 +109,7 @@ async def _serve(
 def _service_manager(broker: Broker) -> AbstractContextManager[None]:
     if not os.environ.get("NOTIFY_SOCKET"):
         return nullcontext()
-    from minikafka.server.node.systemd import notifying_systemd
+    from minikafka.server.node.systemd import notifying_systemd  # noqa: PLC0415  # Only systemd needs it.
 
     return notifying_systemd(broker.status)
 

@@ -62,7 +62,7 @@ def require_usable(settings: BrokerSettings) -> None:
 def _advice(path: str, blocked: str) -> str:
     if not os.access(path, os.F_OK):  # `blocked` is then a parent, such as /var/lib.
         return f"Create {path} and make the node's user its owner, or choose another directory."
-    owner = os.stat(blocked).st_uid  # noqa: PTH116  # Importing pathlib would add 4 ms.
+    owner = os.stat(blocked).st_uid
     return (
         f"Its owner is user {owner}; change the owner, or run as that user (in a compose file: "
         f'user: "{owner}").'
@@ -78,8 +78,8 @@ def _unwritable(path: str) -> Iterator[str]:
     """Yield the read-only files and directories that keep this process from creating the data
     directory `path` or writing to it.
     """
-    nearest = os.path.abspath(path)  # noqa: PTH100  # As above.
-    while not os.access(nearest, os.F_OK) and nearest != (parent := os.path.dirname(nearest)):  # noqa: PTH120  # As above.
+    nearest = os.path.abspath(path)
+    while not os.access(nearest, os.F_OK) and nearest != (parent := os.path.dirname(nearest)):
         nearest = parent
     # A volume's top directory often is writable for a group, although its contents are not.
     for each in (nearest, f"{path}/{LOCK_FILE}", f"{path}/{METADATA_LOG}"):

@@ -7,6 +7,7 @@ voters use data_version 1, which adds the directory id of the replica that recei
 
 from __future__ import annotations
 
+import json
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import TYPE_CHECKING, NamedTuple
 from uuid import UUID
@@ -53,8 +54,6 @@ class ElectionState(NamedTuple):
         """Parse the content of a `quorum-state` file with data_version 0 or 1. Raises `ValueError`
         if the content is invalid.
         """
-        import json
-
         try:
             values = json.loads(data)
             if values["data_version"] not in (0, 1):

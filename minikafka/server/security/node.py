@@ -145,7 +145,7 @@ class NodeSecurity:
 
     def _node_sasl(self) -> NodeSasl:
         if self._sasl is None:
-            from minikafka.server.security.sasl.node import NodeSasl
+            from minikafka.server.security.sasl.node import NodeSasl  # noqa: PLC0415  # Only SASL needs it.
 
             assert self._wall_clock is not None, "SASL requires a wall clock"
             assert self._scope is not None, "SASL requires a task scope"
@@ -178,7 +178,7 @@ class NodeSecurity:
 
 
 def _new_ssl_factory(settings: BrokerSettings, name: str, protocol: str) -> SslFactory:
-    from minikafka.server.security.tls.factory import SslFactory
+    from minikafka.server.security.tls.factory import SslFactory  # noqa: PLC0415  # Only TLS needs it.
 
     return SslFactory(settings, name, protocol)
 

@@ -2,6 +2,7 @@
 keys.
 """
 
+import difflib
 from collections.abc import Mapping
 from typing import Any, Protocol
 
@@ -253,8 +254,6 @@ def unknown_keys(values: Mapping[str, str]) -> list[tuple[str, str | None]]:
     unknown = [key for key in values if not is_known(key)]
     if not unknown:
         return []
-    import difflib  # The import takes 3 ms and is needed only for unknown keys.
-
     known = [*BrokerSettings.declarations, *accepted_settings()]
     found = []
     for key in unknown:

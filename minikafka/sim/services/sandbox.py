@@ -26,7 +26,7 @@ from minikafka.sim.network import LOCAL_HOSTS
 
 _SOCKETS: Final = "real sockets"
 _REFUSED: Final[tuple[tuple[str, object, str], ...]] = (
-    ("threads", threading.Thread, "start"),
+    ("threads", threading.Thread, "start"),  # noqa: TID251  # The sandbox forbids it.
     ("subprocesses", subprocess.Popen, "__init__"),
     ("subprocesses", BaseProcess, "start"),
     ("subprocesses", os, "system fork posix_spawn"),
@@ -79,8 +79,8 @@ class Sandbox:
             for owner, name, replacement in replacements:
                 either = _in_this_thread(replacement, getattr(owner, name))
                 stack.enter_context(patch.object(owner, name, either))
-            stack.callback(random.setstate, random.getstate())
-            random.seed(loop.seed)
+            stack.callback(random.setstate, random.getstate())  # noqa: TID251  # The run must be repeatable.
+            random.seed(loop.seed)  # noqa: TID251  # The run must be repeatable.
             # The brokers' messages would bury those of the application.
             logger = logging.getLogger("minikafka")
             stack.callback(logger.setLevel, logger.level)

@@ -213,8 +213,7 @@ class Groups:
                 yield from ((shard, group, member) for member in shard.members(group))
 
     def _shards(self, group: str | None = None) -> list[GroupShard]:
-        # Imported with the first group, like the coordinator itself, to keep startup fast.
-        from minikafka.testing.node.group_shard import GroupShard
+        from minikafka.testing.node.group_shard import GroupShard  # noqa: PLC0415  # Only groups need it.
 
         contexts = active_contexts(self._services.groups, group)
         return [GroupShard(each, self._services.image) for each in contexts]

@@ -158,7 +158,7 @@ class GroupShard(ShardWriter):
         initialized in the share coordinator. Nothing happens if a group of another type has the
         same id.
         """
-        from minikafka.server.coordinators.group.share.group import PartitionStates, ShareGroup
+        from minikafka.server.coordinators.group.share.group import PartitionStates, ShareGroup  # noqa: PLC0415  # Only share groups need it.
 
         state = self._state
         initialized = {

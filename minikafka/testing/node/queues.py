@@ -86,7 +86,7 @@ class Queues:
         runtime = self._services.share_coordinators
         if not (contexts := active_contexts(runtime, None)):
             return []
-        from minikafka.testing.node.share_shard import ShareShard
+        from minikafka.testing.node.share_shard import ShareShard  # noqa: PLC0415  # Only share groups need it.
 
         return [ShareShard(each, runtime, self._services.image) for each in contexts]
 

@@ -39,7 +39,7 @@ class RequestFaults:
         ended = self._faults
         begun = {fault.api_key for fault in own if fault not in ended}
         if ApiKey.SHARE_FETCH in begun and self.services is not None:
-            from minikafka.testing.node.share_faults import end_waiting_fetches
+            from minikafka.testing.node.share_faults import end_waiting_fetches  # noqa: PLC0415  # Only share groups need it.
 
             end_waiting_fetches(self.services)
         self._faults = {fault: ended.pop(fault, {}) for fault in own}
@@ -93,7 +93,7 @@ class RequestFaults:
             # Clients still need the list of brokers.
             call.edits.append(partial(_fail_topics, fault))
         elif call.key in (ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE):
-            from minikafka.testing.node.share_faults import refuse
+            from minikafka.testing.node.share_faults import refuse  # noqa: PLC0415  # Only share groups need it.
 
             refuse(call, code)
         elif fault.topic is None and fault.partition is None:

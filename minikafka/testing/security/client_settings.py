@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Callable
-from importlib import import_module
+from importlib import import_module  # noqa: TID251  # The client library is optional.
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 

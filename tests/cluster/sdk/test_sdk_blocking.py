@@ -234,7 +234,7 @@ def test_ctrl_c_interrupts_calls_and_loses_nothing(stage, request):
     with stage.member() as consumer, closing(Producer(down, close_timeout_ms=1)) as producer:
         calls = [consumer.next_batch, iter(consumer).__next__, Admin(down).list_topics]
         for call in (*calls, lambda: producer.send("orders", b""), producer.flush):
-            with pytest.raises(KeyboardInterrupt):  # noqa: PT012
+            with pytest.raises(KeyboardInterrupt):  # noqa: PT012  # The timer may fire at once.
                 threading.Timer(0.05, _thread.interrupt_main).start()
                 call()
         stage.fill(3)
@@ -343,7 +343,7 @@ def test_a_slow_callback_for_undelivered_records_limits_posting():
     failed, posted, released = [], [], threading.Event()
     options = {"buffer_bytes": 1000, "max_block_ms": 50, "delivery_timeout_ms": 1}
     producer = Producer(f"127.0.0.1:{free_port()}", on_undelivered=store, **options)
-    with pytest.raises(sdk.BufferFull, match="on_undelivered"):  # noqa: PT012
+    with pytest.raises(sdk.BufferFull, match="on_undelivered"):  # noqa: PT012  # Any record may fill it.
         for key in b"abcdefgh":
             producer.submit("orders", bytes(600), key=bytes([key])).exception()
             posted.append(bytes([key]))
@@ -366,7 +366,7 @@ def test_calls_of_other_libraries_name_ours(stage, caplog):
         ):
             with pytest.raises((AttributeError, TypeError, sdk.ConfigError), match=advice):
                 call()
-        with pytest.warns(UserWarning, match=r"flush\(timeout_ms=10000\)") as warned:  # noqa: PT031
+        with pytest.warns(UserWarning, match=r"flush\(timeout_ms=10000\)") as warned:  # noqa: PT031  # Both calls warn.
             producer.flush(timeout_ms=20)
             producer.flush(10)
         assert [each.filename for each in warned] == [__file__]

@@ -118,8 +118,7 @@ async def test_markers_and_aborted_records_are_not_delivered(queue: QueueStage) 
     async def work() -> None:
         async with queue.worker() as worker:
             async for record in worker:
-                # The test reads `seen` while this loop runs.
-                seen.append(record.value)  # noqa: PERF401
+                seen.append(record.value)  # noqa: PERF401  # The test reads `seen` meanwhile.
 
     queue.spawn(work())
     await eventually(lambda: len(seen) == 2)

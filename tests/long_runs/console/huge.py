@@ -88,7 +88,7 @@ def share_of_a_core(pids: list[int], seconds: float) -> float:
 
 
 def peak_megabytes(pid: int) -> int:
-    with open(f"/proc/{pid}/status") as status:  # noqa: PTH123 -- no file of ours
+    with open(f"/proc/{pid}/status") as status:
         return next(int(line.split()[1]) // 1000 for line in status if line.startswith("VmHWM"))
 
 

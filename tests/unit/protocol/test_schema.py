@@ -50,7 +50,7 @@ def test_header_client_id_is_never_flexible() -> None:
 
 
 class Misspelt(Struct):
-    number: Annotated[Int32, sinse(3)] = 0  # type: ignore[name-defined] # noqa: F821
+    number: Annotated[Int32, sinse(3)] = 0  # type: ignore[name-defined] # noqa: F821  # It is misspelt on purpose.
 
 
 def test_an_unknown_marker_is_refused() -> None:

@@ -32,7 +32,7 @@ def running_console(
     free port. Raises ToolError if the console's dependencies are not installed or it cannot listen.
     """
     try:
-        from minikafka.console import ConsoleOptions, ConsoleThread
+        from minikafka.console import ConsoleOptions, ConsoleThread  # noqa: PLC0415  # It needs an extra.
     except ModuleNotFoundError as error:
         raise ToolError(str(error)) from error
 

@@ -31,7 +31,7 @@ class Printer:
         self._decoder: Decoder | None = None
         if names_registry(options) or options.decode is not None:
             with registry_extra():
-                from minikafka.cli.commands.consume import decoding
+                from minikafka.cli.commands.consume import decoding  # noqa: PLC0415  # It needs an extra.
 
             self._decoder = decoding.Decoder(options, registry)
         self.plain_delimiter = None if self._decoder else _plain_delimiter(options)

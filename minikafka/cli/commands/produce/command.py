@@ -281,7 +281,7 @@ def _encoder(options: Namespace, registry: Arguments) -> Encoder | None:
             print_message("minikafka produce: schema.registry.url is ignored without --encode")
         return None
     with registry_extra():
-        from minikafka.cli.commands.produce import encoding
+        from minikafka.cli.commands.produce import encoding  # noqa: PLC0415  # It needs an extra.
 
     return encoding.Encoder(options, registry)
 

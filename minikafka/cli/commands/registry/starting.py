@@ -48,8 +48,8 @@ async def serve_registry(
     Additional keyword arguments are passed to `StoreOptions`. Raises ClientError if the registry
     cannot use the Kafka cluster that stores its schemas.
     """
-    from minikafka.registry.api.server import RegistryServer
-    from minikafka.registry.store.topic import StoreOptions
+    from minikafka.registry.api.server import RegistryServer  # noqa: PLC0415  # It needs an extra.
+    from minikafka.registry.store.topic import StoreOptions  # noqa: PLC0415  # It needs an extra.
 
     async with RegistryServer(listener, StoreOptions(**store), passwords, tls) as server:
         await server.load()

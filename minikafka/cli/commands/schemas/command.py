@@ -19,7 +19,7 @@ from minikafka_client import SchemaRegistryError
 
 def run(options: Namespace) -> int:
     with registry_extra():
-        from minikafka.cli.commands.schemas import actions, schema_files
+        from minikafka.cli.commands.schemas import actions, schema_files  # noqa: PLC0415  # It needs an extra.
 
     if any(map(is_security_key, options.configs)):
         raise UsageError(

@@ -22,7 +22,7 @@ def start_container(words: Sequence[str]) -> NoReturn:
         print(f"minikafka-start: warning: {text}", file=sys.stderr, flush=True)
     if not settings:
         os.execvp(command[0], command)
-    from minikafka.runtime.memory_files import as_path
+    from minikafka.runtime.memory_files import as_path  # noqa: PLC0415  # Most commands start without it.
 
     # The settings contain passwords, which `ps` would show if they were arguments.
     with as_path(format_properties(settings).encode()) as path:
@@ -31,7 +31,7 @@ def start_container(words: Sequence[str]) -> NoReturn:
 
 
 def _configures_broker() -> bool:
-    from minikafka.server.node.container import LocalFiles
-    from minikafka.server.settings.environment.translation import configures_broker
+    from minikafka.server.node.container import LocalFiles  # noqa: PLC0415  # Most commands start without it.
+    from minikafka.server.settings.environment.translation import configures_broker  # noqa: PLC0415  # Most commands start without it.
 
     return configures_broker(os.environ, LocalFiles())

@@ -50,8 +50,7 @@ class Supervised:
 
     async def run(self, on_ready: Callable[[], None]) -> tuple[int, int]:
         """Run the broker process until it exits, and return its pid and its exit status."""
-        # The path comes from the command line, and opening the file is faster than the start.
-        with open(self.output, "ab") as output:  # noqa: PTH123, ASYNC230
+        with open(self.output, "ab") as output:  # noqa: ASYNC230  # It is brief beside the start.
             process = self.process = subprocess.Popen(  # noqa: ASYNC220  # As above.
                 self._command,
                 stdin=subprocess.PIPE,
@@ -80,7 +79,7 @@ class Supervised:
 
     def tail(self) -> str:
         """Return the last lines of the broker's log file, for use in an error message."""
-        with open(self.output, encoding="utf-8", errors="replace") as output:  # noqa: PTH123
+        with open(self.output, encoding="utf-8", errors="replace") as output:
             return "".join(output.readlines()[-_TAIL_LINES:])
 
 

@@ -33,11 +33,11 @@ def group_type(record_type: int) -> type[ModernGroup[Any]]:
     (docs/design/platforms.md#late-imports).
     """
     if record_type in _SHARE_RECORDS:
-        from minikafka.server.coordinators.group.share.group import ShareGroup
+        from minikafka.server.coordinators.group.share.group import ShareGroup  # noqa: PLC0415  # Few nodes need it.
 
         return ShareGroup
     if record_type in _STREAMS_RECORDS:
-        from minikafka.server.coordinators.group.streams.group import StreamsGroup
+        from minikafka.server.coordinators.group.streams.group import StreamsGroup  # noqa: PLC0415  # Few nodes need it.
 
         return StreamsGroup
     return ConsumerGroup

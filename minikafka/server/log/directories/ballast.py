@@ -8,6 +8,7 @@ See docs/design/disks.md#ballast.
 
 import os
 from contextlib import suppress
+from hashlib import shake_128
 
 from minikafka.runtime.disk import Disk
 
@@ -60,8 +61,6 @@ class Ballast:
         self._disk.unlink(self._trial_path)
 
     def _write(self, path: str, size: int) -> None:
-        from hashlib import shake_128  # Imported late for a faster startup.
-
         try:
             # A file system that compresses would need no space for zeros.
             self._disk.replace(path, shake_128(os.fsencode(path)).digest(size))

@@ -125,7 +125,7 @@ class ReplicaFetcherManager:
         if found is None:
             # Imported on first use, because a single node follows no partitions.
             # See docs/design/platforms.md#late-imports.
-            from minikafka.server.replication.follower.fetcher import ReplicaFetcher
+            from minikafka.server.replication.follower.fetcher import ReplicaFetcher  # noqa: PLC0415  # Only followers need it.
 
             found = self._fetchers[key] = ReplicaFetcher(partition.leader, number, context)
         return found

@@ -162,7 +162,7 @@ class ReplicaRepairs:
         if self._context is not None and damaged.active_peers():
             # Imported on first use, because a single node follows no partitions.
             # See docs/design/platforms.md#late-imports.
-            from minikafka.server.replication.repair.peer_reports import PeerReports
+            from minikafka.server.replication.repair.peer_reports import PeerReports  # noqa: PLC0415  # Only repairs need it.
 
             self._peers = self._peers or PeerReports(self._context, self, self._peer_reported)
             self._peers.ask_soon(damaged)
@@ -262,7 +262,7 @@ class ReplicaRepairs:
     ) -> None:
         # Imported on first use, because a single node follows no partitions.
         # See docs/design/platforms.md#late-imports.
-        from minikafka.server.replication.repair.leader_copy import LeaderCopy
+        from minikafka.server.replication.repair.leader_copy import LeaderCopy  # noqa: PLC0415  # Only repairs need it.
 
         partition, clock = damaged.partition, context.wall_clock
         old, source, epoch = partition.log, partition.leader, partition.leader_epoch

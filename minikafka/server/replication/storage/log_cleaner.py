@@ -146,7 +146,7 @@ class LogCleaner:
         try:
             await self._clean_until_none_is_due()
             await self._write_checkpoints()
-        except Exception as error:
+        except Exception as error:  # The next round must still run.
             logger.error("the log cleaner failed", exc_info=error)
         self._task = None
         self._run_later()
@@ -271,9 +271,9 @@ class LogCleaner:
         """Run one compaction pass over a log."""
         # Imported on first use, because no log is compacted during startup.
         # See docs/design/platforms.md#late-imports.
-        from minikafka.server.log.compaction.compaction_pass import compact
-        from minikafka.server.log.compaction.offset_map import OffsetMap
-        from minikafka.server.log.compaction.oversized_batches import OversizedBatches
+        from minikafka.server.log.compaction.compaction_pass import compact  # noqa: PLC0415  # It would slow the start.
+        from minikafka.server.log.compaction.offset_map import OffsetMap  # noqa: PLC0415  # It would slow the start.
+        from minikafka.server.log.compaction.oversized_batches import OversizedBatches  # noqa: PLC0415  # It would slow the start.
 
         (partition, log, directory, dirty), settings = due, self.settings
         find_copy = partial(self._replicas.alter_log_dirs.copy_of, log)

@@ -107,7 +107,7 @@ class LogFlusher:
                 del self._due[partition]
                 try:
                     await self._flush(partition)
-                except Exception:
+                except Exception:  # One log must not affect the rest.
                     logger.exception("%s: flushing failed", partition.name)
         finally:
             self._is_running = False

@@ -146,7 +146,7 @@ class Maintenance:
             self._replicas.storage_failed(partition, error)
         except CorruptLogError as error:
             logger.log(severity, "retention is skipping a corrupt log: %s", error)
-        except Exception:
+        except Exception:  # One log must not affect the rest.
             logger.exception("%s: retention failed", partition.name)
         yield
 
@@ -205,7 +205,7 @@ class Maintenance:
                     self._replicas.directory_failed(directory, error)
             except CorruptLogError as error:
                 logger.error("cannot take a snapshot of a corrupt log: %s", error)
-            except Exception:
+            except Exception:  # One log must not affect the rest.
                 logger.exception("%s: taking a snapshot failed", log.directory)
         if self._is_online(directory):
             await directory.checkpoints.write_recovery_points()
@@ -252,7 +252,7 @@ class Maintenance:
         def once() -> Steps[None]:
             try:
                 yield from while_valid(work(), lambda: not self._is_stopped)
-            except Exception as error:
+            except Exception as error:  # The next round must still run.
                 logger.error("%s failed", name, exc_info=error)
             if not self._is_stopped:
                 self._age_clock.call_later(interval_ms, run)
@@ -287,7 +287,7 @@ class Maintenance:
                 await work(directory)
             except OSError as error:
                 self._replicas.directory_failed(directory, error)
-            except Exception as error:
+            except Exception as error:  # The next round must still run.
                 logger.error("%s: %s failed", directory.path, name, exc_info=error)
 
 

@@ -51,8 +51,7 @@ class JaasFile:
         """
         if self._sections is None:
             try:
-                # Importing pathlib would add 4 ms to startup.
-                with open(self.path, "rb") as file:  # noqa: PTH123
+                with open(self.path, "rb") as file:
                     text = decode_text(file.read())
                 self._sections = read_sections(text, self._system_properties)
             except (OSError, TextFileError, JaasError) as error:

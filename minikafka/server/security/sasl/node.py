@@ -187,7 +187,7 @@ class NodeSasl:
 
     def _jwt_validator(self, config: MechanismConfig) -> Validator:
         try:
-            from minikafka.server.security.sasl.jwks import ProviderKeys
+            from minikafka.server.security.sasl.jwks import ProviderKeys  # noqa: PLC0415  # It needs an extra.
         except ImportError:
             raise config.error(
                 f"validating signed tokens requires {install_hint('security')}"

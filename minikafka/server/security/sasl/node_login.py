@@ -116,7 +116,7 @@ def _with_password(config: MechanismConfig) -> NewExchange:
 def _with_providers_token(
     config: MechanismConfig, wall_clock: WallClock, scope: Scope
 ) -> NewExchange:
-    from minikafka.server.security.sasl.token_retriever import TokenRetriever
+    from minikafka.server.security.sasl.token_retriever import TokenRetriever  # noqa: PLC0415  # Only OAuth needs it.
 
     retriever = TokenRetriever(config, wall_clock, scope)
     extensions = _extensions(config, "extension_")

@@ -46,8 +46,8 @@ def _open(content: bytes, password: str | None) -> tuple[KeyEntry | None, list[C
     than the certificate of that key.
     """
     try:
-        from cryptography.hazmat.primitives import serialization
-        from cryptography.hazmat.primitives.serialization.pkcs12 import load_key_and_certificates
+        from cryptography.hazmat.primitives import serialization  # noqa: PLC0415  # It needs an extra.
+        from cryptography.hazmat.primitives.serialization.pkcs12 import load_key_and_certificates  # noqa: PLC0415  # It needs an extra.
     except ImportError:
         raise StoreError(f"reading a PKCS12 store requires {install_hint('security')}") from None
     secret = None if password is None else password.encode(errors="replace")

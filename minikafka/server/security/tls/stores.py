@@ -166,12 +166,12 @@ def _read_file(path: str) -> bytes:
 
     Clients can set the path at run time, and reading such a file could block the broker.
     """
-    status = os.stat(path)  # noqa: PTH116  # Importing pathlib would add 4 ms to startup.
+    status = os.stat(path)
     if not stat.S_ISREG(status.st_mode) or status.st_size > _STORE_MAX_BYTES:
         raise StoreError(
             f"the store must be a regular file of at most {_STORE_MAX_BYTES >> 20} MiB"
         )
-    with open(path, "rb") as file:  # noqa: PTH123  # As above.
+    with open(path, "rb") as file:
         content = file.read(_STORE_MAX_BYTES)
     with suppress(TextFileError):  # All formats except PEM are binary.
         if pem.is_pem(text := decode_text(content).encode()):
