@@ -17,7 +17,6 @@ import minikafka.server.log.segments.indexing
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.formats.batches import find_batch
-from minikafka.server.log.formats.transaction_index import TransactionIndex
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
@@ -26,6 +25,7 @@ from minikafka.server.log.reading.batch_verifier import BatchVerifier
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.segments.transaction_index import TransactionIndex
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 
 Mutant = Callable[[], Any]

@@ -1,4 +1,4 @@
-"""Limits the memory that the offset indexes and time indexes of a node's segments use together.
+"""Limits the memory that the indexes of a node's segments use together.
 
 See docs/design/log.md#index-memory.
 """
@@ -22,12 +22,16 @@ class IndexMemory:
     A window has about `window_entries` entries. An index that grows asks `may_postpone` after every
     `step_entries` entries. After a write, its newest `kept_entries` entries stay in memory. These
     last two numbers are small, and count as part of the fixed cost of a partition.
+
+    The outlines of transaction indexes count as windows, and so do their blocks, which have
+    `block_entries` entries (see `segments.transaction_index`).
     """
 
     __slots__ = (
         "_half_bytes",
         "_unwritten",
         "_windows",
+        "block_entries",
         "kept_entries",
         "step_entries",
         "unwritten_bytes",
@@ -38,6 +42,7 @@ class IndexMemory:
     def __init__(self, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> None:
         self._half_bytes = limit_bytes // 2
         self.window_entries = max(4, min(_WINDOW_ENTRIES_MAX, limit_bytes >> 10))
+        self.block_entries = self.window_entries // 4
         self.step_entries = max(2, self.window_entries // 16)
         self.kept_entries = max(1, self.window_entries // 32)
         self.unwritten_bytes = self.window_bytes = 0
@@ -75,3 +80,7 @@ class IndexMemory:
         size, windows = self._windows.pop(window)
         windows.remove(window)
         self.window_bytes -= size
+
+    def drop_all(self, windows: list[Any]) -> None:
+        while windows:
+            self.drop(windows[-1])

@@ -651,7 +651,8 @@ class PartitionLog:
             return self.producers
         segment = segments.at(offset)
         yield from load_indexes(segment)
-        yield from segment.transaction_index.load()
+        if not segment.transaction_index.has_none_from(offset):
+            yield from segment.transaction_index.find_last_below(offset)
         batch = yield from find_offset(segment, offset)
         yield from truncation_point(segment, offset, batch.position)
         for each in segments.from_offset(offset)[:-1]:

@@ -1,6 +1,7 @@
 """Tests that the indexes of all logs share one memory limit, which changes no result or file."""
 
 import errno
+import tracemalloc
 from pathlib import Path
 from random import Random
 from struct import iter_unpack
@@ -13,6 +14,7 @@ from unit.log.making import (
     NOW_MS,
     append,
     batch,
+    marker,
     open_log,
     record_at,
     settings,
@@ -21,6 +23,7 @@ from unit.log.making import (
 from minikafka.runtime.slices import in_slices, run_to_completion
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
+from minikafka.server.log.formats.transaction_index import ENTRY_BYTES
 from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.requests import ReadRequest
@@ -332,3 +335,111 @@ async def test_truncation_does_not_take_its_largest_timestamp_from_a_wrong_entry
         node.log.truncate_to(15)
         largest.append(node.log.segments.active.indexes.largest)
     assert largest[0] == largest[1]
+
+
+# -- transaction indexes --------------------------------------------------------------------------
+
+
+def abort(log: PartitionLog, count: int) -> list[int]:
+    """Append aborted transactions of one batch each, and return their first offsets."""
+    start = log.log_end_offset
+    for _ in range(count):
+        producer = log.log_end_offset // 2 % 5, 0, log.log_end_offset // 10
+        append(log, batch(producer=producer, transactional=True))
+        append(log, marker(producer[0], 0, committed=False))
+    return list(range(start, log.log_end_offset, 2))
+
+
+def aborted(log: PartitionLog, start: int, end: int) -> list[int]:
+    return [each.first_offset for each in log.reader.aborted_transactions(start, end)]
+
+
+@pytest.mark.parametrize("limit_bytes", [0, SMALL_BYTES, 2 << 20])
+@pytest.mark.parametrize("seed", range(3))
+async def test_aborted_transactions_do_not_depend_on_the_limit(
+    seed: int, limit_bytes: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    random, node = Random(seed), Node(limit_bytes, segment_bytes=120 * BATCH_BYTES)
+    for _ in range(25):
+        abort(node.log, random.randrange(20))
+        action = random.choice(["truncate", "truncate", "snapshot", "clean", "kill", "read"])
+        if action == "truncate":
+            node.log.truncate_to(max(0, node.log.log_end_offset - 2 * random.randrange(12)))
+        elif action == "snapshot":
+            await node.snapshot()
+        elif action != "read":
+            await node.restart(action)
+        end = node.log.log_end_offset
+        for start in (0, 2 * random.randrange(end // 2 + 1), max(0, end - 2)):
+            stop = min(end, start + random.choice([1, 9, 1000]))
+            assert aborted(node.log, start, stop) == list(range(start, stop, 2))
+        assert node.memory.window_bytes <= limit_bytes // 2
+    assert "does not match its checksum" not in caplog.text
+    await node.directory.close(clean=False)
+    assert node.memory.window_bytes == 0
+
+
+async def test_transaction_indexes_of_all_logs_share_the_limit() -> None:
+    node = Node(SMALL_BYTES, count=10, index_interval_bytes=1 << 20)
+    for log in node.logs:
+        abort(log, 400)
+    tracemalloc.start()
+    try:
+        for log in node.logs:
+            assert aborted(log, 100, 104) == [100, 102]
+        kept_bytes = tracemalloc.get_traced_memory()[0]
+    finally:
+        tracemalloc.stop()
+    assert kept_bytes < 2 * SMALL_BYTES < 10 * 400 * ENTRY_BYTES / 4
+
+
+@pytest.mark.parametrize("fault", ["flipped", "shortened", "deleted"])
+async def test_block_that_changes_after_the_first_search_is_not_used(
+    fault: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    node, path = Node(), FIRST + ".txnindex"
+    firsts = abort(node.log, 30)
+    assert aborted(node.log, 58, 60) == [58]
+    data = bytearray(intact := node.disk.read_bytes(path))
+    data[5 * ENTRY_BYTES + 17] ^= 2
+    node.disk.replace(path, bytes(data) if fault == "flipped" else intact[: 5 * ENTRY_BYTES])
+    if fault == "deleted":
+        node.disk.unlink(path)
+    assert aborted(node.log, 0, 60) == firsts
+    assert caplog.text.count("does not match its checksum") == 1
+    assert node.disk.read_bytes(path) == intact
+
+
+@pytest.mark.parametrize("limit_bytes", [0, SMALL_BYTES])
+async def test_search_finds_every_abort_while_the_index_grows(limit_bytes: int) -> None:
+    node = Node(limit_bytes)
+    firsts = abort(node.log, 30)
+    steps = node.log.reader.aborted_transactions_in_steps(0, 60)
+    with pytest.raises(StopIteration) as end:  # noqa: PT012 - the steps end after many pauses
+        while True:
+            next(steps)
+            abort(node.log, 3)
+    assert [each.first_offset for each in end.value.value] == firsts
+
+
+async def test_search_for_new_aborts_never_pauses() -> None:
+    node = Node(2 << 20)
+    abort(node.log, 1)
+    aborted(node.log, 0, 2)
+    for _ in range(100):
+        [first] = abort(node.log, 1)
+        assert not list(node.log.reader.aborted_transactions_in_steps(first, first + 2))
+
+
+async def test_untrusted_index_keeps_only_its_newest_entries() -> None:
+    node = Node()
+    abort(node.log, 3)
+    await node.directory.close(clean=True)
+    node.disk.unlink(FIRST + ".txncrc")
+    await node.restart("kill")
+    index = node.log.segments.active.transaction_index
+    firsts = abort(node.log, 100)
+    assert aborted(node.log, firsts[-32], firsts[-1] + 2) == firsts[-32:]
+    assert index.needs_rebuild
+    assert aborted(node.log, firsts[-33], firsts[-1] + 2) == firsts[-33:]
+    assert not index.needs_rebuild

@@ -224,7 +224,8 @@ async def test_indexes_of_a_sealed_segment_are_freed(old: OldLog) -> None:
     segment = old.log.segments.all[0]
 
     def loaded() -> list[bool]:
-        indexes = segment.indexes.offsets, segment.indexes.times, segment.transaction_index._loaded
+        outline = next(iter(segment.transaction_index._outlines), None)
+        indexes = segment.indexes.offsets, segment.indexes.times, outline
         return [each is not None for each in indexes]
 
     await old.run(old.locate(0, aborted=True))

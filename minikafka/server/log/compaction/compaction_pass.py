@@ -483,7 +483,7 @@ class CleanedSegmentWriter:
         self.segment = Segment.create(
             disk, directory, first.base_offset, first.created_ms, file_suffix=CLEANED_SUFFIX
         )
-        self.segment.indexes.memory = first.indexes.memory
+        self.segment.use_memory(first.indexes.memory)
         self._index_interval_bytes = index_interval_bytes
         self._pending = bytearray()
 

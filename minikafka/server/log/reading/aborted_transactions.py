@@ -18,7 +18,7 @@ from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
 from minikafka.server.log.formats.blocks import Block
 from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import TRANSACTION_INDEX_SUFFIX
-from minikafka.server.log.formats.transaction_index import AbortedEntries, AbortedTransaction, Trust
+from minikafka.server.log.formats.transaction_index import AbortedEntries, AbortedTransaction
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.batch_verifier import BatchVerifier
@@ -26,6 +26,7 @@ from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.rebuilding import join_rebuild
 from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.segments.transaction_index import Trust
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -43,17 +44,11 @@ def find_aborted(
     for segment in segments.with_aborted_transactions(start):
         if segment.transaction_index.has_none_from(start):
             continue
-        if (entries := segment.transaction_index.recent_entries(start)) is None:
-            entries = yield from rebuilder.trusted_entries(segment)
-        segments.keep_indexes(segment)
-        for count, entry in enumerate(entries.from_offset(start), 1):
-            if entry.first_offset < end:
-                found.append(entry)
-            if entry.last_stable_offset >= end:
-                # All transactions that were aborted later started at or after this offset.
-                return found
-            if count % _ENTRIES_PER_STEP == 0:
-                yield
+        while (overlap := (yield from segment.transaction_index.search(start, end))) is None:
+            yield from rebuilder.join(segment)
+        found += overlap.transactions
+        if overlap.is_complete:
+            break
     return found
 
 
@@ -65,14 +60,9 @@ class TransactionIndexRebuilder(NamedTuple):
     verifier: BatchVerifier
     on_written: Callable[..., None]
 
-    def trusted_entries(self, segment: Segment) -> Steps[AbortedEntries]:
-        """Load a segment's transaction index, and wait for its rebuild if it needs one."""
-        while True:
-            entries = yield from segment.transaction_index.load()
-            if not segment.transaction_index.needs_rebuild:
-                return entries
-            start = partial(self._rebuild, segment)
-            yield from join_rebuild(segment, TRANSACTION_INDEX_SUFFIX, start)
+    def join(self, segment: Segment) -> Steps[None]:
+        """Work on the rebuild of a segment's transaction index, and start it if necessary."""
+        return join_rebuild(segment, TRANSACTION_INDEX_SUFFIX, partial(self._rebuild, segment))
 
     def _rebuild(self, segment: Segment) -> Steps[None]:
         index, derived = segment.transaction_index, AbortedEntries()
@@ -162,14 +152,17 @@ class TransactionIndexRebuilder(NamedTuple):
 
         The index may be out of order or contain garbage, and it may grow between the steps.
         """
-        at = 0
-        while at < len(entries := (yield from segment.transaction_index.load())):
-            entry, at = entries[at], at + 1
-            end = self.verifier.end_offset(segment)
-            if start <= entry.last_offset < end and entry.first_offset < entry.last_offset:
-                target.insert(entry)
-            if at % _ENTRIES_PER_STEP == 0:
-                yield
+        done_count, has_paused = 0, True
+        while has_paused:
+            entries, has_paused = (yield from segment.transaction_index.load()), False
+            for count, at in enumerate(range(done_count, len(entries)), 1):
+                entry, end = entries[at], self.verifier.end_offset(segment)
+                if start <= entry.last_offset < end and entry.first_offset < entry.last_offset:
+                    target.insert(entry)
+                if count % _ENTRIES_PER_STEP == 0:
+                    has_paused = True
+                    yield
+            done_count = len(entries)
 
 
 def _follow_transactions(block: Block, ongoing: dict[int, int]) -> list[AbortedTransaction]:

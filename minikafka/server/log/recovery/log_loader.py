@@ -156,7 +156,7 @@ def _load_files(
     log_start_offset, wall_ms = options.log_start_offset, options.wall_ms
     segments = attach_segments(disk, directory, names)
     for segment in segments:
-        segment.indexes.memory = options.index_memory
+        segment.use_memory(options.index_memory)
     yield from read_checksums(segments, names)
     epochs = read_leader_epochs(disk, directory)
     loaded = LoadedLog(

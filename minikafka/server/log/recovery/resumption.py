@@ -13,7 +13,11 @@ from minikafka.records.batch import BatchHeader
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.indexes import TIME_ENTRY_BYTES, OffsetIndex, TimeEntry, TimeIndex
-from minikafka.server.log.formats.transaction_index import ENTRY_BYTES, decode_aborted
+from minikafka.server.log.formats.transaction_index import (
+    ENTRY_BYTES,
+    AbortedEntries,
+    decode_aborted,
+)
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segments.index_file import EntriesT, IndexFile
 from minikafka.server.log.segments.segment import Segment
@@ -107,9 +111,9 @@ def _index_up_to(segment: Segment, offset: int, interval_bytes: int) -> Steps[Ba
 
 
 def restore_transaction_index(
-    segment: Segment, offset: int, producers: ProducerStates
+    segment: Segment, offset: int, producers: ProducerStates, removed: AbortedEntries
 ) -> Steps[None]:
-    """Cut the entries from the end of a transaction index that were written after `offset`.
+    """Move the entries that were written after `offset` from a transaction index to `removed`.
 
     Such an entry may be torn, so an entry stays only if it describes a transaction that had ended
     at `offset`.
@@ -127,4 +131,5 @@ def restore_transaction_index(
                 break
             size, last_offset = size + ENTRY_BYTES, entry.last_offset
             yield
+        removed.extend(file.pread(file.size - size, size))
         file.truncate(size)

@@ -7,7 +7,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError, scan_batches
 from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX, TRANSACTION_INDEX_SUFFIX
-from minikafka.server.log.formats.transaction_index import AbortedEntries, Trust
+from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.producers.snapshots import is_resumable
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
@@ -17,6 +17,7 @@ from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.gaps import mark_offsets_lost
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
+from minikafka.server.log.segments.transaction_index import Trust
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -45,7 +46,8 @@ class SegmentRecovery:
         self._expected, self._flushed_end = options.expected, options.flushed_end
         # If flushed batches turn out to be damaged, only these still describe them.
         self._flushed_epochs = loaded.leader_epochs.entries()
-        self._flushed_aborts = AbortedEntries()
+        self._flushed_aborts = AbortedEntries()  # The earlier ones stay in the segment's index.
+        self._flushed_aborts_from = 0
         self.has_lost_tail = False
         self._end_offset = 0
         self._epoch = NO_EPOCH
@@ -56,9 +58,14 @@ class SegmentRecovery:
 
         Return the segment's base offset if the segment has to be recovered from its start.
         """
+        offset = yield from self._resume(segment, recovery_point, wall_ms)
+        if offset == segment.base_offset:
+            yield from self.read_flushed_aborts(segment)
+        return offset
+
+    def _resume(self, segment: Segment, recovery_point: int, wall_ms: int) -> Steps[int]:
         snapshots, producers = self._loaded.snapshots, self._loaded.producers
         base_offset = segment.base_offset
-        yield from self.read_flushed_aborts(segment)
         if not is_resumable(segment) or snapshots.newest(recovery_point) <= base_offset:
             return base_offset
         offset = yield from snapshots.restore(producers, recovery_point, wall_ms)
@@ -75,17 +82,17 @@ class SegmentRecovery:
             epochs.assign(epoch, last.base_offset)  # The checkpoint omits deleted records.
         if epoch != epochs.at(last.last_offset):
             return base_offset  # Either the batch or the leader epoch checkpoint is damaged.
-        yield from restore_transaction_index(segment, offset, producers)
-        self._epoch = epoch
+        yield from restore_transaction_index(segment, offset, producers, self._flushed_aborts)
+        self._epoch, self._flushed_aborts_from = epoch, offset
         return offset
 
     def read_flushed_aborts(self, segment: Segment) -> Steps[None]:
-        """Keep the transaction index of a segment that is about to be recovered."""
+        """Keep the transaction index of a segment that is about to be recovered from its start."""
         if segment.base_offset < self._flushed_end:
-            self._flushed_aborts = AbortedEntries()
+            self._flushed_aborts, self._flushed_aborts_from = AbortedEntries(), 0
             if segment.transaction_index.exists:
                 yield segment.files.prefetch(TRANSACTION_INDEX_SUFFIX)
-                self._flushed_aborts.data += segment.files.read(TRANSACTION_INDEX_SUFFIX)
+                self._flushed_aborts.extend(segment.files.read(TRANSACTION_INDEX_SUFFIX))
 
     def run(
         self, segment: Segment, end: int, next_base: int | None, following: BatchHeader | None
@@ -205,9 +212,13 @@ class SegmentRecovery:
 
     def _keep_flushed_aborts(self, segment: Segment) -> Steps[None]:
         """Restore the flushed part of a transaction index, because markers may be unreadable."""
-        entries, index = self._flushed_aborts, segment.transaction_index
+        index = segment.transaction_index
+        recovered = yield from index.load()
+        entries = AbortedEntries(recovered.data)
+        entries.truncate(self._flushed_aborts_from)
+        entries.extend(self._flushed_aborts.data)
         entries.truncate(self._flushed_end)
-        for entry in (yield from index.load()).from_offset(self._flushed_end):
+        for entry in recovered.from_offset(self._flushed_end):
             entries.append(entry)
         index.replace(entries, Trust.SALVAGED)
         index.write_missing()

@@ -164,8 +164,7 @@ class IndexFile(Generic[EntriesT]):
         self._memory.keep(window, len(window.entries) * self._format.ENTRY.size, self._windows)
 
     def drop_windows(self) -> None:
-        while self._windows:
-            self._memory.drop(self._windows[-1])
+        self._memory.drop_all(self._windows)
 
     # -- changing ---------------------------------------------------------------------------------
 

@@ -27,8 +27,8 @@ from minikafka.server.log.segments.segment_indexes import (
     SegmentIndexes,
     TruncationPoint,
 )
+from minikafka.server.settings.kinds import LONG_MAX
 
-_MAX_TIMESTAMP = 2**63 - 1
 _SEARCH_STEP_BYTES = 8192
 _SEARCH_READ_BYTES = _SEARCH_STEP_BYTES + 4096
 """A search for a batch reads up to 4096 bytes beyond the last header that it examines."""
@@ -136,7 +136,7 @@ def load_timestamps(segment: Segment) -> Steps[None]:
 
 
 def _read_timestamps(segment: Segment) -> Steps[tuple[int, TimeEntry]]:
-    largest = yield from time_entry(segment, _MAX_TIMESTAMP)
+    largest = yield from time_entry(segment, LONG_MAX)
     first = (yield from segment.header_at(0)).max_timestamp if segment.size else NO_TIMESTAMP
     # If the time index is empty, scan the headers. Kafka uses the file's age instead.
     position = 0

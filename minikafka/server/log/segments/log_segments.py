@@ -127,7 +127,8 @@ class LogSegments:
         assert self.base_offsets == sorted(self.base_offsets), "segments must be in offset order"
         self.active = segments[-1]
         for segment in segments:
-            segment.on_damage, segment.indexes.memory = self._on_damage, self.index_memory
+            segment.on_damage = self._on_damage
+            segment.use_memory(self.index_memory)
         self._recently_read = tuple(found for found in self._recently_read if found in segments)
         self.recent_positions: dict[int, int] = {}
         self.last_batch_epoch = NO_EPOCH

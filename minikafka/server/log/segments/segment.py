@@ -20,9 +20,9 @@ from minikafka.server.log.errors import CorruptLogError, DamagedSegmentError, to
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX, SegmentFiles
-from minikafka.server.log.formats.transaction_index import TransactionIndex
 from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.segments.segment_indexes import SegmentIndexes, TruncationPoint
+from minikafka.server.log.segments.transaction_index import TransactionIndex
 from minikafka.server.log.segments.verified_ranges import VerifiedRanges
 
 _LOG = logging.getLogger("minikafka.log")
@@ -81,9 +81,9 @@ class Segment:
     ) -> None:
         self.files = SegmentFiles(disk, directory, base_offset, file_suffix)
         self.file: DataFile | None = None
-        # The log that adopts the segment replaces this limit with its node's.
-        self.indexes = SegmentIndexes(self.files, base_offset, size, IndexMemory())
-        self.transaction_index = TransactionIndex(self.files, exists=has_transaction_index)
+        memory = IndexMemory()  # The log that adopts the segment calls `use_memory`.
+        self.indexes = SegmentIndexes(self.files, base_offset, size, memory)
+        self.transaction_index = TransactionIndex(self.files, memory, exists=has_transaction_index)
         self.base_offset = base_offset
         self.size = size
         self.created_ms = created_ms
@@ -127,6 +127,12 @@ class Segment:
         if file is None:
             file = self.file = self.files.disk.open(self.files.path(LOG_SUFFIX), create=False)
         return file
+
+    def use_memory(self, memory: IndexMemory) -> None:
+        """Count the indexes against a node's limit from now on."""
+        if memory is not self.transaction_index.memory:
+            self.transaction_index.forget()
+        self.indexes.memory = self.transaction_index.memory = memory
 
     def new_indexes(self, size: int = 0, files: SegmentFiles | None = None) -> SegmentIndexes:
         """Return unloaded indexes for the first `size` bytes, to pass to `use_indexes`."""
@@ -263,6 +269,7 @@ class Segment:
         """Close the `.log` file. It is reopened on the next read."""
         self._cancel_rebuilds()
         self.indexes.release_memory()
+        self.transaction_index.forget()
         if self.file is not None:
             self.file.close()
             self.file = None

@@ -264,8 +264,8 @@ class ServerSettings(Declared):
         kind=LONG,
         at_least=0,
         internal=True,
-        doc="The memory that the offset indexes and time indexes of all partitions share. Other "
-        "entries are read from the index files when they are needed.",
+        doc="The memory that the offset, time and transaction indexes of all partitions share. "
+        "Other entries are read from the index files when they are needed.",
     )
     minikafka_disk_stall_timeout_ms = optional(
         "minikafka.disk.stall.timeout.ms",
