@@ -20,7 +20,10 @@ change the log's offsets.
 - `append` writes a batch to the last segment, and then updates that segment's indexes, the log end
   offset and the producer state. It first calls `roll` if the batch would make the segment too large
   or too old, or if the index is full.
-- `read` finds a batch through the sparse offset index, and returns a byte range of the file.
+- `read_recent` serves a fetch at the log end from the remembered positions of the newest batches.
+  Any other fetch then calls `read_or_pause`, which finds a batch through the sparse offset index
+  (`reading.log_reader`) and returns a byte range of the file. If that data is cold, it returns a
+  read that continues in the background (`reading.pending_read`).
 - `open` after a crash checks the batches that may not have been flushed, and truncates the log at
   the first one that is torn (`recovery.crash_recovery`).
 

@@ -31,7 +31,8 @@ from minikafka.records.batch import (
 )
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.disk import Disk, FileRegion
-from minikafka.runtime.slices import Steps, Wait, run_to_completion
+from minikafka.runtime.jobs import Job, start_eagerly
+from minikafka.runtime.slices import ResultT, Steps, Wait, run_to_completion
 from minikafka.server.log.errors import (
     BatchAroundStartError,
     CorruptLogError,
@@ -48,7 +49,15 @@ from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.producers.replay import has_producer_batches, rebuild_producers
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
-from minikafka.server.log.reading.requests import NOTHING, BatchRange, LogRead, ReadRequest
+from minikafka.server.log.reading.lookups import RecordPosition
+from minikafka.server.log.reading.pending_read import PendingRead, ReadState
+from minikafka.server.log.reading.requests import (
+    NOTHING,
+    BatchRange,
+    LogRead,
+    ReadOutcome,
+    ReadRequest,
+)
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
 from minikafka.server.log.recovery.log_loader import load, load_moved
@@ -85,9 +94,14 @@ class PartitionLog:
     record. Everything below `recovery_point` is known to be durable. Only the methods of this class
     change these offsets.
 
-    `reader` does the searching for all reads but `read_recent`, and offers further queries.
-    `snapshotter` takes the snapshots at which recovery and truncation resume. `segments` is only
-    for the modules of this package.
+    A client's fetch first tries `read_recent`, which serves the newest batches without a search.
+    If that returns None, the fetch calls `read_or_pause`, which searches with the `reader` and
+    never blocks. A share fetch calls only the latter. `read` and `read_in_steps` are for the node's
+    own reads, such as those of the metadata log and of a coordinator that loads its state.
+
+    `reader` and `segments` are only for the modules of this package. The rest of the server may
+    query `leader_epochs`, but not change them. This class in turn changes its parts only through
+    their methods. `snapshotter` takes the snapshots at which recovery and truncation resume.
 
     `on_flush_due`, if set, is called when the log should be flushed soon, because a segment was
     sealed or a new log is getting its first batch. `gaps` answers whether offsets may be missing.
@@ -402,9 +416,7 @@ class PartitionLog:
                     self._begin_epoch(header.partition_leader_epoch, header.base_offset)
             segments.active.open_file().append([batch for _, batch in batches])
         except OSError:
-            # A follower must not report an epoch of which it has no batch. The next append
-            # rewrites the checkpoint, and recovery ignores the entries beyond the log end.
-            self.leader_epochs.truncate_from_end(self.log_end_offset)
+            self.drop_empty_epochs()
             segments.last_batch_epoch = NO_EPOCH
             raise
         for header, batch in batches:
@@ -467,6 +479,13 @@ class PartitionLog:
         was_dirty = epochs.dirty
         epochs.assign(epoch, self.log_end_offset)
         epochs.dirty = was_dirty
+
+    def drop_empty_epochs(self) -> None:
+        """Forget the leader epochs that have no batch, because a follower must not report them.
+
+        The next append rewrites the checkpoint, and recovery ignores entries beyond the log end.
+        """
+        self.leader_epochs.truncate_from_end(self.log_end_offset)
 
     def write_delay(self, writer: object, size: int) -> Wait | None:
         """Return what `writer`, which has just appended `size` bytes, should wait for before it
@@ -558,6 +577,27 @@ class PartitionLog:
         header = file.pread(HEADER_BYTES, start) if file.is_cached(start, size) else b""
         return file.region(start, size) if begins_with_batch(header, offset, size) else None
 
+    def read_or_pause(
+        self, request: ReadRequest, pending: PendingRead | None
+    ) -> ReadOutcome | PendingRead:
+        """Find the batches for a client's fetch without blocking. If they are cold or unverified,
+        return a `PendingRead` instead, which the caller must let `proceed`.
+
+        The caller passes that read as `pending` until it has sent the result. Raises the same
+        errors as `read`, and `NOT_LEADER_OR_FOLLOWER` if the log was closed in the meantime.
+        """
+        reader = self.reader
+        if pending is not None:
+            if pending.serves(reader, request):
+                return pending.result(request) if pending.state is ReadState.DONE else pending
+            pending.abandon()
+            reader.require_open()
+        outcome = start_eagerly(reader.locate_once(request))
+        if isinstance(outcome, Job):
+            outcome.cancel()  # The caller may never proceed, and the first step is cheap to repeat.
+            return PendingRead(reader, request)
+        return outcome
+
     def read(self, offset: int, max_bytes: int, *, max_offset: int, min_one_batch: bool) -> LogRead:
         """Read batches as `ReadRequest` describes, and block if they are not cached.
 
@@ -575,6 +615,28 @@ class PartitionLog:
             ReadRequest(offset, max_bytes, max_offset, min_one_batch)
         )
         return LogRead(found.region(), found.size) if isinstance(found, BatchRange) else NOTHING
+
+    def prefetch(self, offset: int, max_bytes: int) -> Steps[object]:
+        """Load batches into the page cache, so that a `read` of them does not block."""
+        request = ReadRequest(offset, max_bytes, self.log_end_offset, min_one_batch=True)
+        return self.reader.locate(request)
+
+    def search_by_time(self, timestamp: int | None) -> Steps[RecordPosition | None]:
+        """Return the first record whose timestamp is at least `timestamp` (ms), or None.
+
+        If `timestamp` is None, return the first record that has the log's largest timestamp.
+        """
+        return self.reader.search_by_time(timestamp)
+
+    def consistently(self, start: Callable[[], Steps[ResultT]]) -> Steps[ResultT]:
+        """Run the steps that `start` returns, and start over if segments are truncated, deleted or
+        replaced during a pause. Raises `NOT_LEADER_OR_FOLLOWER` if the log is closed during one.
+        """
+        return self.reader.consistently(start)
+
+    def release_memory(self) -> None:
+        """Free the indexes of the sealed segments. Reads load them again on demand."""
+        self.reader.release_memory()
 
     # -- changing existing segments ---------------------------------------------------------------
 
@@ -640,7 +702,7 @@ class PartitionLog:
 
         Do not append between the steps. They also load the indexes that the truncation needs.
         """
-        return self.reader.consistently(lambda: self._replay_producers(offset))
+        return self.consistently(lambda: self._replay_producers(offset))
 
     def _replay_producers(self, offset: int) -> Steps[ProducerStates]:
         segments = self.segments
@@ -775,15 +837,11 @@ class PartitionLog:
         and return their paths. `claim_space` raises `OSError` if the disk cannot spare the bytes.
         """
         cut_files = CutFiles(self._disk, self.directory, wall_ms)
-        return self.reader.consistently(
-            partial(cut_files.copy_tail, self.segments, offset, claim_space)
-        )
+        return self.consistently(partial(cut_files.copy_tail, self.segments, offset, claim_space))
 
     def prepare_retention(self, wall_ms: int) -> Steps[None]:
         """Load the timestamps that `apply_retention` needs, so that it does not block."""
-        return self.reader.consistently(
-            lambda: load_ages(self.segments, self.log_start_offset, wall_ms)
-        )
+        return self.consistently(lambda: load_ages(self.segments, self.log_start_offset, wall_ms))
 
     def delete_old_segments(self, wall_ms: int, high_watermark: int) -> int:
         """Delete the segments that the topic's retention settings no longer keep, and return their
@@ -952,6 +1010,13 @@ class PartitionLog:
     def mark_unreadable(self, offset: int, error: OSError) -> CorruptLogError:
         """Mark the segment that holds an offset as damaged, and return the error to raise."""
         return self.segments.at(offset).mark_damaged(NoBatchError(0, str(error)))
+
+    def missing_offset_error(self, offset: int) -> CorruptLogError:
+        """Return the error for a missing offset, for a caller that knows its log has no gaps."""
+        segment = self.segments.at(offset)
+        return CorruptLogError(
+            segment.open_file().path, segment.size, f"offset {offset} is missing"
+        )
 
     def offset_after_missing_start(self) -> int | None:
         """Return the offset that follows the oldest segments, if they are empty and damaged."""

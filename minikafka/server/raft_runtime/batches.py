@@ -158,7 +158,7 @@ def read_whole_batches(log: PartitionLog, offset: int, max_bytes: int) -> bytes:
         finally:
             found.region.release()
     if offset < log.log_end_offset and (not data or read_header(data).base_offset > offset):
-        raise log.reader.missing_offset_error(offset)
+        raise log.missing_offset_error(offset)
     return data[: sum(header.size_bytes for _, header in walk(data))]
 
 

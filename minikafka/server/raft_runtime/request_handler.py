@@ -20,7 +20,6 @@ from minikafka.protocol.messages.fetch_snapshot import (
 )
 from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.slices import in_slices
-from minikafka.server.log.reading.requests import ReadRequest
 from minikafka.server.raft_core.effects import RecordsResponse, SnapshotResponse
 from minikafka.server.raft_core.events import RequestReceived
 from minikafka.server.raft_core.fetch_messages import is_for_metadata
@@ -100,10 +99,9 @@ class RaftRequestHandler:
             log, offset = self._log.log, request.topics[0].partitions[0].fetch_offset
             if offset < log.log_end_offset - _RECENT_RECORDS:
                 size = min(max(request.max_bytes, 0), _PREFETCH_BYTES)
-                read = ReadRequest(offset, size, log.log_end_offset, min_one_batch=True)
                 # The state machine checks the offset, and the read in `complete` reports damage.
                 with suppress(KafkaError, OSError):
-                    await in_slices(log.reader.locate(read))
+                    await in_slices(log.prefetch(offset, size))
         elif isinstance(request, FetchSnapshotRequest):
             wanted = request.topics[0].partitions[0]
             path = self._log.snapshot_path(wanted.snapshot_id.end_offset, wanted.snapshot_id.epoch)

@@ -171,8 +171,7 @@ class Partition:
         elif was_leader or is_new_epoch:
             self.followers, self.joining, self._counted = {}, frozenset(), ()
             self.pending_isr = None
-            # Drop the leader epochs in which this replica did not write any records.
-            self.log.leader_epochs.truncate_from_end(self.log.log_end_offset)
+            self.log.drop_empty_epochs()
 
     def _become_leader(self) -> None:
         log = self.log

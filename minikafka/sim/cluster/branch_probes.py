@@ -21,6 +21,7 @@ from minikafka.server.log import partition_log
 from minikafka.server.log.producers import snapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
+from minikafka.server.log.reading.pending_read import PendingRead
 from minikafka.server.log.recovery import segment_recovery
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.writing import snapshotter
@@ -29,7 +30,6 @@ from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.manager import RaftManager
 from minikafka.server.replication.fetch import reading
 from minikafka.server.replication.partition import Partition
-from minikafka.server.replication.pending_read import PendingRead
 from minikafka.server.replication.storage import maintenance
 from minikafka.server.replication.storage.full_directories import FullDirectories
 from minikafka.server.replication.storage.log_manager import LogManager

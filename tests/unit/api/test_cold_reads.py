@@ -23,7 +23,6 @@ from minikafka.runtime.slices import slices_of
 from minikafka.server.log.reading.requests import ReadRequest
 from minikafka.server.network import response_sender
 from minikafka.server.network.region_sender import WriteSender
-from minikafka.server.replication.pending_read import read_or_pause
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import FileNode
 
@@ -144,13 +143,13 @@ async def test_outcome_of_a_read_in_a_truncated_log_is_not_reused(
     cold: ColdBroker, end_offset: int
 ) -> None:
     log, request = cold.log(), ReadRequest(10, 1 << 20, 100, True)
-    pending, woken = read_or_pause(log, request, None), asyncio.Event()
+    pending, woken = log.read_or_pause(request, None), asyncio.Event()
     pending.proceed(cold.cluster.services.purgatory.reads, woken.set)
     log.truncate_to(end_offset)
     await eventually(woken.is_set)
     for _ in range(end_offset, 100):
         cold.cluster.append("t", NOW_MS, value=b"new")
-    assert not pending.serves(log, request)
+    assert not pending.serves(log.reader, request)
 
 
 @pytest.mark.parametrize("iteration_count", [0, 3, 6, 12, 24, 200])

@@ -168,9 +168,7 @@ def _search_by_time(
     context: RequestContext, partition: Partition, timestamp: int
 ) -> Steps[RecordPosition | None]:
     try:
-        return (
-            yield from partition.log.reader.search_by_time(timestamp if timestamp >= 0 else None)
-        )
+        return (yield from partition.log.search_by_time(timestamp if timestamp >= 0 else None))
     except KafkaError as error:
         raise context.services.replicas.repairs.error_for_client(partition, error) from None
     except OSError as error:

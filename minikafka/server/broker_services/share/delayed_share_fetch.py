@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.broker_services.share.log_batches import LogBatches
 from minikafka.server.broker_services.share.sessions import TopicIdPartition
+from minikafka.server.log.reading.pending_read import PendingRead
 from minikafka.server.log.reading.requests import BatchRange, ReadRequest
 from minikafka.server.replication.fetch.delayed_fetch import UNRESOLVED
-from minikafka.server.replication.pending_read import PendingRead, read_or_pause
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
@@ -235,7 +235,7 @@ class DelayedShareFetch:
                 with_aborted=config.read_committed,
                 offset_count=state.in_flight.end_offset - offset + new_count,
             )
-            found = read_or_pause(replica.log, request, led.pending_read)
+            found = replica.log.read_or_pause(request, led.pending_read)
         except (KafkaError, OSError) as error:
             self._failed(topic_partition, led, error)
             return None

@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from minikafka.server.broker_services.share.sessions import ShareSession, TopicIdPartition
     from minikafka.server.broker_services.share.share_partition import StateUpdate
     from minikafka.server.coordinators.share.state import SharePartitionKey
+    from minikafka.server.log.reading.pending_read import PendingRead
     from minikafka.server.replication.partition import Partition
-    from minikafka.server.replication.pending_read import PendingRead
     from minikafka.server.replication.purgatory import Purgatory
     from minikafka.server.replication.replica_manager import ReplicaManager
     from minikafka.server.settings.group_configs import DeliveryConfig, GroupConfigs
@@ -465,7 +465,7 @@ def _start_by_setting(
     if reset == "latest":
         return end_offset
     since_ms = max(0, wall_ms - offset_reset_duration_ms(reset))
-    found = yield from replica.log.reader.search_by_time(since_ms)
+    found = yield from replica.log.search_by_time(since_ms)
     return end_offset if found is None else min(found.offset, end_offset)
 
 

@@ -102,13 +102,6 @@ class LogReader:
         if not self._log.log_start_offset <= offset <= self._log.log_end_offset:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
 
-    def missing_offset_error(self, offset: int) -> CorruptLogError:
-        """Return the error for a missing offset, for a caller that knows its log has no gaps."""
-        segment = self._segments.at(offset)
-        return CorruptLogError(
-            segment.open_file().path, segment.size, f"offset {offset} is missing"
-        )
-
     def locate_once(self, request: ReadRequest) -> Steps[ReadOutcome]:
         """Choose the batches for a read, load them into the page cache, and verify them.
 

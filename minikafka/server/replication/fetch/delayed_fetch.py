@@ -15,19 +15,19 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.log.reading.pending_read import ReadState
 from minikafka.server.replication.fetch.fetched_partitions import CONSUMER
 from minikafka.server.replication.fetch.reading import PartitionRead, without_records
-from minikafka.server.replication.pending_read import ReadState
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from minikafka.server.log.reading.pending_read import PendingRead
     from minikafka.server.replication.fetch.fetched_partitions import (
         FetchedPartitions,
         PartitionFetch,
     )
     from minikafka.server.replication.fetch.reading import FetchParams, PartitionReader
-    from minikafka.server.replication.pending_read import PendingRead
     from minikafka.server.replication.purgatory import Purgatory
 
 FetchResult = tuple["PartitionFetch", "PartitionRead | KafkaError"]

@@ -18,8 +18,8 @@ from minikafka.server.replication.requested_partition import RequestedPartition
 
 if TYPE_CHECKING:
     from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
+    from minikafka.server.log.reading.pending_read import PendingRead
     from minikafka.server.replication.delayed_operation import DelayedOperation, Watcher
-    from minikafka.server.replication.pending_read import PendingRead
 
 CONSUMER: Final = -1
 """The replica id that consumers send in fetch requests."""

@@ -16,13 +16,13 @@ from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
 from minikafka.server.log.errors import CorruptLogError, is_unreadable
+from minikafka.server.log.reading.pending_read import PendingRead
 from minikafka.server.log.reading.requests import NoBatches, ReadRequest
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.replication.fetch.fetched_partitions import CONSUMER
 from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
 from minikafka.server.replication.partition import NO_EPOCH, Partition
-from minikafka.server.replication.pending_read import PendingRead, read_or_pause
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
@@ -253,7 +253,7 @@ class PartitionReader:
                     skips_empty=params.replica_id == CONSUMER,
                     for_follower=params.replica_id != CONSUMER,
                 )
-                found = read_or_pause(log, request, fetch.pending)
+                found = log.read_or_pause(request, fetch.pending)
                 if isinstance(found, NoBatches):
                     fetch.has_read_all = offset >= bound
                     return None

@@ -222,7 +222,7 @@ class LogCleaner:
         ):
             return None
         try:
-            loading = log.reader.consistently(partial(_load_for_check, directory, log))
+            loading = log.consistently(partial(_load_for_check, directory, log))
             await at_pace(loading, pace, partial(_require_open, directory, log))
             dirty = self._dirty_span(partition, log, directory, self._wall_clock.now_ms())
         except Exception as error:  # noqa: BLE001  # One log must not affect the rest.

@@ -120,7 +120,7 @@ class Maintenance:
         """
         for partition in list(self._replicas):
             if not partition.retired:
-                partition.log.reader.release_memory()
+                partition.log.release_memory()
             yield from self._try_retention(partition)
 
     def _free_space(self) -> Steps[None]:

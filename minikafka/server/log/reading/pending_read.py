@@ -9,9 +9,9 @@ from collections.abc import Callable
 from enum import Enum, auto
 
 from minikafka.protocol.errors import KafkaError
-from minikafka.runtime.jobs import Job, start_eagerly, while_valid
+from minikafka.runtime.jobs import Job, while_valid
 from minikafka.runtime.slices import Steps, Turns
-from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.reading.requests import BatchRange, NoBatches, ReadOutcome, ReadRequest
 
 
@@ -28,13 +28,15 @@ class ReadState(Enum):
 
 
 class PendingRead:
-    """A read that has to run in the background."""
+    """A read that has to run in the background. `PartitionLog.read_or_pause` creates it, and later
+    takes its result. In between, the fetch lets it `proceed`.
+    """
 
-    __slots__ = ("_log", "_on_end", "_outcome", "_state", "_version", "request")
+    __slots__ = ("_on_end", "_outcome", "_reader", "_state", "_version", "request")
 
-    def __init__(self, log: PartitionLog, request: ReadRequest) -> None:
-        self._log = log
-        self._version = log.reader.version
+    def __init__(self, reader: LogReader, request: ReadRequest) -> None:
+        self._reader = reader
+        self._version = reader.version
         self._state = ReadState.WAITING
         self._on_end: Callable[[], None] | None = None
         self._outcome: ReadOutcome | Exception | None = None
@@ -42,7 +44,7 @@ class PendingRead:
 
     @property
     def state(self) -> ReadState:
-        return self._state if self._version == self._log.reader.version else ReadState.STALE
+        return self._state if self._version == self._reader.version else ReadState.STALE
 
     def proceed(self, turns: Turns, on_end: Callable[[], None]) -> None:
         """Start the read in `turns`, unless it is running. `on_end` replaces earlier callbacks."""
@@ -54,7 +56,7 @@ class PendingRead:
 
     def _read(self) -> Steps[None]:
         try:
-            self._outcome = yield from self._log.reader.locate_once(self.request)
+            self._outcome = yield from self._reader.locate_once(self.request)
         except Exception as error:  # noqa: BLE001  # `result` raises it in the waiting fetch.
             self._outcome = error.detached() if isinstance(error, KafkaError) else error
         self._state = ReadState.DONE
@@ -67,13 +69,13 @@ class PendingRead:
     def abandon(self) -> None:
         self._state, self._outcome = ReadState.STALE, None
 
-    def serves(self, log: PartitionLog, request: ReadRequest) -> bool:
+    def serves(self, reader: LogReader, request: ReadRequest) -> bool:
         """Return whether this read is still running for `request`, or has a valid result for it."""
         own, found = self.request, self._outcome
         if (
             self.state in (ReadState.WAITING, ReadState.STALE)
-            or (log, request.offset, request.with_aborted)
-            != (self._log, own.offset, own.with_aborted)
+            or (reader, request.offset, request.with_aborted)
+            != (self._reader, own.offset, own.with_aborted)
             or request.max_offset < own.max_offset
         ):
             return False
@@ -87,28 +89,9 @@ class PendingRead:
 
     def result(self, request: ReadRequest) -> ReadOutcome:
         """Return the outcome of a read that is done, within the size limit of `request`."""
-        self._log.reader.check_range(request.offset)
+        self._reader.check_range(request.offset)
         found = self._outcome
         assert found is not None, "the read must be done"
         if isinstance(found, Exception):
             raise found
         return found.limited_to(request) if isinstance(found, BatchRange) else found
-
-
-def read_or_pause(
-    log: PartitionLog, request: ReadRequest, pending: PendingRead | None
-) -> ReadOutcome | PendingRead:
-    """Read from `log` without blocking, or return the read that the caller must let `proceed`.
-
-    The caller passes that read as `pending` until it has sent the result.
-    """
-    if pending is not None:
-        if pending.serves(log, request):
-            return pending.result(request) if pending.state is ReadState.DONE else pending
-        pending.abandon()
-        log.reader.require_open()
-    outcome = start_eagerly(log.reader.locate_once(request))
-    if isinstance(outcome, Job):
-        outcome.cancel()  # The caller may never proceed, and the first step is cheap to repeat.
-        return PendingRead(log, request)
-    return outcome
