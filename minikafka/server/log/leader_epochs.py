@@ -49,6 +49,20 @@ class LeaderEpochs:
         self._starts.append(start_offset)
         self.dirty = True
 
+    def assign_without_batch(self, epoch: int, start_offset: int) -> None:
+        """Like `assign`, but do not ask for a checkpoint, because the epoch has no batch yet."""
+        was_dirty = self.dirty
+        self.assign(epoch, start_offset)
+        self.dirty = was_dirty
+
+    def assign_with_batch(self, epoch: int, base_offset: int) -> None:
+        """Like `assign`, for a batch at `base_offset`. The first batch of an epoch always asks for
+        a checkpoint, because `assign_without_batch` may have added the epoch.
+        """
+        self.assign(epoch, base_offset)
+        if self.latest_start == base_offset:
+            self.dirty = True
+
     def end_offset(self, epoch: int, log_end_offset: int) -> tuple[int, int]:
         """Return (leader epoch, end offset) for the requested `epoch`, as OffsetForLeaderEpoch
         requires.

@@ -63,7 +63,6 @@ from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
 from minikafka.server.log.recovery.log_loader import load, load_moved
 from minikafka.server.log.recovery.loss_detection import Expectations
 from minikafka.server.log.recovery.only_copy import report_lost_start
-from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.gaps import end_of_batches
 from minikafka.server.log.segments.indexing import (
     find_offset,
@@ -79,13 +78,6 @@ from minikafka.server.log.writing.snapshotter import Snapshotter
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 from minikafka.server.settings.topic import TopicSettings
 
-_RECENT_BATCHES = 16
-"""The number of recently appended batches whose file positions are cached.
-
-A consumer that reads older batches needs an index lookup. Such a consumer receives more batches per
-fetch, so the lookup costs little per batch.
-"""
-
 
 class PartitionLog:
     """The log of one partition. It must not be used after `close`.
@@ -94,14 +86,14 @@ class PartitionLog:
     record. Everything below `recovery_point` is known to be durable. Only the methods of this class
     change these offsets.
 
-    A client's fetch first tries `read_recent`, which serves the newest batches without a search.
-    If that returns None, the fetch calls `read_or_pause`, which searches with the `reader` and
-    never blocks. A share fetch calls only the latter. `read` and `read_in_steps` are for the node's
-    own reads, such as those of the metadata log and of a coordinator that loads its state.
+    A client's fetch that has records to get first tries `read_recent`, which serves the newest
+    batches without a search. If that returns None, the fetch calls `read_or_pause`, which searches
+    with the `reader`. A share fetch calls only the latter. `read` and `read_in_steps` are for the
+    node's own reads, such as those of the metadata log and of a coordinator that loads its state.
 
-    `reader` and `segments` are only for the modules of this package. The rest of the server may
-    query `leader_epochs`, but not change them. This class in turn changes its parts only through
-    their methods. `snapshotter` takes the snapshots at which recovery and truncation resume.
+    Outside this package, the server uses neither `reader` nor `segments`, and only queries
+    `leader_epochs`. This class in turn changes its parts only through their methods. `snapshotter`
+    takes the snapshots at which recovery and truncation resume.
 
     `on_flush_due`, if set, is called when the log should be flushed soon, because a segment was
     sealed or a new log is getting its first batch. `gaps` answers whether offsets may be missing.
@@ -159,11 +151,11 @@ class PartitionLog:
         self.snapshotter = Snapshotter(
             self, segments, self.producers, self._snapshots, self._unflushed
         )
-        self.snapshotter.batch_count = loaded.replayed_count
+        self.snapshotter.note_replay(loaded.replayed_count)
         self.reader = LogReader(
             self, segments, self.leader_epochs, self._snapshots, self._unflushed.add
         )
-        self.producers.earlier_batches = self.reader.earlier_batches
+        self.producers.find_earlier_batches_with(self.reader.earlier_batches)
 
     @classmethod
     def open(cls, disk: Disk, directory_path: str, **options: Any) -> "PartitionLog":
@@ -230,7 +222,8 @@ class PartitionLog:
         if not clean:
             log.recovery_point = min(recovery_point, log.log_end_offset)
         # After a crash, it is unknown whether the previous process flushed the directory entries.
-        log._unflushed.is_directory_new = not clean or not log.log_end_offset
+        if not clean or not log.log_end_offset:
+            log._unflushed.add_new_directory()
         if log_start_offset > log.log_end_offset:
             log.truncate_fully_and_start_at(log_start_offset)
         log.log_start_offset = max(log_start_offset, log.log_start_offset)
@@ -259,9 +252,9 @@ class PartitionLog:
         )
         log = PartitionLog(self._disk, path, self.topic, self.partition, segments, loaded)
         log.log_start_offset = self.log_start_offset
-        log.marks.deleted_below = self.marks.deleted_below
+        log.marks.note_deletion(self.marks.deleted_below)
         # Closing may have left out the snapshot.
-        log.snapshotter.batch_count = self.snapshotter.batch_count
+        log.snapshotter.note_replay(self.snapshotter.batch_count)
         log._check_invariants()
         return log
 
@@ -417,37 +410,27 @@ class PartitionLog:
             segments.active.open_file().append([batch for _, batch in batches])
         except OSError:
             self.drop_empty_epochs()
-            segments.last_batch_epoch = NO_EPOCH
+            segments.note_epoch(NO_EPOCH)
             raise
         for header, batch in batches:
             self._batch_written(header, header.base_offset, batch)
             if not header.record_count:
-                note_if_empty_marker(segments.active, segments.active.size - len(batch), header)
-                segments.recent_positions.clear()  # Only the general read handles empty batches.
+                segments.note_empty_batch(header)
         if segments.active.indexes.has_grown:
             segments.active.indexes.limit_memory()
 
     def _batch_written(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
         """Update the indexes, the log end offset and the producer state after a batch's write."""
         segments = self.segments
-        segment, recent = segments.active, segments.recent_positions
-        if len(recent) >= _RECENT_BATCHES:
-            del recent[next(iter(recent))]
-        recent[base_offset] = segment.size
         last_offset = base_offset + header.last_offset_delta
-        # This is `segment.batch_appended`, without the extra call and without I/O.
-        segment.indexes.add(
-            last_offset, header.max_timestamp, segment.size, segments.index_interval_bytes
-        )
-        segment.size += len(batch)
+        segments.batch_appended(base_offset, last_offset, header.max_timestamp, len(batch))
         self.log_end_offset = last_offset + 1
-        self.snapshotter.batch_count += 1
         if header.producer_id < 0:
             return
         marker = read_marker(header, batch) if header.attributes & CONTROL_BIT else None
         completed = self.producers.update(header, base_offset, marker)
         if completed is not None and completed.aborted:
-            index = segment.transaction_index
+            index = segments.active.transaction_index
             with tolerating_shortage():  # The entry stays in memory until the next flush.
                 index.append(self.producers.transactions.aborted_entry(completed))
             self._unflushed.add(index.path)
@@ -460,13 +443,9 @@ class PartitionLog:
             self._request_flush()
         self.segments.record_inventory()  # An empty log has nothing to lose, so it has none yet.
         if epoch >= 0:
-            epochs.assign(epoch, offset)
-            if epochs.latest_start == offset:
-                # `assign_leader_epoch` added this epoch in memory, but did not write the
-                # checkpoint.
-                epochs.dirty = True
+            epochs.assign_with_batch(epoch, offset)
             self._unflushed.write_leader_epochs(epochs)
-        self.segments.last_batch_epoch = epoch
+        self.segments.note_epoch(epoch)
 
     def assign_leader_epoch(self, epoch: int) -> None:
         """Record that this replica is the leader in `epoch`, starting at the log end offset.
@@ -475,10 +454,7 @@ class PartitionLog:
         first batch. Losing an epoch without records is harmless, and this saves thousands of idle
         partitions from rewriting their checkpoints at every shutdown.
         """
-        epochs = self.leader_epochs
-        was_dirty = epochs.dirty
-        epochs.assign(epoch, self.log_end_offset)
-        epochs.dirty = was_dirty
+        self.leader_epochs.assign_without_batch(epoch, self.log_end_offset)
 
     def drop_empty_epochs(self) -> None:
         """Forget the leader epochs that have no batch, because a follower must not report them.
@@ -500,7 +476,7 @@ class PartitionLog:
 
     def _roll_if_due(self, header: BatchHeader, base_offset: int, size: int, wall_ms: int) -> None:
         segments = self.segments
-        segments.wall_ms = wall_ms
+        segments.note_time(wall_ms)
         last_offset = base_offset + header.last_offset_delta
         if segments.is_roll_due(header, last_offset, size, wall_ms):
             self.roll(wall_ms, base_offset)
@@ -520,7 +496,7 @@ class PartitionLog:
         active segment is empty and already starts at that offset, nothing happens.
         """
         segments, unflushed = self.segments, self._unflushed
-        segments.wall_ms = wall_ms
+        segments.note_time(wall_ms)
         base_offset = max(base_offset, self.log_end_offset)
         if base_offset == segments.active.base_offset:
             return
@@ -683,7 +659,7 @@ class PartitionLog:
         if offset > self.log_start_offset:
             with self._change():
                 self._start_at(offset)
-        self.marks.deleted_below = max(self.marks.deleted_below, offset)
+        self.marks.note_deletion(offset)
 
     def _start_at(self, offset: int) -> None:
         if offset > self.log_start_offset:
@@ -733,7 +709,7 @@ class PartitionLog:
             end_offset=end_offset,
             wall_ms=segments.wall_ms,
         )
-        self.snapshotter.batch_count = max(self.snapshotter.batch_count, replayed_count)
+        self.snapshotter.note_replay(replayed_count)
         return producers
 
     def truncation_limits(self, offset: int) -> LogOffsets:
@@ -879,7 +855,7 @@ class PartitionLog:
         )
         if not (count := sum(counts.values())):
             return counts
-        segments.wall_ms = wall_ms
+        segments.note_time(wall_ms)
         if count == len(segments.all):
             with tolerating_shortage():
                 self.roll(wall_ms)
@@ -954,8 +930,8 @@ class PartitionLog:
             unflushed.write_leader_epochs(self.leader_epochs)
             paths = unflushed.take_all(self.recovery_point, end_offset)
             self.recovery_point = end_offset
-        unflushed.is_closed = True
-        self.segments.pending.queue.clear()  # Another log may take over the paths.
+        unflushed.close()
+        self.segments.pending.discard()  # Another log may take over the paths.
         self._snapshots.cancel_above(-1)
         self.reader.close()
         for segment in segments:

@@ -55,9 +55,8 @@ class DuplicateBatch(NamedTuple):
 class ProducerStates:
     """The state of all producers and transactions in a partition. Updates must be in offset order.
 
-    `entries` maps producer ids to their states, and other modules may read it. The log sets
-    `earlier_batches` to a function that returns a producer's batches before its oldest cached
-    batch, oldest first.
+    `entries` maps producer ids to their states, and other modules may read it. `earlier_batches` returns
+    a producer's batches before its oldest cached batch, oldest first.
 
     `load` and `replay` reuse the objects in `current` that have the same state. A truncation
     changes few producers, so its new state then takes little memory beside the log's current one.
@@ -87,6 +86,10 @@ class ProducerStates:
 
     def __len__(self) -> int:
         return len(self.entries)
+
+    def find_earlier_batches_with(self, find: Callable[[ProducerState], list[CachedBatch]]) -> None:
+        """Set `earlier_batches` to a function that reads them from the log."""
+        self.earlier_batches = find
 
     # -- checks on the leader before an append ----------------------------------------------------
 

@@ -51,6 +51,10 @@ class LossMarks:
                 start = lost.start
         return max(start, min(self.deleted_below, log_start_offset))
 
+    def note_deletion(self, offset: int) -> None:
+        """Record that the records below `offset` were deleted on purpose."""
+        self.deleted_below = max(self.deleted_below, offset)
+
     def add_skipped(self, lost: range) -> None:
         """Mark a skipped start. A log must open on a full disk, so this tolerates a shortage."""
         if lost not in self.skipped:

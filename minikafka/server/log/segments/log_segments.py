@@ -19,12 +19,20 @@ from minikafka.server.log.formats.segment_files import (
 from minikafka.server.log.formats.transaction_index import TRANSACTION_FILES
 from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.leader_epochs import NO_EPOCH
+from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import find_offset, load_indexes, truncation_point
 from minikafka.server.log.segments.inventory import Inventory
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.segment import ROLL_TIME_UNKNOWN, Segment
 from minikafka.server.settings.topic import TopicSettings
+
+_RECENT_BATCHES = 16
+"""The number of recently appended batches whose file positions are cached.
+
+A consumer that reads older batches needs an index lookup. Such a consumer receives more batches per
+fetch, so the lookup costs little per batch.
+"""
 
 _RECENTLY_READ_MAX = 4
 """The number of sealed segments per log whose indexes stay loaded after a read."""
@@ -46,7 +54,8 @@ class LogSegments:
 
     `truncation_count` counts the truncations, so that readers and flushes can detect that their
     results are stale. `version` changes with each truncation, deletion or replacement of segments.
-    `wall_ms` is the most recent time that a caller has passed in.
+    `appended_count` counts the batches that were appended since the log was opened. `wall_ms` is
+    the most recent time that a caller has passed in.
 
     The methods that truncate, delete or replace segments leave their file operations in `pending`.
     `gaps` lists the legitimate gaps between the segments. `index_memory` is the node's limit for
@@ -64,6 +73,7 @@ class LogSegments:
         "_with_aborted",
         "active",
         "all",
+        "appended_count",
         "base_offsets",
         "deleted_files",
         "gaps",
@@ -104,7 +114,7 @@ class LogSegments:
         self.gaps = gaps
         self._inventory = inventory
         self.pending = PendingOperations()
-        self.truncation_count = self.version = 0
+        self.appended_count = self.truncation_count = self.version = 0
         self.wall_ms = wall_ms
         self._use(segments)
         self.configure(settings)
@@ -136,6 +146,10 @@ class LogSegments:
         self._known_position = _NO_POSITION
         # This caches the indexes in `all` of the sealed segments that have aborted transactions.
         self._with_aborted: list[int] | None = None
+
+    def note_time(self, wall_ms: int) -> None:
+        """Record the time with which to date the segments that are created or deleted next."""
+        self.wall_ms = wall_ms
 
     def record_inventory(self) -> None:
         self._inventory.record(self.base_offsets[0], len(self.all))
@@ -216,6 +230,29 @@ class LogSegments:
             # Many consumers read up to the same high watermark, so cache its position.
             self._known_position = (offset, segment, batch.position)
         return batch.position
+
+    # -- appending --------------------------------------------------------------------------------
+
+    def batch_appended(self, base_offset: int, last_offset: int, timestamp: int, size: int) -> None:
+        """Add a batch that was written to the active segment's file, and remember its position.
+
+        This does no I/O, so it cannot fail. The caller limits the indexes' memory afterwards.
+        """
+        active, recent = self.active, self.recent_positions
+        if len(recent) >= _RECENT_BATCHES:
+            del recent[next(iter(recent))]
+        recent[base_offset] = active.size
+        active.batch_appended(last_offset, timestamp, size, self.index_interval_bytes, False)
+        self.appended_count += 1
+
+    def note_empty_batch(self, header: BatchHeader) -> None:
+        """Record that the batch that was just appended has no records."""
+        note_if_empty_marker(self.active, self.active.size - header.size_bytes, header)
+        self.recent_positions.clear()  # Only the general read handles empty batches.
+
+    def note_epoch(self, epoch: int) -> None:
+        """Record that batches of `epoch` need no further checkpoint. `NO_EPOCH` withdraws that."""
+        self.last_batch_epoch = epoch
 
     # -- rolling ----------------------------------------------------------------------------------
 

@@ -29,6 +29,10 @@ class PendingOperations:
     def add(self, operation: Callable[[], object]) -> None:
         self.queue.append(operation)
 
+    def discard(self) -> None:
+        """Drop the queued operations. Recovery handles that like a crash."""
+        self.queue.clear()
+
     def finish(self) -> None:
         """Run the queued operations in order. Raises `OSError` at the first that fails."""
         while self.queue:

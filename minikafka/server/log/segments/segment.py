@@ -151,11 +151,16 @@ class Segment:
             self.indexes.forget()
             self.roll_at = ROLL_TIME_UNKNOWN  # This makes an append load them before it writes.
 
-    def batch_appended(self, last_offset: int, timestamp: int, size: int, interval: int) -> None:
-        """Index a batch that was appended to the `.log` file, and add it to the segment's size."""
+    def batch_appended(
+        self, last_offset: int, timestamp: int, size: int, interval: int, may_write: bool = True
+    ) -> None:
+        """Index a batch that was appended to the `.log` file, and add it to the segment's size.
+
+        Unless `may_write` is false, this can write to the index files in order to save memory.
+        """
         self.indexes.add(last_offset, timestamp, self.size, interval)
         self.size += size
-        if self.indexes.has_grown:
+        if may_write and self.indexes.has_grown:
             self.indexes.limit_memory()
 
     def truncate(self, point: TruncationPoint) -> None:

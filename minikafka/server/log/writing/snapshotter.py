@@ -25,19 +25,16 @@ _SEGMENT_BYTES_PER_DUE_BATCH = 32 << 10
 
 
 class Snapshotter:
-    """Decides when a log needs a snapshot, and takes it.
-
-    `batch_count` is the number of batches that were appended or replayed since the last `take`.
-    """
+    """Decides when a log needs a snapshot, and takes it."""
 
     __slots__ = (
+        "_counted_from",
         "_log",
         "_position",
         "_producers",
         "_segments",
         "_snapshots",
         "_unflushed",
-        "batch_count",
     )
 
     def __init__(
@@ -55,7 +52,16 @@ class Snapshotter:
         self._unflushed = unflushed
         # This is the size that the active segment had at its last snapshot, if that is known.
         self._position = 0
-        self.batch_count = 0
+        self._counted_from = segments.appended_count
+
+    @property
+    def batch_count(self) -> int:
+        """The number of batches that were appended or replayed since the last `take`."""
+        return self._segments.appended_count - self._counted_from
+
+    def note_replay(self, batch_count: int) -> None:
+        """Record that a replay from the last snapshot reads at least `batch_count` batches."""
+        self._counted_from = min(self._counted_from, self._segments.appended_count - batch_count)
 
     @property
     def is_due(self) -> bool:
@@ -94,7 +100,7 @@ class Snapshotter:
             if not active.indexes.is_written:
                 self._unflushed.add(*write_indexes(active, trim=False))
             self.begin(self._log.log_end_offset)
-        self.batch_count, self._position = 0, active.size
+        self._counted_from, self._position = self._segments.appended_count, active.size
         await self._log.flush()
         if not self._unflushed.is_closed:
             self._snapshots.delete_superseded(self._segments.all)

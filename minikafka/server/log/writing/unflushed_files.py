@@ -61,6 +61,14 @@ class UnflushedFiles:
         # A roll that keeps failing adds the same paths with each attempt.
         self._paths += [path for path in paths if path not in self._paths]
 
+    def add_new_directory(self) -> None:
+        """Let the next flush also make the log's directory entries durable."""
+        self.is_directory_new = True
+
+    def close(self) -> None:
+        """Make a flush that is in progress stop, because the log's files are being closed."""
+        self.is_closed = True
+
     def write_leader_epochs(self, epochs: LeaderEpochs) -> None:
         """Write the leader epoch checkpoint if the epochs have changed."""
         if epochs.dirty:
