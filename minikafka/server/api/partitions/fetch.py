@@ -39,7 +39,8 @@ from minikafka.server.replication.fetch.fetched_partitions import (
     FetchedPartitions,
     PartitionFetch,
 )
-from minikafka.server.replication.fetch.reading import FetchParams, PartitionRead
+from minikafka.server.replication.fetch.outcomes import PartitionRead
+from minikafka.server.replication.fetch.reading import FetchParams
 from minikafka.server.replication.partition import NO_EPOCH
 from minikafka.server.security.authorizer.permissions import Permission
 

@@ -31,7 +31,7 @@ from minikafka.server.replication.fetch.fetched_partitions import (
     PartitionFetch,
 )
 from minikafka.server.replication.fetch.implicit_session import ImplicitSession, SessionTopic
-from minikafka.server.replication.fetch.reading import PartitionRead
+from minikafka.server.replication.fetch.outcomes import PartitionRead
 
 _VERSION_OF_LEADER_HINTS = 16
 

@@ -31,12 +31,8 @@ from minikafka.server.replication.fetch.fetched_partitions import (
     PartitionFetch,
     key_of,
 )
-from minikafka.server.replication.fetch.reading import (
-    FetchParams,
-    PartitionRead,
-    PartitionReader,
-    without_records,
-)
+from minikafka.server.replication.fetch.outcomes import NoRecords, PartitionRead, without_records
+from minikafka.server.replication.fetch.reading import FetchParams, PartitionReader
 
 MAX_PARTITIONS = 20_000
 """The most partitions that a fetch reads in one event loop iteration, and that a session holds."""
@@ -84,7 +80,7 @@ def narrow_down(
             if isinstance(read, PartitionRead):
                 read.release()
             offsets = without_records(fetch.partition, [] if params.reads_committed else None)
-            (quiet if read is None else urgent).append((fetch, offsets))
+            (quiet if isinstance(read, NoRecords) else urgent).append((fetch, offsets))
         yield
     partitions, ranked = FetchedPartitions(params.replica_id), chain(urgent, quiet)
     partitions.entries = {fetch.key: fetch for fetch, _ in islice(ranked, MAX_PARTITIONS)}

@@ -55,8 +55,8 @@ class DuplicateBatch(NamedTuple):
 class ProducerStates:
     """The state of all producers and transactions in a partition. Updates must be in offset order.
 
-    `entries` maps producer ids to their states, and other modules may read it. `earlier_batches` returns
-    a producer's batches before its oldest cached batch, oldest first.
+    `entries` maps producer ids to their states, and other modules may read it. `earlier_batches`
+    returns a producer's batches before its oldest cached batch, oldest first.
 
     `load` and `replay` reuse the objects in `current` that have the same state. A truncation
     changes few producers, so its new state then takes little memory beside the log's current one.

@@ -242,7 +242,9 @@ class LogSegments:
         if len(recent) >= _RECENT_BATCHES:
             del recent[next(iter(recent))]
         recent[base_offset] = active.size
-        active.batch_appended(last_offset, timestamp, size, self.index_interval_bytes, False)
+        active.batch_appended(
+            last_offset, timestamp, size, self.index_interval_bytes, may_write=False
+        )
         self.appended_count += 1
 
     def note_empty_batch(self, header: BatchHeader) -> None:

@@ -152,7 +152,7 @@ class Segment:
             self.roll_at = ROLL_TIME_UNKNOWN  # This makes an append load them before it writes.
 
     def batch_appended(
-        self, last_offset: int, timestamp: int, size: int, interval: int, may_write: bool = True
+        self, last_offset: int, timestamp: int, size: int, interval: int, *, may_write: bool = True
     ) -> None:
         """Index a batch that was appended to the `.log` file, and add it to the segment's size.
 

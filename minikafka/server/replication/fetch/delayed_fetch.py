@@ -15,14 +15,18 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.server.log.reading.pending_read import ReadState
+from minikafka.server.log.reading.pending_read import PendingRead, ReadState
 from minikafka.server.replication.fetch.fetched_partitions import CONSUMER
-from minikafka.server.replication.fetch.reading import PartitionRead, without_records
+from minikafka.server.replication.fetch.outcomes import (
+    CAUGHT_UP,
+    Outcome,
+    PartitionRead,
+    without_records,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from minikafka.server.log.reading.pending_read import PendingRead
     from minikafka.server.replication.fetch.fetched_partitions import (
         FetchedPartitions,
         PartitionFetch,
@@ -32,7 +36,7 @@ if TYPE_CHECKING:
 
 FetchResult = tuple["PartitionFetch", "PartitionRead | KafkaError"]
 FetchResults = list[FetchResult]
-_Reads = list[tuple["PartitionFetch", "PartitionRead | KafkaError | None"]]
+_Reads = list[tuple["PartitionFetch", Outcome]]
 
 UNRESOLVED = (
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -154,7 +158,7 @@ class DelayedFetch:
         self._partitions.end_wait(self)
 
     def _read(self) -> tuple[_Reads, int, _Wait | None]:
-        """Read the partitions of a Fetch request. Return (results per partition, total bytes,
+        """Read the partitions of a Fetch request. Return (the outcomes to send, total bytes,
         what to wait for). The last item is None if the fetch should respond now.
         """
         partitions, params, is_incremental = self._partitions, self._params, self._is_incremental
@@ -168,24 +172,26 @@ class DelayedFetch:
                 break  # The remaining partitions stay dirty and come first in the next response.
             known = fetch.partition
             try:
-                read = self._reader.read(fetch, params, size, self._is_first_try)
+                outcome = self._reader.read(fetch, params, size, self._is_first_try)
             except KafkaError as error:
-                fetch.has_read_all = False
                 is_unresolved = error.code in UNRESOLVED
                 (unresolved if is_unresolved else reads).append((fetch, error.detached()))
                 is_urgent |= not is_unresolved or known is not None
             else:
-                if isinstance(read, PartitionRead):
-                    size += read.size
-                    is_urgent |= read.is_redirect
-                    reads.append((fetch, read))
+                if isinstance(outcome, PartitionRead):
+                    size += outcome.size
+                    is_urgent |= outcome.is_redirect
+                    reads.append((fetch, outcome))
                 else:
-                    if not is_incremental or partitions.has_news(fetch):
-                        reads.append((fetch, None))
-                    if read is not None:
-                        paused.append(read)
-                    if not fetch.has_read_all:  # Its next batch may not fit into this response.
+                    if not is_incremental or fetch.has_news():
+                        reads.append((fetch, outcome))
+                    else:
+                        partitions.settle(fetch, outcome)  # The response omits this partition.
+                    if outcome is not CAUGHT_UP:  # Its next batch may not fit into this response.
                         is_urgent |= size > max(0, params.max_bytes - fetch.max_bytes)
+                        if isinstance(outcome, PendingRead):
+                            fetch.pending = outcome
+                            paused.append(outcome)
             if fetch.partition is not known:
                 partitions.watch(fetch)
         if unresolved:
@@ -219,25 +225,26 @@ class DelayedFetch:
             self._purgatory.try_soon(self)
 
     def _finish(self, reads: _Reads) -> None:
+        """Record in the session what the client is about to learn, and complete the fetch."""
         partitions, params = self._partitions, self._params
         results: FetchResults = []
-        for fetch, read in reads:
-            if read is not None:
+        for fetch, outcome in reads:
+            partitions.settle(fetch, outcome)
+            if isinstance(outcome, KafkaError):
                 fetch.pending = None
-            if isinstance(read, KafkaError):
                 fetch.sent_high_watermark = fetch.sent_log_start_offset = -1
-                results.append((fetch, read))
+                results.append((fetch, outcome))
                 continue
             partition = fetch.partition
             assert partition is not None, "a partition that was read must have a replica"
-            if read is None:
+            if isinstance(outcome, PartitionRead):
+                read, fetch.pending = outcome, None
+            else:
                 read = without_records(partition, [] if params.reads_committed else None)
             if read.size:
                 partitions.move_to_end(fetch)
                 if partition.throttled_as_leader and params.replica_id != CONSUMER:
                     self._reader.replicas.follower_fetches.record_sent(partition, read.size)
-            elif fetch.has_read_all:
-                partitions.dirty.pop(fetch.key, None)
             fetch.sent_high_watermark = read.high_watermark
             fetch.sent_log_start_offset = read.log_start_offset
             results.append((fetch, read))
@@ -246,6 +253,6 @@ class DelayedFetch:
 
 def _release(reads: _Reads) -> None:
     """Release the log file ranges held by fetch results that will not be sent to the client."""
-    for _, read in reads:
-        if isinstance(read, PartitionRead):
-            read.release()
+    for _, outcome in reads:
+        if isinstance(outcome, PartitionRead):
+            outcome.release()

@@ -1,9 +1,10 @@
 """Tracks the partitions that a client fetches, and which of them may have new data.
 
 A partition becomes dirty when a request adds or updates it, or when the partition's state changes.
-It stays dirty until a read finds nothing new. An incremental fetch reads only the dirty partitions,
-so ten thousand idle partitions cost nothing. In a follower's session, a partition is also dirty
-from when another request reports that follower's offset until this session has reported it again.
+It stays dirty until `settle` learns that the client has caught up. An incremental fetch reads only
+the dirty partitions, so ten thousand idle partitions cost nothing. In a follower's session, a
+partition is also dirty from when another request reports that follower's offset until this session
+has reported it again.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
 from minikafka.server.replication.fetch.fetch_metadata import NO_SESSION
+from minikafka.server.replication.fetch.outcomes import CAUGHT_UP, Outcome
 from minikafka.server.replication.partition import NO_EPOCH, Partition
 from minikafka.server.replication.requested_partition import RequestedPartition
 
@@ -30,16 +32,14 @@ class PartitionFetch(RequestedPartition):
     reads.
 
     It also remembers the high watermark and log start offset that were last sent to the client.
-    `has_read_all` is true if the last read left nothing for the next one to do. `log_start_offset`
-    is the follower's own log start offset. In an implicit session, `quiet_response` caches the
-    partition's encoded response until the partition or the client's request for it changes.
-    `pending` is the read that had to pause, until its result has been sent.
+    `log_start_offset` is the follower's own log start offset. In an implicit session,
+    `quiet_response` caches the partition's encoded response until the partition or the client's
+    request for it changes. `pending` is the read that had to pause, until its result has been sent.
     """
 
     __slots__ = (
         "current_leader_epoch",
         "fetch_offset",
-        "has_read_all",
         "key",
         "last_fetched_epoch",
         "log_start_offset",
@@ -53,7 +53,6 @@ class PartitionFetch(RequestedPartition):
     def __init__(self, topic: FetchTopic, wanted: FetchPartition) -> None:
         super().__init__(topic.topic, topic.topic_id, wanted.partition)
         self.key = key_of(topic.topic, topic.topic_id, wanted.partition)
-        self.has_read_all = False
         self.pending: PendingRead | None = None
         self.quiet_response = b""
         self.sent_high_watermark = self.sent_log_start_offset = -1
@@ -69,6 +68,15 @@ class PartitionFetch(RequestedPartition):
         self.last_fetched_epoch = wanted.last_fetched_epoch
         self.log_start_offset = wanted.log_start_offset
         self.max_bytes = wanted.partition_max_bytes
+
+    def has_news(self) -> bool:
+        """Return whether the high watermark or log start offset differs from the last response."""
+        partition = self.partition
+        return (
+            partition is None
+            or partition.high_watermark != self.sent_high_watermark
+            or partition.log.log_start_offset != self.sent_log_start_offset
+        )
 
 
 def key_of(topic: str, topic_id: UUID, index: int) -> Hashable:
@@ -166,23 +174,18 @@ class FetchedPartitions:
         """Mark a partition as needing to be read, because its state has changed."""
         self.dirty[fetch.key] = fetch
 
-    def has_news(self, fetch: PartitionFetch) -> bool:
-        """Return whether a partition's high watermark or log start offset differs from the last
-        response.
+    def settle(self, fetch: PartitionFetch, outcome: Outcome) -> None:
+        """Decide from the outcome of a read whether later fetches must read the partition again.
 
-        If neither has changed and the client has read all records, later fetches skip the partition
-        until it changes again.
+        This is the only place where a partition of a session stops being dirty. That is safe only
+        if the client has caught up, because then only a change can give the next read anything to
+        do, and each change calls `changed`. After any other outcome, no notification may follow.
+
+        Call this only for an outcome that is being sent, or that has no news for the client. A
+        fetch that continues to wait discards its other outcomes, and has to read them again.
         """
-        partition = fetch.partition
-        if (
-            partition is None
-            or partition.high_watermark != fetch.sent_high_watermark
-            or partition.log.log_start_offset != fetch.sent_log_start_offset
-        ):
-            return True
-        if fetch.has_read_all:
+        if outcome is CAUGHT_UP:
             self.dirty.pop(fetch.key, None)
-        return False
 
     def take_back(self, fetch: PartitionFetch) -> None:
         """Mark a partition as needing to be read again, because the data that was read from it was

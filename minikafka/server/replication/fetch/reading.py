@@ -14,12 +14,17 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.runtime.disk import FileRegion
 from minikafka.server.log.errors import CorruptLogError, is_unreadable
 from minikafka.server.log.reading.pending_read import PendingRead
 from minikafka.server.log.reading.requests import NoBatches, ReadRequest
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.replication.fetch.fetched_partitions import CONSUMER
+from minikafka.server.replication.fetch.outcomes import (
+    CAUGHT_UP,
+    NoRecords,
+    PartitionRead,
+    without_records,
+)
 from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
 from minikafka.server.replication.partition import NO_EPOCH, Partition
@@ -60,34 +65,6 @@ class FetchParams:
     caller: Caller | None = None
 
 
-@dataclass(slots=True)
-class PartitionRead:
-    """The result of reading one partition for a Fetch request.
-
-    `records` is either bytes or a range of a log file, which the caller must send or release. If
-    `is_redirect` is true, there are no records and the client must change its fetch. Either its log
-    diverges at the (epoch, end offset) in `diverging`, or it should fetch from `preferred_replica`.
-    `aborted` lists the aborted transactions for a `read_committed` fetch, and is None otherwise.
-    """
-
-    records: bytes | FileRegion
-    size: int
-    high_watermark: int
-    last_stable_offset: int
-    log_start_offset: int
-    aborted: list[AbortedTransaction] | None = None
-    is_redirect: bool = False
-    diverging: tuple[int, int] | None = None
-    preferred_replica: int = NO_PREFERENCE
-
-    def release(self) -> None:
-        """Release the log file that holds the fetched records, because they will not be sent to the
-        client.
-        """
-        if isinstance(self.records, FileRegion):
-            self.records.release()
-
-
 class PartitionReader:
     """Reads this broker's partitions for consumers and followers."""
 
@@ -105,10 +82,10 @@ class PartitionReader:
 
     def read(
         self, fetch: PartitionFetch, params: FetchParams, answer_bytes: int, is_first_try: bool
-    ) -> PartitionRead | PendingRead | None:
+    ) -> PartitionRead | PendingRead | NoRecords:
         """Read one partition for a response that already has `answer_bytes` of records.
 
-        Return None if there is nothing new, or the `PendingRead` that has to finish first.
+        The caller keeps a `PendingRead` in `fetch.pending`, where a later read finds its result.
         Raises `KafkaError` with one of these codes:
 
         - Unknown partition: `UNKNOWN_TOPIC_OR_PARTITION`, `UNKNOWN_TOPIC_ID`,
@@ -169,12 +146,11 @@ class PartitionReader:
         params: FetchParams,
         answer_bytes: int,
         is_first_try: bool,
-    ) -> PartitionRead | PendingRead | None:
+    ) -> PartitionRead | PendingRead | NoRecords:
         """Serve a follower's fetch of one partition: record the follower's progress, and read up to
         the leader's log end offset.
 
-        If the follower's log has diverged, return the point of divergence instead. Return None if
-        there are no new records or the follower is throttled.
+        If the follower's log has diverged, return the point of divergence instead.
         """
         fetches, log = self.replicas.follower_fetches, partition.log
         offset, replica_id = fetch.fetch_offset, params.replica_id
@@ -189,16 +165,18 @@ class PartitionReader:
         # A retried fetch acknowledges nothing new, unless this broker has just become the leader.
         follower = partition.followers[replica_id]
         is_new = is_first_try or follower.log_end_offset == UNKNOWN
-        if is_new and log.log_start_offset <= offset <= bound:
+        is_in_range = log.log_start_offset <= offset <= bound
+        if is_new and is_in_range:
             fetches.update_fetch_state(partition, follower, fetch, params.broker_epoch)
-        if partition.throttled_as_leader and fetches.should_throttle(partition, replica_id):
-            fetch.has_read_all = False
-            if log.log_start_offset <= offset <= bound:
-                return None
+        if (
+            partition.throttled_as_leader
+            and fetches.should_throttle(partition, replica_id)
+            and is_in_range
+        ):
+            return NoRecords.THROTTLED
         read = self._read_log(partition, fetch, params, bound, answer_bytes)
-        if follower.reported_by is not fetch:
-            # Another request arrived while this one waited, so the next one must report again.
-            fetch.has_read_all = False
+        if read is CAUGHT_UP and follower.reported_by is not fetch:
+            return NoRecords.SUPERSEDED
         return read
 
     def _preferred_replica_redirect(
@@ -225,17 +203,15 @@ class PartitionReader:
         params: FetchParams,
         bound: int,
         answer_bytes: int,
-    ) -> PartitionRead | PendingRead | None:
+    ) -> PartitionRead | PendingRead | NoRecords:
         """Read a partition's records from the fetch offset up to the offset `bound`, within the
         size limits of the Fetch request.
 
-        Return None if there are no records to send. The first batch of a response is returned even
-        if it exceeds the limits.
+        The first batch of a response is returned even if it exceeds the limits.
         """
         log, offset = partition.log, fetch.fetch_offset
         if offset == bound:
-            fetch.has_read_all = True
-            return None
+            return CAUGHT_UP
         limit = min(fetch.max_bytes, params.max_bytes - answer_bytes)
         with_aborted = params.reads_committed and params.replica_id == CONSUMER
         aborted: list[AbortedTransaction] | None = [] if with_aborted else None
@@ -255,10 +231,8 @@ class PartitionReader:
                 )
                 found = log.read_or_pause(request, fetch.pending)
                 if isinstance(found, NoBatches):
-                    fetch.has_read_all = offset >= bound
-                    return None
+                    return CAUGHT_UP if offset > bound else NoRecords.NO_BATCH_FITS
                 if isinstance(found, PendingRead):
-                    fetch.has_read_all, fetch.pending = False, found
                     return found
                 records, aborted = found.for_fetch(), found.aborted
         except OSError as error:
@@ -306,15 +280,5 @@ def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple
 
 
 def _diverging(partition: Partition, fetch: PartitionFetch) -> PartitionRead | None:
-    fetch.has_read_all = False
     found = diverging_epoch(partition, fetch.fetch_offset, fetch.last_fetched_epoch)
     return found and replace(without_records(partition), is_redirect=True, diverging=found)
-
-
-def without_records(
-    partition: Partition, aborted: list[AbortedTransaction] | None = None
-) -> PartitionRead:
-    """Return a read result that has the partition's current offsets but no records."""
-    log, high_watermark = partition.log, partition.high_watermark
-    last_stable_offset = log.last_stable_offset(high_watermark)
-    return PartitionRead(b"", 0, high_watermark, last_stable_offset, log.log_start_offset, aborted)
