@@ -283,12 +283,24 @@ def test_ruff_finds_what_was_planted(what: str) -> None:
         "size = partition.log.segments.active.size",
         "file = found.segment.open_file()",
         "from minikafka.server.log.segments.indexing import find_offset",
+        "steps = partition.log.reader.locate(request)",
+        "from minikafka.server.log.reading.log_reader import LogReader",
+        "log.leader_epochs.truncate_from_end(0)",
+        "epochs = log.leader_epochs",
     ],
 )
-def test_only_the_log_may_use_its_segments(line: str) -> None:
+def test_only_the_log_may_use_its_parts(line: str) -> None:
     source = f"'''doc'''\n{line}\n"
     assert offences(alone("minikafka/server/replication/planted.py", source)) != []
     assert offences(alone("minikafka/server/log/planted.py", source)) == []
+
+
+@pytest.mark.parametrize(
+    "line", ["self.leader_epochs.dirty = True", "segment.size += 1", "del positions[0]"]
+)
+def test_partition_log_changes_its_parts_only_through_their_methods(line: str) -> None:
+    module = alone("minikafka/server/log/partition_log.py", f"{line}\n")
+    assert list(rules.log_boundary(module)) != []
 
 
 def test_private_methods_do_not_count_toward_the_limit() -> None:

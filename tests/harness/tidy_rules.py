@@ -446,24 +446,50 @@ def portable(module: Module) -> Iterator[Offence]:
             yield Offence(node.lineno, f"{ast.unparse(node)} is a platform check")
 
 
+_LOG_OFFSETS = ("log_start_offset", "log_end_offset", "recovery_point")
+_LOG_SEGMENTS = "minikafka.server.log.segments"
+_LOG_READER = "minikafka.server.log.reading.log_reader"
+_EPOCH_QUERIES = ("at", "end_offset", "entries", "latest", "latest_start")
+
+
 def log_boundary(module: Module) -> Iterator[Offence]:
-    """Only `PartitionLog` changes a log's offsets, and only its package knows the segments."""
-    is_outside = not module.path.startswith("minikafka/server/log/")
-    for name, line in module.outline.imports.items():
-        if is_outside and name.startswith("minikafka.server.log.segments"):
-            yield Offence(line, f"{name} is private to the log")
+    """Code outside the log's package goes through `PartitionLog`, which alone changes the log's
+    offsets, and which changes its parts only through their methods.
+    """
+    if not module.path.startswith("minikafka/server/log/"):
+        yield from _uses_of_log_parts(module)
+    is_partition_log = module.path == "minikafka/server/log/partition_log.py"
     for node in module.nodes:
-        if not isinstance(node, ast.Attribute):
+        if not isinstance(node, ast.Attribute | ast.Subscript) or isinstance(node.ctx, ast.Load):
             continue
-        if is_outside and node.attr in ("segments", "segment"):
-            yield Offence(node.lineno, f"{ast.unparse(node)} bypasses the methods of PartitionLog")
-        elif (
-            node.attr in ("log_start_offset", "log_end_offset", "recovery_point")
-            and isinstance(node.ctx, ast.Store)
-            and ast.unparse(node.value).endswith(("log", "future"))
-            and module.path != "minikafka/server/log/partition_log.py"
-        ):
+        owner = ast.unparse(node.value)
+        if is_partition_log:
+            if owner not in ("self", "log"):
+                yield Offence(node.lineno, f"only a method of {owner} may change its contents")
+        elif getattr(node, "attr", "") in _LOG_OFFSETS and owner.endswith(("log", "future")):
             yield Offence(node.lineno, f"only PartitionLog may assign {ast.unparse(node)}")
+
+
+def _uses_of_log_parts(module: Module) -> Iterator[Offence]:
+    """Find uses of a log's segments. In the server, also find uses of its reader, and any use of
+    its leader epochs that is not a query. Tools, the test kit and the simulation may use those two.
+    """
+    is_server = module.path.startswith("minikafka/server/")
+    private = (_LOG_SEGMENTS, _LOG_READER) if is_server else (_LOG_SEGMENTS,)
+    for name, line in module.outline.imports.items():
+        if name.startswith(private):
+            yield Offence(line, f"{name} is private to the log")
+    attributes = [node for node in module.nodes if isinstance(node, ast.Attribute)]
+    queried = {node.value for node in attributes if node.attr in _EPOCH_QUERIES}
+    for node in attributes:
+        if node.attr == "reader":  # `services.reader` is the broker's `PartitionReader`.
+            is_part = is_server and not ast.unparse(node.value).endswith(("services", "self"))
+        elif node.attr == "leader_epochs":
+            is_part = is_server and node not in queried
+        else:
+            is_part = node.attr in ("segments", "segment")
+        if is_part:
+            yield Offence(node.lineno, f"{ast.unparse(node)} bypasses the methods of PartitionLog")
 
 
 def honest_tests(module: Module) -> Iterator[Offence]:

@@ -4,10 +4,16 @@ from scenarios.replication import (
     deletion_scenarios,
     isr_scenarios,
     replication_scenarios,
+    session_scenarios,
     throttle_scenarios,
 )
 
-SCENARIOS = replication_scenarios.SCENARIOS + isr_scenarios.SCENARIOS + deletion_scenarios.SCENARIOS
+SCENARIOS = [
+    *replication_scenarios.SCENARIOS,
+    *isr_scenarios.SCENARIOS,
+    *deletion_scenarios.SCENARIOS,
+    *session_scenarios.SCENARIOS,
+]
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.__name__)
