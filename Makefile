@@ -193,6 +193,7 @@ hosts: $(VENV)/.test  ## run the blocking producer in real web servers, task que
 	$(INSTALL) 'pip>=25.1'
 	$(INSTALL) --group hosts
 	$(PYTEST) tests/long_runs/hosts/table.py tests/long_runs/hosts/django_recipes.py \
+		tests/long_runs/hosts/fastapi_service.py \
 		tests/cluster/sdk/test_sdk_blocking_processes.py::test_eventlet_is_refused $(PYTEST_ARGS)
 
 pypy: foreign  ## test brokers on PyPy 3.11 (pypy3, or the variable PYPY) with the real clients; about an hour

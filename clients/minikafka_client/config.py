@@ -15,7 +15,7 @@ _MAX_IDLE: Final = "connections_max_idle_ms"
 class ConnectionOptions(SecurityOptions, total=False):
     """The keyword arguments that every client accepts, in addition to `SecurityOptions`.
 
-    The option names of other Kafka clients are accepted too; see docs/client/migrating.md.
+    The option names of other Kafka clients are accepted too; see docs/reference/client-names.md.
 
     Attributes:
         client_id: The name under which brokers log the client and apply quotas. Defaults to

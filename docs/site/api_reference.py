@@ -2,8 +2,9 @@
 
 In a page, a block that starts with ```{api} MODULE lists the names to describe. An empty block
 describes all public names of the module. After MODULE, `no-constructor` marks classes that users
-never create, and `no-members` those that only mirror another class. The build fails if no page
-describes a public name.
+never create, and `no-members` those that only mirror another class. `example-first` moves the start
+of the docstring, through its first example, above the signature, which for a client fills a screen.
+The build fails if no page describes a public name.
 """
 
 import inspect
@@ -25,6 +26,7 @@ from sphinx.util.typing import stringify_annotation
 BLOCK = re.compile(r"(?ms)^```\{api\} (\S+)([^\n]*)\n(.*?)^```$")
 MEMBERS = [":members:", ":inherited-members: object, tuple, dict, int, BaseException, OSError"]
 EXAMPLE = re.compile(r"(?m)^(\S.*\n\n)(?=    )")
+INTRODUCTION = re.compile(r"(?s)\A.*?\n\n    .*?(?:\n\n(?=\S)|\Z)")
 CODE = re.compile(r"`([^`]+)`")
 PAGE = re.compile(r"(?<!`)\bdocs/[\w/-]+\.md(#[\w-]+)?")
 INTERNAL = re.compile(r"internal\s+use")
@@ -67,6 +69,13 @@ def directive(module: str, name: str, flags: list[str]) -> str:
     return block(f"autoclass:: {name}{'()' if 'no-constructor' in flags else ''}", options)
 
 
+def introduction(module: str, name: str) -> str:
+    """Return the start of a name's docstring, through its first example, as reStructuredText."""
+    found = INTRODUCTION.match(inspect.getdoc(getattr(import_module(module), name)) or "")
+    assert found, f"the docstring of {module}.{name} has no example"
+    return to_rst(found[0]) + "\n"
+
+
 def block(head: str, options: list[str], docstring: str = "") -> str:
     return f".. {head}\n" + textwrap.indent("\n".join([*options, "", to_rst(docstring), ""]), "   ")
 
@@ -89,6 +98,9 @@ def expand_blocks(app: Sphinx, page: str, source: list[str]) -> None:
         notes.setdefault("modules", []).append(module)
         notes.update({f"{module}.{name}": flags for name in names})
         described = [directive(module, name, flags) for name in names]
+        if "example-first" in flags:
+            (name,) = names
+            described.insert(0, introduction(module, name))
         return "\n".join(["```{eval-rst}", f".. currentmodule:: {module}\n", *described, "```"])
 
     source[0] = BLOCK.sub(expand, source[0])
@@ -109,7 +121,10 @@ def to_rst(docstring: str) -> str:
 def translate_docstring(app: Sphinx, kind: str, name: str, *details: Any) -> None:
     lines = details[-1]
     text = "\n".join(lines)
-    if "no-constructor" in app.env.metadata[app.env.docname].get(name, ()):
+    flags = app.env.metadata[app.env.docname].get(name, ())
+    if "example-first" in flags:
+        text = INTRODUCTION.sub("", text)
+    if "no-constructor" in flags:
         text = ARGUMENTS.sub("", text)
     lines[:] = [*to_rst(text).splitlines(), ""]
 

@@ -1,4 +1,4 @@
-"""A schema registry with Confluent's REST API. See docs/getting-started/registry.md.
+"""A schema registry with Confluent's REST API. See docs/reference/schemas.md.
 
 The registry is a Kafka client whose only state is a compacted topic. Each package imports only
 those that are listed before it:

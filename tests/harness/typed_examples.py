@@ -12,7 +12,8 @@ import tempfile
 from pathlib import Path
 
 from harness.brokers.broker import PROJECT
-from harness.documents import examples
+from harness.documents import client_examples, examples
+from harness.guides import blocks
 
 INFERENCE = """
 from typing import assert_type
@@ -63,18 +64,24 @@ async def awaited(bootstrap: str) -> None:
 """
 
 
+def _programs(docs: Path) -> dict[str, str]:
+    """Return the programs of the client's guide. A `py` block needs a package that is missing."""
+    shown = (block for page in docs.glob("client/*.md") for block in blocks(page))
+    return {str(block.file_name): block.text for block in shown if block.language == "python"}
+
+
 def main() -> int:
     os.environ["PYRIGHT_PYTHON_IGNORE_WARNINGS"] = "1"  # Skip the version check on PyPI.
     docs = PROJECT / "docs"
     with tempfile.TemporaryDirectory() as directory:
-        # The migration guide uses other clients, which lack annotations.
-        for page in set(docs.glob("client/*.md")) - {docs / "client/migrating.md"}:
+        for name, source in (_programs(docs) | client_examples()).items():
+            Path(directory, name).write_text(source)
+        for page in docs.glob("reference/api/*.md"):
             source = examples(str(page.relative_to(docs)))
-            Path(directory, f"{page.stem.replace('-', '_')}_examples.py").write_text(source)
+            Path(directory, f"{page.stem}_examples.py").write_text(source)
         Path(directory, "inference.py").write_text(INFERENCE)
         Path(directory, "kit.py").write_text(KIT)
-        # The recipes are complete modules, so their imports overlap.
-        settings = {"typeCheckingMode": "strict", "reportDuplicateImport": False}
+        settings = {"typeCheckingMode": "strict"}
         Path(directory, "pyrightconfig.json").write_text(json.dumps(settings))
         checkers = (("mypy", "--strict", "."), ("pyright", "--pythonpath", sys.executable))
         codes = [subprocess.call([sys.executable, "-m", *each], cwd=directory) for each in checkers]

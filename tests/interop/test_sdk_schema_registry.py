@@ -4,6 +4,7 @@ import json
 from collections.abc import AsyncIterator, Iterator
 from datetime import UTC, datetime
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,7 +13,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient, avro, json_sch
 from google.protobuf import descriptor_pool, message_factory, text_format
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from harness.brokers.broker import RunningBroker
-from harness.documents import load_examples
+from harness.guides import Reader
 from harness.schemas.registry import running_registry
 
 from minikafka.testing import Cluster
@@ -243,9 +244,9 @@ async def test_unknown_id_is_a_record_error_and_wrong_url_is_a_registry_error(ur
 
 
 async def test_example_from_the_documentation(
-    url: str, broker: RunningBroker, capsys: pytest.CaptureFixture[str]
+    url: str, broker: RunningBroker, tmp_path: Path
 ) -> None:
-    await load_examples("client/serializers.md").with_avro(broker.bootstrap, url)
-    assert capsys.readouterr().out == "Order(id=1, item='tea')\n"
+    with Reader(tmp_path, broker.bootstrap, replace={"http://127.0.0.1:8081": url}) as reader:
+        reader.follow("client/serializers.md", "Write and read Avro")
     async with Admin(broker.bootstrap) as admin:  # The next registry does not know the record's id.
-        await admin.delete_topic("avro-orders")
+        await admin.delete_topic("customers")

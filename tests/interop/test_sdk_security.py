@@ -23,6 +23,7 @@ from harness.brokers.broker import (
     new_id,
 )
 from harness.documents import load_examples
+from harness.guides import Reader
 
 from minikafka_client import (
     Admin,
@@ -297,7 +298,10 @@ def test_the_command_reads_a_client_properties_file(kafka: Secured, tmp_path: Pa
 
 
 async def test_examples_from_the_documentation(kafka: Secured, tmp_path: Path) -> None:
-    page, ca = load_examples("client/security.md"), kafka.directory / "ca.pem"
+    page, ca = load_examples("reference/api/security.md"), kafka.directory / "ca.pem"
     (tmp_path / "token").write_text(jwt(600))
-    await page.with_password(kafka.addresses["SASL"], ca, PASSWORD)
+    (tmp_path / "ca.pem").write_bytes(ca.read_bytes())
+    with Reader(tmp_path, kafka.addresses["SASL"], env={"KAFKA_PASSWORD": PASSWORD}) as reader:
+        reader.write_files("client/security.md")
+        reader.run("python secured.py")
     assert "orders" in await page.with_token(kafka.addresses["SASL"], ca, tmp_path / "token")

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 from harness.brokers.cluster import RunningCluster
-from harness.documents import examples
+from harness.guides import files
 from harness.third_party.client_process import ClientProcess, python_command
 from harness.waiting import wait_until
 
@@ -40,7 +40,7 @@ class Sinks(ExitStack):
     def __init__(self, cluster: RunningCluster, directory: Path, protocol: str) -> None:
         super().__init__()
         recipe, database = directory / "recipe.py", directory / "events.db"
-        recipe.write_text(examples("client/recipes.md", "Storing records exactly once in SQLite"))
+        recipe.write_text(files("client/recipes.md")["sink.py"])
         self.settings = {
             "bootstrap": cluster.bootstrap,
             "recipe": str(recipe),

@@ -11,7 +11,7 @@ CONNECTION_STRING = "Endpoint=sb://shop.invalid/;SharedAccessKeyName=all;SharedA
 
 
 def test_each_recipe_authenticates_over_tls(launcher, monkeypatch):
-    page = load_examples("client/security.md")
+    page = load_examples("reference/api/security.md")
     users = jaas_entry("PLAIN", {"user_KEY": SECRET, "user_$ConnectionString": CONNECTION_STRING})
     config = {"listener.name.keys.plain.sasl.jaas.config": users}
     with Cluster(

@@ -1,8 +1,4 @@
-"""The admin client, which manages topics, configs, groups, transactions and security.
-
-async with Admin("localhost:9092") as admin:
-    await admin.create_topic(NewTopic("orders", partitions=12))
-"""
+"""The admin client, which manages topics, configs, groups, transactions and security."""
 
 from __future__ import annotations
 
@@ -46,6 +42,10 @@ class Admin(
     UserAdmin,
 ):
     """A client that inspects and manages a cluster. Use it as an async context manager.
+
+        async with Admin("localhost:9092") as admin:
+            await admin.create_topic(NewTopic("orders", 3), if_not_exists=True)
+            print(await admin.list_topics())
 
     Every method retries after retriable errors until its `timeout_ms` expires. If a response is
     lost, the retry may find that the first attempt succeeded and fail with an error such as
@@ -114,6 +114,6 @@ class Admin(
     def metrics(self) -> dict[str, float]:
         """Return the client's metrics by name, with latencies in milliseconds.
 
-        The metrics are listed in docs/client/observability.md.
+        The metrics are listed in docs/reference/api/observability.md.
         """
         return self._metrics.snapshot()

@@ -15,6 +15,10 @@ class Admin(BlockingClient[Driver[AsyncAdmin]]):
     """A blocking `minikafka_client.Admin`, with the same options and methods.
 
     Threads may share it. It connects on first use, and again in a forked child.
+
+        with Admin("localhost:9092") as admin:
+            admin.create_topic(NewTopic("orders", 3), if_not_exists=True)
+            print(admin.list_topics())
     """
 
     @accepts_aliases("admin")

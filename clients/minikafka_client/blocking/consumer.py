@@ -41,6 +41,12 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     A record counts as processed when the application asks for the next one or commits it. Only one
     thread may read at a time. Hooks run in that thread, while it reads or closes the consumer.
 
+        with Consumer(
+            "localhost:9092", "orders", group="archive", start="earliest"
+        ) as consumer:
+            for record in consumer:
+                print(record.key, record.value)
+
     Args:
         max_poll_interval_ms: How long the application may take between two reads. After that, the
             consumer leaves its group, and `commit` raises BrokerError until the next read, which

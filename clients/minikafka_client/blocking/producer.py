@@ -36,6 +36,10 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
     Threads may share it. It connects on first use, and again in a forked child, so it can be
     created at import. It is closed, and thus flushed, when the process exits normally.
 
+        with Producer("localhost:9092") as producer:
+            sent = producer.send("orders", b"tea", key=b"ann")
+            print(sent.partition, sent.offset)
+
     Serializers run in the calling thread. `partitioner` and `on_failure` run in the clients'
     background thread and must not block.
 

@@ -29,6 +29,11 @@ class Service(Generic[K, V]):
     A handler that exceeds `handler_timeout_ms` or `drain_timeout_ms` is abandoned but keeps
     running, because a thread cannot be cancelled. Any thread may call the methods.
 
+        def pack(order: ConsumerRecord) -> None:
+            print("packing", order.value)
+
+        Service(pack, "localhost:9092", "orders", group="packers").run()
+
     Raises:
         ConfigError: An option is unknown or invalid.
     """
@@ -115,6 +120,11 @@ def run(
     **options: Any,
 ) -> None:
     """Create a `Service` and run it until a stop signal arrives.
+
+        def mail(order: ConsumerRecord) -> None:
+            print("mailing", order.value)
+
+        run(mail, "localhost:9092", "orders", group="mailers")
 
     Args:
         handler: A plain function that takes a `ConsumerRecord`.

@@ -1,9 +1,4 @@
-"""The consumer's public interface. Its guarantees are described in docs/client/consuming.md.
-
-async with Consumer("localhost:9092", "orders", group="billing") as consumer:
-    async for record in consumer:
-        ...
-"""
+"""The consumer's public interface. Its rules are in docs/reference/api/consumer.md."""
 
 from __future__ import annotations
 
@@ -57,6 +52,12 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
 
     The consumer reads `topics` and the topics that match `pattern`, or else the partitions that are
     passed to `assign`. With `group`, the members of the group share the partitions.
+
+        async with Consumer(
+            "localhost:9092", "orders", group="billing", start="earliest"
+        ) as consumer:
+            async for record in consumer:
+                print(record.key, record.value)
 
     A record is *finished* when the task that received it reads again. Auto commit stores only
     finished records, so records are processed at least once. If you hand records to other tasks,

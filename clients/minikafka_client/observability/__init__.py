@@ -1,1 +1,1 @@
-"""Metrics and tracing of a client. See docs/client/observability.md."""
+"""Metrics and tracing of a client. See docs/reference/api/observability.md."""

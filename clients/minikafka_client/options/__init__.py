@@ -1,4 +1,4 @@
-"""Accepts the option names of other Kafka clients. See docs/client/migrating.md."""
+"""Accepts the option names of other Kafka clients. See docs/reference/client-names.md."""
 
 from minikafka_client.options.constructor import accepts_aliases
 

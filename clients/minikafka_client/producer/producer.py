@@ -1,11 +1,4 @@
-"""The producer's public interface.
-
-    async with Producer("localhost:9092") as producer:
-        metadata = await producer.send("orders", b"...", key=b"42")
-        producer.post("clicks", b"...")
-
-See docs/client/producing.md and docs/client/transactions.md.
-"""
+"""The producer's public interface. Its rules are in docs/reference/api/producer.md."""
 
 from __future__ import annotations
 
@@ -42,6 +35,10 @@ class Producer(AsyncContext, Generic[K, V]):
     Several tasks may share one producer. By default it is idempotent and waits for all in-sync
     replicas, so retries neither duplicate nor reorder records. Keys and values must be bytes unless
     serializers are given.
+
+        async with Producer("localhost:9092") as producer:
+            sent = await producer.send("orders", b"tea", key=b"ann")
+            print(sent.partition, sent.offset)
 
     Args:
         bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a

@@ -40,6 +40,9 @@ _Request = tuple[str, str, str | None]
 class SchemaRegistry:
     """A client for a schema registry, which any number of serializers may share.
 
+        async with SchemaRegistry("http://127.0.0.1:8081") as registry:
+            print(await registry.list_subjects())
+
     The client needs no start. `close`, or leaving `async with`, cancels the requests in progress.
     Every method that addresses a subject raises ConfigError if its name is empty, `.` or `..`.
 

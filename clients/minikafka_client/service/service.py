@@ -42,6 +42,13 @@ class Service(ServiceLoop, Generic[K, V]):
     Await `run` to run the service until it receives a signal, or use `async with` to run it in the
     background of another application.
 
+        async def ship(order: ConsumerRecord) -> None:
+            print("shipping", order.value)
+
+        async with Service(ship, "localhost:9092", "orders", group="post") as service:
+            await asyncio.sleep(60)
+            print(service.health())
+
     Only finished records are committed. A record can be handled again after a crash or a rebalance,
     so the handler should be idempotent.
 
@@ -185,6 +192,11 @@ async def run(
     **options: Any,
 ) -> None:
     """Create a `Service` and run it until it receives a stop signal.
+
+        async def ship(order: ConsumerRecord) -> None:
+            print("shipping", order.value)
+
+        await run(ship, "localhost:9092", "orders", group="shipping")
 
     Args:
         handler: A plain or async function that takes a `ConsumerRecord`.

@@ -42,10 +42,22 @@ class ShareService(ServiceLoop, Generic[K, V]):
     Await `run` to run the service until it receives a signal, or use `async with` to run it in the
     background of another application.
 
+        async def cook(order: ShareRecord) -> None:
+            print("cooking", order.value)
+
+        await ShareService(
+            cook,
+            "localhost:9092",
+            "orders",
+            group="kitchen",
+            start="earliest",
+            dead_letter_topic="orders.dead",
+        ).run()
+
     If the handler returns, the record is accepted. If it raises, the record is released after a
     backoff and delivered again, possibly to another member. Locks are renewed while a handler runs.
     With a dead-letter topic, every record is either handled or written to that topic, even if it
-    crashes its worker. docs/client/queues.md lists the exceptions.
+    crashes its worker. docs/reference/api/queues.md#the-guarantee lists the exceptions.
 
     Args:
         handler: A plain or async function that takes a `ShareRecord`. A plain function runs on the

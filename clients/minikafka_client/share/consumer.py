@@ -1,9 +1,4 @@
-"""The share consumer's public interface. Its guarantees are described in docs/client/queues.md.
-
-async with ShareConsumer("localhost:9092", "jobs", group="workers") as consumer:
-    async for record in consumer:
-        ...
-"""
+"""The share consumer's public interface. Its rules are in docs/reference/api/queues.md."""
 
 from __future__ import annotations
 
@@ -35,6 +30,12 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
     The broker locks each record for one member at a time. That member accepts, releases or rejects
     the record. A record whose lock expires is delivered again. Share groups need minikafka, or
     Apache Kafka 4.1 or later.
+
+        async with ShareConsumer(
+            "localhost:9092", "orders", group="cooks", start="earliest"
+        ) as consumer:
+            async for record in consumer:  # The loop accepts each record.
+                print(record.value, record.delivery_count)
 
     Args:
         bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a

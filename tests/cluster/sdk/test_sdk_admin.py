@@ -177,9 +177,9 @@ async def test_calls_time_out_when_the_broker_is_killed_or_stopped(
 
 
 async def test_documented_admin_examples_run(shared_broker: RunningBroker) -> None:
-    page, partition = load_examples("client/admin.md"), TopicPartition("visits", 0)
-    await page.set_up(shared_broker.bootstrap)
+    page, partition = load_examples("reference/api/admin.md"), TopicPartition("visits", 0)
     async with Admin(shared_broker.bootstrap) as admin:
+        await admin.create_topic(NewTopic("visits", partitions=2))
         existing = await admin.create_topic(NewTopic("visits", partitions=5), if_not_exists=True)
         assert (existing.partitions, existing.replication_factor) == (2, 1)
         await page.move(admin, partition, [shared_broker.node_id])
@@ -206,6 +206,7 @@ async def test_group_lag_counts_from_the_commit_or_the_log_start(
         async with Consumer(bootstrap, name, group=name, auto_commit_ms=None) as consumer:
             await consumer.next_batch(30_000)
             assert (await admin.group_lag(name))[fresh] == (None, 10, 10)
-            assert await load_examples("client/admin.md").total_lag(admin, name) == 19
+            lags = await admin.group_lag(name, whole_topics=True)
+            assert sum(each.lag for each in lags.values()) == 19
         with pytest.raises(BrokerError, match="GROUP_ID_NOT_FOUND"):
             await admin.group_lag("misspelt")

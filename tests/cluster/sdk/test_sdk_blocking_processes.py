@@ -1,4 +1,4 @@
-"""The blocking clients in processes that fork, exit and are killed, and the guide's examples."""
+"""The blocking clients in processes that fork, exit and are killed."""
 
 import os
 import signal
@@ -13,7 +13,7 @@ from textwrap import dedent
 
 import pytest
 from harness.brokers.broker import free_port
-from harness.documents import examples, load_examples
+from harness.guides import files
 from harness.sdk.blocking_clients import Stage
 from harness.waiting import wait_until
 
@@ -33,8 +33,7 @@ def stage(shared_broker):
 
 @pytest.fixture
 def python(tmp_path):
-    """A function that starts Python in a directory that contains the guide's examples."""
-    (tmp_path / "guide.py").write_text(examples("client/blocking.md"))
+    """A function that starts Python in a temporary directory."""
 
     def start(*words, **options):
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
@@ -158,16 +157,17 @@ def test_other_greenlets_run_during_a_call(run_program):
 def test_gunicorn_loses_no_record(python, stage, tmp_path, workers):
     def click(number):
         with closing(HTTPConnection(*listener.getsockname(), timeout=60)) as connection:
-            connection.request("POST", "/clicks", b"%d" % number)
+            connection.request("POST", "/visits", b"%d" % number)
             assert connection.getresponse().status == 202
 
     # With this linger time, only the exit of a worker delivers its records.
-    source = examples("client/blocking.md").replace("max_block_ms=1000", "linger_ms=100_000")
-    (tmp_path / "shop.py").write_text(source.replace('"clicks"', repr(stage.topic)))
+    source = files("client/blocking.md")["shop.py"].replace("localhost:9092", stage.bootstrap)
+    source = source.replace("max_block_ms=1000", "linger_ms=100_000")
+    (tmp_path / "shop.py").write_text(source.replace('"visits"', repr(stage.topic)))
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(8) as pool:
         words = f"-m gunicorn -w2 -b fd://{listener.fileno()} {workers} shop:app".split()
         places = dict.fromkeys(("HOME", "XDG_RUNTIME_DIR"), str(tmp_path))
-        environment = os.environ | places | {"KAFKA_BOOTSTRAP": stage.bootstrap}
+        environment = os.environ | places
         server = python(*words, pass_fds=[listener.fileno()], env=environment)
         list(pool.map(click, range(200)))
         server.terminate()
@@ -204,21 +204,6 @@ def test_no_record_is_lost_when_members_die_raise_and_join(python, shared_broker
     member("pass")
     wait_until(lambda: len(set(handled.read_text().split())) == 2000)
     assert len(handled.read_text().split()) < 2200
-
-
-@posix_only
-async def test_the_examples_of_the_guide(python, own_broker):
-    # The test is async because a notebook, too, runs its cells inside an event loop.
-    guide, bootstrap = load_examples("client/blocking.md"), own_broker.bootstrap
-    assert guide.import_lines(bootstrap, ["a", "x" * 2_000_000]) == 1
-    workers = [
-        python("-c", f"import guide; guide.{f}({bootstrap!r})") for f in ("work", "show_all")
-    ]
-    assert guide.peek(bootstrap, "lines") == [b"a"]
-    for worker in workers:
-        assert worker.stdout.readline() == "b'a'\n"
-        worker.terminate()
-        assert (worker.communicate(timeout=60), worker.returncode) == (("", ""), 0)
 
 
 @posix_only

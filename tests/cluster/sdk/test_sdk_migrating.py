@@ -1,4 +1,4 @@
-"""Checks the tables of docs/client/migrating.md, and calls written for other clients."""
+"""Checks the tables of docs/reference/client-names.md, and calls written for other clients."""
 
 import inspect
 import re
@@ -28,7 +28,7 @@ from minikafka_client import (
 from minikafka_client.options.constructor import native_options
 from minikafka_client.options.translation import translate
 
-PAGE = "client/migrating.md"
+PAGE = "reference/client-names.md"
 NEVER_CONNECTED = "127.0.0.1:1"
 OURS = {"any": (Producer, Consumer, Admin), "producer": (Producer,), "consumer": (Consumer,)}
 THEIRS: dict[str, Any] = {

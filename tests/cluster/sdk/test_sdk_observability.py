@@ -25,7 +25,7 @@ from minikafka_client import (
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.observability.opentelemetry import OpenTelemetryTracer
 
-PAGE = "client/observability.md"
+PAGE = "reference/api/observability.md"
 TRACEPARENT = b"00-%s-%s-01" % (b"a" * 32, b"b" * 16)
 
 

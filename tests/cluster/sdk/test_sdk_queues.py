@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator
 
 import pytest
 from harness.brokers.broker import RunningBroker
-from harness.documents import load_examples
 from harness.protocol.relay import Relay
 from harness.sdk.queue_stage import QueueStage, queue_staged
 from harness.waiting import eventually
@@ -187,20 +186,6 @@ async def test_the_name_of_another_kind_of_group_is_refused(queue: QueueStage) -
         with pytest.raises(BrokerError, match="GROUP_ID_NOT_FOUND"):
             await worker.next_batch(TIMEOUT_MS)
         assert worker.failure is not None
-
-
-async def test_documented_queue_examples_run(
-    queue: QueueStage, capsys: pytest.CaptureFixture[str]
-) -> None:
-    page = load_examples("client/queues.md")
-    async with Producer(queue.bootstrap) as producer:
-        await producer.send_many("amounts", [b"1", b"two", b"3", b"end"], partition=0)
-        await producer.send("videos", b"cats")
-    service = page.renderer(queue.bootstrap)
-    queue.spawn(service.run())
-    assert await page.add_up(queue.bootstrap) == 4
-    await eventually(lambda: service.metrics()["records-handled-total"])
-    assert capsys.readouterr().out == "rendering cats attempt 1\n"
 
 
 def test_java_option_names_are_accepted() -> None:

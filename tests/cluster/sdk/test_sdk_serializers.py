@@ -16,7 +16,6 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from confluent_kafka import serialization
 from harness.brokers.broker import RunningBroker, free_port
-from harness.documents import load_examples
 
 from minikafka_client import (
     ConfigError,
@@ -93,15 +92,6 @@ def test_built_in_serializers_match_the_java_formats(kind: str, value: Any, data
     assert deserialize(data) == value
     with pytest.raises(ValueError):
         deserialize(b"\xff" * 3)
-
-
-async def test_documented_serializer_example_runs(
-    shared_broker: RunningBroker, capsys: pytest.CaptureFixture[str]
-) -> None:
-    async with Producer(shared_broker.bootstrap) as producer:
-        await producer.send("carts", b"{")
-    await load_examples("client/serializers.md").with_json(shared_broker.bootstrap)
-    assert capsys.readouterr().out == "skipped carts 0 0 b'{'\nalice {'items': 3}\n"
 
 
 async def test_records_that_wait_for_a_schema_keep_order_and_content(

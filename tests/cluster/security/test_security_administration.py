@@ -99,7 +99,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
 
 
 async def test_example_from_the_admin_documentation(secured: Secured) -> None:
-    examples, mechanism = load_examples("client/admin.md"), "SCRAM-SHA-512"
+    examples, mechanism = load_examples("reference/api/admin.md"), "SCRAM-SHA-512"
     async with Admin(secured.open) as admin:
         await examples.add_user(admin, "dora", "süß")
         await secured.wait_for_login("dora", "süß", mechanism, works=True)
@@ -211,7 +211,7 @@ async def test_resending_dead_letters_needs_only_read_and_write(secured: Secured
             ]
         )
         # The broker applies metadata in order, so the ACLs are in effect once the user is.
-        await load_examples("client/admin.md").add_user(admin, "erin", "secret")
+        await load_examples("reference/api/admin.md").add_user(admin, "erin", "secret")
     await secured.wait_for_login("erin", "secret", "SCRAM-SHA-512", works=True)
     erin = secured._replace(properties=secured.properties.with_name("erin.properties"))
     erin.properties.write_text(
@@ -223,4 +223,4 @@ async def test_resending_dead_letters_needs_only_read_and_write(secured: Secured
     refusal = erin.run("dead-letters resend mail.dead 0:1", code=1)
     assert "salaries: TOPIC_AUTHORIZATION_FAILED" in refusal
     async with Admin(secured.open) as admin:
-        await load_examples("client/admin.md").remove_user(admin, "erin")
+        await load_examples("reference/api/admin.md").remove_user(admin, "erin")

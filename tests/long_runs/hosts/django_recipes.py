@@ -1,4 +1,4 @@
-"""Runs the Django recipes of docs/client/blocking.md."""
+"""Runs the Django recipes of docs/reference/api/blocking.md."""
 
 import re
 
@@ -31,7 +31,7 @@ def recipes(tmp_path_factory):
 
     with connection.schema_editor() as editor:
         editor.create_model(FailedEvent)
-    page = (PROJECT / "docs/client/blocking.md").read_text()
+    page = (PROJECT / "docs/reference/api/blocking.md").read_text()
     (source,) = re.findall(r"```py\n(.*?)```", page, re.DOTALL)
     exec(source, scope := {"FailedEvent": FailedEvent})
     yield scope

@@ -1,4 +1,4 @@
-"""Checks the table of hosts in docs/client/hosts.md.
+"""Checks the table of hosts in docs/client/blocking.md.
 
 Each host handles some requests and then shuts down gracefully. With the table's step, every record
 must arrive. Without it, records must be lost, because the table should ask for nothing needless.
@@ -25,7 +25,9 @@ from redis import Redis, RedisError
 from rq import Queue
 
 NUMBERS = range(12)
-STEPS = {row[0]: row[1] for row in table_rows("client/hosts.md", "Losing no records at shutdown")}
+STEPS = {
+    row[0]: row[1] for row in table_rows("client/blocking.md", "Losing no records at shutdown")
+}
 
 # The warnings of the hosts' own libraries are not ours to fix.
 pytestmark = pytest.mark.filterwarnings("default")

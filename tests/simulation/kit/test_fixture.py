@@ -12,7 +12,7 @@ import threading
 from contextlib import suppress
 
 import pytest
-from harness.documents import load_examples
+from harness.documents import load_examples, load_program
 from testing.projects import Project, examples
 
 from minikafka.runtime.clock import real_time_s
@@ -113,23 +113,19 @@ def test_the_manuals_services_shut_down_on_a_simulated_sigterm():
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, cancel_all)
         await asyncio.Event().wait()
 
-    mains = (
-        load_examples("client/README.md").main,
-        load_examples("client/consuming.md").serve,
-        cancelling,
-    )
-
     async def scenario(sim):
-        await sim.create_topic("orders")
-        for main in mains:
-            sim.start_service(main, sim.bootstrap)
+        for topic in ("sales", "orders"):
+            await sim.create_topic(topic)
+        sim.start_service(load_program("client/services.md", "billing.py", sim.bootstrap).main)
+        sim.start_service(load_program("client/consuming.md", "worker.py", sim.bootstrap).main)
+        sim.start_service(cancelling, sim.bootstrap)
         await asyncio.sleep(1)
         assert real_handler_of(signal.SIGINT) is before
         await asyncio.gather(*(service.terminate() for service in sim._services))
         await asyncio.sleep(1)
 
     timeline = simulate(scenario, seed=0)
-    for name in ("main-1", "serve-2", "cancelling-3"):
+    for name in ("main-1", "main-2", "cancelling-3"):
         events = re.findall(rf"{name} (.*)", timeline)
         assert events == ["starts", "receives SIGTERM", "exits", "starts"]
 

@@ -7,7 +7,7 @@ import asyncio
 import random
 from collections import defaultdict
 
-from harness.documents import load_examples
+from harness.documents import load_program
 
 from minikafka_client import Admin, Consumer, Producer, Retry, ShareService, run
 
@@ -107,18 +107,18 @@ def test_a_share_service_handles_or_dead_letters_every_record(kafka_simulation):
 
 def test_the_manuals_exactly_once_loop_copies_each_record_once(kafka_simulation):
     def instance(sim, transactional_id):
-        manual = load_examples("client/transactions.md")
+        manual = load_program("client/transactions.md", "audit.py", sim.bootstrap)
         manual.Producer = lambda address, **_: Producer(address, transactional_id=transactional_id)
         manual.Consumer = lambda *args, **options: Consumer(
             *args, **options | group_options(sim, 1)
         )
-        return manual.audit
+        return manual.main
 
     async def scenario(sim):
         await sim.create_topic("debits")
         await sim.create_topic("audited")
         for transactional_id in ("first", "second"):
-            sim.start_service(instance(sim, transactional_id), sim.bootstrap, restart_on=())
+            sim.start_service(instance(sim, transactional_id), restart_on=())
         await feed(sim, "debits", "workers")
         assert by_key(await numbers_in(sim, "audited")) == by_key(NUMBERS)
 

@@ -45,7 +45,8 @@ def main(given: dict[str, str]) -> None:
             else:
                 commands.append(command)
 
-    recipe: dict[str, Any] = {}
+    # The test reads this process's output, so the recipe must not print.
+    recipe: dict[str, Any] = {"__name__": "recipe", "print": lambda *_: None}
     exec(Path(given["recipe"]).read_text(), recipe)
     recipe["Consumer"] = partial(recipe["Consumer"], **GROUP_OPTIONS[given["protocol"]])
     vars(sqlite3)["connect"] = partial(sqlite3.connect, factory=Traced)

@@ -1,26 +1,12 @@
-"""The examples in docs/client/consuming.md do what the page says."""
+"""The examples in docs/reference/api/consumer.md do what the page says."""
 
-import inspect
-import re
 from typing import Any
 
 import pytest
-from harness.brokers.broker import PROJECT
+from harness.documents import examples
 from harness.sdk.consumer_scenario import World, scenario
 
-from minikafka_client import Consumer, ConsumerRecord
-
-PAGE = (PROJECT / "docs" / "client" / "consuming.md").read_text()
-EXAMPLES = "\n".join(re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL))
-
-
-def test_every_option_is_listed() -> None:
-    table = PAGE.partition("## Options")[2]
-    parameters = inspect.signature(Consumer.__init__).parameters.values()
-    options = [each.name for each in parameters if each.kind is each.KEYWORD_ONLY]
-    assert "group" in options
-    assert [name for name in options if f"`{name}`" not in table] == []
-    assert [name for name in options if f" {name}: " not in str(Consumer.__doc__)] == []
+from minikafka_client import ConsumerRecord
 
 
 @scenario()
@@ -37,7 +23,7 @@ async def test_documented_consumer_examples_run(
             consumer.stop()
 
     page: dict[str, Any] = {}
-    exec(EXAMPLES, page)
+    exec(examples("reference/api/consumer.md"), page)
     await world.create(topic="orders")
     await world.write("x", 7, topic="orders")
     async with page["standby"](world.bootstrap) as consumer:
