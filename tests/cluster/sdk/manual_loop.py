@@ -3,7 +3,6 @@
 The loop's own code is unchanged. Only its topic, group and timeouts are replaced, and the function
 to which it passes each record. The processes of a loop share a directory:
 
-- `page.py` has the examples of the loop's page.
 - `NAME.handled` has a line for each value that the process NAME has handled.
 - `NAME.order` is written by the test. It is `stop`, `kill` or `hold`, and takes effect at the next
   record. `hold` creates `NAME.holding`, and lasts until the test removes that file.
@@ -12,13 +11,14 @@ to which it passes each record. The processes of a loop share a directory:
 import asyncio
 import os
 import signal
+import sqlite3
 import sys
 import threading
 import time
 from functools import partial
 from pathlib import Path
-from types import ModuleType
 
+from harness.documents import load_examples, load_program
 from harness.waiting import wait_until
 
 from minikafka_client import ClientError, Timeout
@@ -31,12 +31,14 @@ _JOB_INTERVAL_S = 0.5
 
 
 class Process:
-    """Each public method calls the function of that name in the manual."""
+    """Each public method runs the manual's program or function of that name."""
 
-    def __init__(self, loop, bootstrap, files, timeouts):
+    def __init__(self, page, loop, bootstrap, files, timeouts):
         self._loop, self._bootstrap, self._files = loop, bootstrap, Path(files)
-        self._page = sys.modules["page"] = ModuleType("page")
-        exec(self._files.with_name("page.py").read_text(), vars(self._page))
+        is_guide = page.startswith("client/")
+        self._page = (
+            load_program(page, f"{loop}.py", bootstrap) if is_guide else load_examples(page)
+        )
         self._is_impatient = timeouts == "short"
         self._consumer = None
         self._is_stopping = False
@@ -50,9 +52,18 @@ class Process:
         # A loop's own handler replaces this one.
         signal.signal(signal.SIGTERM, self._stop)
 
-    def serve(self):
-        self._page.print = lambda *fields: self._handle(fields[-1])
-        asyncio.run(self._page.serve(self._bootstrap))
+    def worker(self):
+        self._page.print = lambda what, value: what == "billed" and self._handle(value)
+        self._page.start()
+
+    def store(self):
+        class Database(sqlite3.Connection):
+            def executemany(db, statement, rows):
+                self._handle(*(value for *_, value in rows))
+                return super().executemany(statement, rows)
+
+        self._page.db = sqlite3.connect("orders.db", factory=Database)
+        self._repeat(self._page.start)
 
     def retry(self):
         failed = set()
@@ -72,15 +83,15 @@ class Process:
 
     def load(self):
         self._page.print = lambda values: self._handle(*values)
-        self._repeat(self._page.load)
+        self._repeat(lambda: asyncio.run(self._page.load(self._bootstrap)))
 
-    def work(self):
-        self._page.print = lambda value, **_: self._handle(value)
-        self._page.work(self._bootstrap)
+    def counter(self):
+        self._page.print = lambda _, value: self._handle(value)
+        self._page.start()
 
-    def add_up(self):
+    def adder(self):
         self._page.int = lambda value: self._handle(value) or 0
-        self._repeat(self._page.add_up)
+        self._repeat(self._page.start)
 
     def sink(self):
         def store(db, records):
@@ -118,19 +129,20 @@ class Process:
             return producer
 
         kind, self._page.Producer = self._page.Producer, new_producer
-        asyncio.run(self._page.audit(self._bootstrap))
+        self._page.start()
 
-    def shipping(self):
-        self._page.print = lambda _, value: self._handle(value.encode())
-        asyncio.run(self._page.shipping(self._bootstrap).run())
+    def billing(self):
+        self._page.deserialize_json = lambda value: {"price": int(value), "quantity": 1}
+        self._page.print = lambda _, total: self._handle(b"%d" % total)
+        self._page.start()
 
     def renderer(self):
-        self._page.print = lambda _, value, *attempt: self._handle(value.encode())
-        asyncio.run(self._page.renderer(self._bootstrap).run())
+        self._page.print = lambda *fields: self._handle(fields[-1])
+        self._page.start()
 
-    def show_all(self):
-        self._page.print = lambda value, **_: self._handle(value)
-        self._page.show_all(self._bootstrap)
+    def mailer(self):
+        self._page.print = lambda _, value: self._handle(value)
+        self._page.start()
 
     def _new_consumer(self, kind, bootstrap, *_topics, **options):
         if self._is_impatient and "group" in options and kind.__name__ == "Consumer":
@@ -156,7 +168,7 @@ class Process:
         """Run a job that ends by itself again and again, as a scheduler would."""
         while not self._is_stopping:
             try:
-                asyncio.run(job(self._bootstrap))
+                job()
             except ClientError as error:
                 if not self._is_impatient:
                     raise
@@ -190,10 +202,10 @@ class Process:
             os.kill(os.getpid(), signal.SIGTERM if order == "stop" else signal.SIGKILL)
 
 
-def main(loop, bootstrap, files, timeouts):
+def main(page, loop, bootstrap, files, timeouts):
     while True:
         try:
-            return getattr(Process(loop, bootstrap, files, timeouts), loop)()
+            return getattr(Process(page, loop, bootstrap, files, timeouts), loop)()
         except Timeout as error:
             # The short timeouts are meant for the outage, but a busy machine exceeds them too.
             if Path(files).with_suffix(".handled").exists():

@@ -5,27 +5,27 @@ Here most topics have one partition on each broker.
 
 Two examples cannot use this cluster, because they start three brokers of their own: the nodes that
 Getting started runs by hand (`test_shipped_configs.py`), and the simulation in
-docs/testing/services.md (`simulation/kit/test_fixture.py`).
+docs/testing/services.md (`simulation/kit/test_fixture.py`). web.py needs FastAPI, so
+`make hosts` runs it. migrated.py reads only one list, and customers.py reads like carts.py.
 """
 
 import ast
 import asyncio
-import json
 import re
 import signal
 import sqlite3
-import subprocess
 import sys
-from contextlib import closing, contextmanager
+from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
 import pytest
 from harness.brokers.broker import PROJECT
-from harness.documents import examples, load_examples
+from harness.documents import examples, load_examples, load_program
+from harness.guides import Reader, files
 from harness.tools.commands import Commands
-from harness.waiting import eventually, wait_until
+from harness.waiting import wait_until
 from testing import projects
 
 from minikafka.testing import Cluster, connect
@@ -76,30 +76,24 @@ def printed(capsys):
     return sorted(capsys.readouterr().out.splitlines())
 
 
-@contextmanager
-def process(source, call):
-    """Run an example in a process, which must shut down gracefully after the block."""
-    command = [sys.executable, "-uc", f"{source}\n{call}"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as child:
-        try:
-            yield child.stdout
-            child.terminate()
-            assert (child.communicate(timeout=60)[0], child.returncode) == (b"", 0)
-        finally:
-            child.kill()
-
-
 def test_every_example_that_reads_is_tested_here():
-    tests = Path(__file__).read_text()
-    untested = [
-        f"{page.name}: {function.name}"
+    def reads(code):
+        return READERS & {getattr(node, "id", None) for node in ast.walk(code)}
+
+    names = [
+        name
         for page in (PROJECT / "docs/client").glob("*.md")
-        for function in ast.parse(examples(f"client/{page.name}")).body
-        if isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef)
-        and READERS & {getattr(node, "id", None) for node in ast.walk(function)}
-        and not (f"client/{page.name}" in tests and f"{function.name}(" in tests)
+        for name, source in files(page).items()
+        if name.endswith(".py") and reads(ast.parse(source))
     ]
-    assert untested == []
+    names += [
+        f"{function.name}("
+        for page in (PROJECT / "docs/reference/api").glob("*.md")
+        for function in ast.parse(examples(f"reference/api/{page.name}")).body
+        if isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef) and reads(function)
+    ]
+    tests = Path(__file__).read_text()
+    assert [name for name in names if name not in tests] == []
 
 
 def test_program_of_the_readme(kafka, capsys):
@@ -132,7 +126,7 @@ def test_examples_of_the_test_kit(tmp_path):
 
 
 async def test_reading_to_the_end_and_a_group_that_has_caught_up(kafka, capsys):
-    page = load_examples("client/consuming.md")
+    page = load_examples("reference/api/consumer.md")
     write(kafka, "orders", NUMBERS)
     await page.load(kafka.bootstrap)
     values = [value for line in printed(capsys) for value in ast.literal_eval(line)]
@@ -140,12 +134,10 @@ async def test_reading_to_the_end_and_a_group_that_has_caught_up(kafka, capsys):
     kafka.wait_until_consumed("warehouse", "orders")
     await page.load(kafka.bootstrap)
     assert printed(capsys) == []
-    peeked = load_examples("client/blocking.md").peek(kafka.bootstrap, "orders")
-    assert sorted(peeked, key=int) == NUMBERS
 
 
 async def test_retrying_skips_no_record_of_any_partition(kafka):
-    page, handled, failures = load_examples("client/consuming.md"), set(), [OSError()]
+    page, handled, failures = load_examples("reference/api/consumer.md"), set(), [OSError()]
 
     async def handle(record):
         if failures:
@@ -167,85 +159,60 @@ async def test_examples_that_wait_for_one_record(kafka, capsys):
         kafka.create_topic(topic)
         with Producer(kafka.bootstrap) as producer:
             producer.send_many(topic, values, partition=slow_partition(kafka, topic))
-    page, serializers = load_examples("client/consuming.md"), load_examples("client/serializers.md")
+    page = load_examples("reference/api/consumer.md")
     first, *_ = await asyncio.gather(
         page.first_number(kafka.bootstrap),
         page.with_hooks(kafka.bootstrap),
-        serializers.with_json(kafka.bootstrap),
-        serializers.with_avro(kafka.bootstrap, kafka.start_registry()),
-        load_examples("client/observability.md").forward_one(kafka.bootstrap),
+        load_examples("reference/api/observability.md").forward_one(kafka.bootstrap),
     )
     assert first == 7
     words = [line.split()[0] for line in printed(capsys)]
-    assert words == ["Order(id=1,", "alice", "load", "orders", "save", "trace"]
+    assert words == ["load", "orders", "save", "trace"]
     kafka.assert_values("replies", [b"?"])
 
 
-async def test_services_queues_and_transactions(kafka, capsys):
-    orders = [json.dumps({"price": 1, "quantity": count}).encode() for count in range(3)]
-    write(kafka, "orders", orders)
-    for topic in ("parcels", "videos", "debits"):
-        write(kafka, topic, NUMBERS[:3])
-    kafka.create_topic("amounts")
-    with Producer(kafka.bootstrap) as producer:
-        amounts = [b"1", b"two", b"3", b"end"]
-        producer.send_many("amounts", amounts, partition=slow_partition(kafka, "amounts"))
-    service_page, queues = load_examples("client/services.md"), load_examples("client/queues.md")
-    services = [service_page.shipping(kafka.bootstrap), queues.renderer(kafka.bootstrap)]
-    async with asyncio.TaskGroup() as tasks:
-        for service in services:
-            tasks.create_task(service.run())
-        endless = [
-            tasks.create_task(load_examples("client/README.md").main(kafka.bootstrap)),
-            tasks.create_task(load_examples("client/transactions.md").audit(kafka.bootstrap)),
-        ]
-        assert await queues.add_up(kafka.bootstrap) == 4
-        invoices = [b'{"total":%d}' % total for total in range(3)]
-        await kafka.aio.assert_values("invoices", invoices, ordered=False)
-        await kafka.aio.assert_values("audited", NUMBERS[:3], ordered=False)
-        await eventually(lambda: all(s.metrics()["records-handled-total"] == 3 for s in services))
-        assert service_page.probe(services[0])[0] == 200
-        for service in services:
-            service.stop()
-        for task in endless:
-            task.cancel()
-    lines = [f"rendering {n} attempt 1" for n in range(3)] + [f"shipping {n}" for n in range(3)]
-    assert printed(capsys) == lines
-
-
 @posix_only
-def test_workers_read_everything_and_commit_after_sigterm(kafka):
-    write(kafka, "orders", NUMBERS)
-    write(kafka, "lines", NUMBERS)
-    consuming, blocking = examples("client/consuming.md"), examples("client/blocking.md")
-    with (
-        process(consuming, f"asyncio.run(serve({kafka.bootstrap!r}))") as billing,
-        process(blocking, f"work({kafka.bootstrap!r})") as printer,
-        process(blocking, f"show_all({kafka.bootstrap!r})") as server,
-    ):
-        for output in (billing, printer):
-            values = [ast.literal_eval(output.readline().split()[-1].decode()) for _ in NUMBERS]
-            assert sorted(values, key=int) == NUMBERS
-        # The service's threads print a value and its line break separately.
-        text = b"".join(server.readline() for _ in NUMBERS)
-        assert sorted(text.split(b"'")[1::2], key=int) == NUMBERS
-    for group in ("billing", "printers", "servers"):
+@pytest.mark.slow
+def test_programs_of_the_guide_read_every_partition(kafka, tmp_path):
+    numbers = [b"101", b"202", b"303"]
+    for topic in ("greetings", "orders", "notes", "visits", "videos", "debits", "amounts"):
+        write(kafka, topic, numbers)
+    for topic in ("carts", "sales"):
+        fields = b'{"item": "tea", "count": %s, "price": 1, "quantity": %s}'
+        write(kafka, topic, [fields % (number, number) for number in numbers])
+    ending = ["hello.py", "read.py", "script.py", "carts.py", "checked_carts.py"]
+    stopping = ["worker.py", "billing.py", "mailer.py", "counter.py", "renderer.py"]
+    with Reader(tmp_path, kafka.bootstrap) as reader:
+        for page in (PROJECT / "docs/client").glob("*.md"):
+            reader.write_files(page)
+        names = [*ending, *stopping, "audit.py", "store.py", "adder.py"]
+        runs = {name: reader.start(f"python {name}") for name in names}
+        for name in [*ending, *stopping, "audit.py"]:
+            for number in numbers:
+                runs[name].expect(f"...{number.decode()}...")
+        runs["store.py"].expect("rows: 3")
+        runs["adder.py"].expect("total 606")
+        assert [name for name in ending if runs[name].wait()] == []
+        assert [name for name in stopping if runs[name].stop(signal.SIGTERM)] == []
+    for group in ("billing", "archive", "invoicing", "mailers", "counters", "audit"):
         kafka.wait_until_consumed(group)
 
 
 @posix_only
 def test_the_sink_resumes_where_its_database_ends(kafka, tmp_path):
     """`tests/interop/test_sqlite_sink.py` adds crashes and rebalances."""
-    source = examples("client/recipes.md", "Storing records exactly once in SQLite")
     write(kafka, "events", NUMBERS)
-    with closing(sqlite3.connect(tmp_path / "db", timeout=60)) as db:
+    with closing(sqlite3.connect(tmp_path / "events.db", timeout=60)) as db:
 
         def stored():
             return sorted((value for (value,) in db.execute("SELECT value FROM events")), key=int)
 
         def run_sink():
-            with process(source, f"sink({kafka.bootstrap!r}, {str(tmp_path / 'db')!r})"):
+            with Reader(tmp_path, kafka.bootstrap) as reader:
+                reader.write_files("client/recipes.md")
+                sink = reader.start("python sink.py")
                 wait_until(stored, NUMBERS.__eq__, tolerate=sqlite3.OperationalError)
+                assert sink.stop(signal.SIGTERM) == 0
 
         run_sink()
         kafka.wait_until_consumed("sink", "events")
@@ -259,7 +226,7 @@ def test_the_sink_resumes_where_its_database_ends(kafka, tmp_path):
 
 @pytest.mark.skipif(sys.implementation.name == "pypy", reason="pandas has no wheels for PyPy")
 def test_a_time_range_becomes_a_table(kafka):
-    page = load_examples("client/recipes.md", "Reading a time range into pandas")
+    page = load_program("client/recipes.md", "last_hour.py", kafka.bootstrap)
     now_s = int(datetime.now(UTC).timestamp())
     slow = slow_partition(kafka, kafka.create_topic("readings"))
     ages_s = {
@@ -284,7 +251,7 @@ def test_a_time_range_becomes_a_table(kafka):
 
 @posix_only
 def test_a_table_is_loaded_and_then_followed(kafka):
-    page = load_examples("client/recipes.md", "Loading a compacted topic and following it")
+    page = load_program("client/recipes.md", "mirror.py", kafka.bootstrap)
     with connect(Admin, kafka.bootstrap) as admin:
         admin.create_topic(NewTopic("prices", 3, configs={"cleanup.policy": "compact"}))
     slow, tables = slow_partition(kafka, "prices"), []
@@ -315,23 +282,15 @@ def test_a_table_is_loaded_and_then_followed(kafka):
     change((slow + 1) % 3, other=b"3")
     kafka.wait_for_records("prices", 4)
     make_consumer, page.Consumer = page.Consumer, consumer
-    handler = signal.getsignal(signal.SIGTERM)
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
     try:
         page.mirror(kafka.bootstrap, "prices", on_change)
     finally:
-        signal.signal(signal.SIGTERM, handler)
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
     assert tables[0] == {"kept": b"1", "other": b"3"}
     assert tables[-1] == {"other": b"3", "between": b"4", "added": b"5"}
     assert not any("deleted" in table for table in tables)
     page.Consumer = partial(make_consumer, api_timeout_ms=1000)
     with pytest.raises(ClientError, match="misspelt"):
         page.mirror(kafka.bootstrap, "misspelt", on_change)
-
-
-def test_pydantic_models_are_validated(kafka, capsys):
-    page = load_examples("client/recipes.md", "Pydantic models")
-    valid = [b'{"account": "a", "cents": %d}' % cents for cents in (1, 20, 300)]
-    write(kafka, "payments", [*valid, b"{}", None])
-    page.pay(kafka.bootstrap, page.Payment(account="b", cents=4000))
-    assert page.total_cents(kafka.bootstrap) == 4321
-    assert printed(capsys) == ["skipped b'{}'"]

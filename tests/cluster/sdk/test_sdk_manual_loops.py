@@ -17,6 +17,7 @@ import pytest
 from cluster.sdk.manual_loop import SESSION_TIMEOUT_MS, STEP_TIMEOUT_S, TOPIC, Process
 from harness.brokers.broker import PROJECT, RunningBroker
 from harness.documents import examples
+from harness.guides import blocks
 from harness.waiting import wait_until
 
 from minikafka_client import ClientError, NewTopic
@@ -36,20 +37,21 @@ SETTINGS = {
 }
 PARTITIONS = 2
 OUTAGE_MS = SESSION_TIMEOUT_MS + 2000
-READS_ONCE = {"main", "forward_one", "with_json", "with_avro", "peek", "read_range", "total_cents"}
-"""These loops have no group and keep nothing, so another run has nothing to resume."""
 WITHOUT_GROUP = {"mirror"}
 """This loop reads everything again when it starts."""
 
 
-def functions():
-    """Yield the page and the syntax tree of each function in the manual, except for tests."""
+def candidates():
+    """Yield the page, name and syntax tree of each program or function of the client's pages."""
     docs = PROJECT / "docs"
-    for page in ["../README.md", *(each.relative_to(docs) for each in sorted(docs.rglob("*.md")))]:
-        if re.search("(?i)consumer|service", source := examples(str(page))):
-            for node in ast.parse(source).body:
-                if not getattr(node, "name", "").startswith("test_"):
-                    yield str(page), node
+    for page in sorted(docs.glob("client/*.md")):
+        for block in blocks(page):
+            if block.language == "python":
+                name = block.file_name.removesuffix(".py")
+                yield f"client/{page.name}", name, ast.parse(block.text)
+    for page in (f"reference/api/{each.name}" for each in sorted(docs.glob("reference/api/*.md"))):
+        for node in ast.parse(examples(page)).body:
+            yield page, getattr(node, "name", "the top level"), node
 
 
 def reads_in_a_loop(function):
@@ -63,30 +65,22 @@ def reads_in_a_loop(function):
     return False
 
 
-def runs_a_service(function):
-    """Return whether the function has a service. `await run` is only short for such a one."""
-    return bool(re.search(r"(Service|(?<!await) run)\(", ast.unparse(function)))
+def runs_a_service(code):
+    return bool(re.search(r"(Service|(?<!\.)\brun)\(", ast.unparse(code)))
+
+
+def can_resume(name, code):
+    """Return whether another run has something to resume. A consumer that is passed in may have."""
+    return name in WITHOUT_GROUP or re.search("group=|consumer: Consumer", ast.unparse(code))
 
 
 def discover():
-    """Return the page and the name of each function whose loop can be resumed."""
-    found = []
-    for page, node in functions():
-        name = getattr(node, "name", "the top level")
-        is_exempt = name in READS_ONCE and "group=" not in ast.unparse(node)
-        has_loop = reads_in_a_loop(node) or runs_a_service(node)
-        if has_loop and not is_exempt and not page.startswith("testing"):
-            found.append((page, name))
-    return found
-
-
-def source_with(page, name):
-    """Return a page's examples, without the libraries that only other examples need."""
-    blocks = re.findall(r"```python\n(.*?)```", (PROJECT / "docs" / page).read_text(), re.DOTALL)
-    slow_imports = re.compile("pandas|pydantic|flask")
-    return "\n".join(
-        each for each in blocks if f" {name}(" in each or not slow_imports.search(each)
-    )
+    """Return the page and the name of each loop that can be resumed."""
+    return [
+        (page, name)
+        for page, name, code in candidates()
+        if (reads_in_a_loop(code) or runs_a_service(code)) and can_resume(name, code)
+    ]
 
 
 class Loop:
@@ -97,14 +91,14 @@ class Loop:
         self.running = {}
         self._bootstrap, self._directory, self._stack = bootstrap, directory / name, stack
         self._directory.mkdir()
-        (self._directory / "page.py").write_text(source_with(page, name))
 
     def start(self, process, timeouts):
-        arguments = [self.name, self._bootstrap, self._directory / process, timeouts]
+        arguments = [self.page, self.name, self._bootstrap, self._directory / process, timeouts]
         with self.file(process, "log").open("wb") as log:
             self.running[process] = child = subprocess.Popen(
                 [sys.executable, "-um", Process.__module__, *arguments],
                 env=os.environ | {"PYTHONPATH": str(PROJECT / "tests")},
+                cwd=self._directory,
                 stdout=log,
                 stderr=log,
             )
@@ -200,7 +194,7 @@ def test_each_loop_of_the_manual_can_be_run():
 def test_loops_lose_nothing_and_repeat_nothing_after_a_graceful_stop(tmp_path):
     with RunningBroker(tmp_path, SETTINGS) as broker, ExitStack() as stack:
         with Admin(broker.bootstrap) as admin:
-            for topic in (TOPIC, "audited"):
+            for topic in (TOPIC, "audited", "invoices"):
                 admin.create_topic(NewTopic(topic, PARTITIONS))
         loops = [Loop(*each, broker.bootstrap, tmp_path, stack) for each in discover()]
         producer = stack.enter_context(Producer(broker.bootstrap))
