@@ -91,7 +91,7 @@ class Process:
 
     def adder(self):
         self._page.int = lambda value: self._handle(value) or 0
-        self._repeat(self._page.start)
+        self._page.start()
 
     def sink(self):
         def store(db, records):

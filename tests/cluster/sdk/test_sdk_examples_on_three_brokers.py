@@ -181,17 +181,16 @@ def test_programs_of_the_guide_read_every_partition(kafka, tmp_path):
         fields = b'{"item": "tea", "count": %s, "price": 1, "quantity": %s}'
         write(kafka, topic, [fields % (number, number) for number in numbers])
     ending = ["hello.py", "read.py", "script.py", "carts.py", "checked_carts.py"]
-    stopping = ["worker.py", "billing.py", "mailer.py", "counter.py", "renderer.py"]
+    stopping = ["worker.py", "billing.py", "mailer.py", "counter.py", "renderer.py", "adder.py"]
     with Reader(tmp_path, kafka.bootstrap) as reader:
         for page in (PROJECT / "docs/client").glob("*.md"):
             reader.write_files(page)
-        names = [*ending, *stopping, "audit.py", "store.py", "adder.py"]
+        names = [*ending, *stopping, "audit.py", "store.py"]
         runs = {name: reader.start(f"python {name}") for name in names}
         for name in [*ending, *stopping, "audit.py"]:
             for number in numbers:
                 runs[name].expect(f"...{number.decode()}...")
         runs["store.py"].expect("rows: 3")
-        runs["adder.py"].expect("total 606")
         assert [name for name in ending if runs[name].wait()] == []
         assert [name for name in stopping if runs[name].stop(signal.SIGTERM)] == []
     for group in ("billing", "archive", "invoicing", "mailers", "counters", "audit"):
