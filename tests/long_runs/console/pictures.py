@@ -93,6 +93,17 @@ def _front_page(browser: Browser, url: str, cluster: Cluster) -> None:
             page.screenshot(path=ROOT / "docs/getting-started/console.png", animations="disabled")
 
 
+def scene_picture(browser: Browser) -> None:
+    """Take the screenshot of docs/learning/README.md, with a record that is not yet committed."""
+    size = {"viewport": {"width": 1100, "height": 860}, "device_scale_factor": 1.5}
+    with Cluster(4) as cluster, open_console(cluster) as console, window(browser, **size) as page:
+        page.goto(f"{console.url}#/what-if?name=commit")
+        for button in "Start", "Create a topic", "Send the record", "Let a follower copy":
+            page.get_by_role("button", name=button).click()
+        expect(page.locator("main")).to_contain_text("One follower has the record")
+        page.screenshot(path=ROOT / "docs/learning/scene.png", animations="disabled")
+
+
 def _healthy(page: Page, url: str) -> None:
     for name, (view, *buttons) in ({n: (n,) for n in _PAGES | _MORE_PAGES} | _CLICKS).items():
         visit(page, url, view)
@@ -123,6 +134,8 @@ def main() -> None:
             with window(browser) as page:
                 _healthy(page, console.url)
                 _outages(page, console.url, cluster)
+    with chromium() as browser:
+        scene_picture(browser)
     print(f"The pictures are in {GALLERY}.")  # noqa: T201 -- a program's output
 
 
