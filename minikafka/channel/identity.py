@@ -4,6 +4,12 @@ An address may lead to another node, because names are stale for a while and con
 each other's addresses. A connection to the wrong node would outlast the correction of the name, so
 it must end. A node that implements KIP-1242 refuses it in the handshake. With any other node, the
 responses are the only evidence. This module does no I/O.
+
+Another cluster id or `INVALID_VOTER_KEY` ends the connection at once. An error such as
+`NOT_COORDINATOR` ends it only if the same error persists, because the right node also denies its
+role while a change spreads. The same holds for `INVALID_VOTER_KEY` from a bootstrap server, which
+may be any node. Asking every node for its id with DescribeConfigs, as the doctor does, needs a
+permission that clients rarely have.
 """
 
 from collections.abc import Container, Iterator, Sequence

@@ -3,7 +3,8 @@
 A call of `getaddrinfo` cannot be cancelled. asyncio and uvloop make these calls in small thread
 pools, which the retries for one hanging name soon fill, and a process waits for both pools when it
 exits. Here each name gets a daemon thread, and callers that want the same name at the same time
-share it. An answer is never kept for later callers.
+share it. An answer is never kept for later callers. If a lookup hangs, up to two more start beside
+it, five seconds apart, since the name server may have recovered.
 """
 
 import asyncio

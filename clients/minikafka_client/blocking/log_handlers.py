@@ -2,6 +2,9 @@
 
 Such a handler holds its lock while it waits for the loop thread, so the loop thread must never wait
 for that lock. The handler also needs its producer until `logging.shutdown` has flushed it.
+
+The loop thread postpones its own log lines instead of waiting. If it is already stuck at the
+handler's first use of a client, the handler is unlocked briefly.
 """
 
 from __future__ import annotations

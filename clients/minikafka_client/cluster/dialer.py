@@ -1,4 +1,12 @@
-"""Opens a connection (TCP, TLS, ApiVersions and SASL) and explains why an attempt failed."""
+"""Opens a connection (TCP, TLS, ApiVersions and SASL) and explains why an attempt failed.
+
+Some services hang up on a new version of ApiVersions instead of answering `UNSUPPORTED_VERSION`.
+After a hang-up, the SDK asks with version 0, and then connects with the version that the peer
+announces. It uses the connection of version 0 only if the peer keeps it open and hangs up again. A
+restarting broker also hangs up, but it announces the version with the ids. The SDK remembers
+nothing, so each connection to such a service takes three attempts. Nodes never fall back after a
+hang-up.
+"""
 
 from __future__ import annotations
 

@@ -5,7 +5,13 @@ fetch buffer, so no way to read or to commit needs to know about bounds.
 
 For a time, the bound is the end of the log at that time or later, and the fetcher stops earlier if
 it meets a record from that time on. A lookup by time would not do. It can find a transaction
-marker, or miss a record that only the replica which answers has removed by compaction.
+marker, or miss a record that only the replica which answers has removed by compaction. The fetcher
+decodes only batches whose header allows for a record from that time on. The bound that it finds
+depends on the position, so a seek discards it.
+
+`read_committed` is not bounded at the high watermark, because the
+read would wait for every open transaction. An empty fetch never ends a read, because a lagging
+replica sends one too, but a lasting wait is logged.
 """
 
 from __future__ import annotations

@@ -3,6 +3,11 @@
 `asyncio.shield`, `asyncio.create_task` and, in Python 3.11, `asyncio.wait_for` run a coroutine in a
 *helper* task. The records still belong to the caller, and only the moment of the call shows which
 task that is. An `async def` runs no code at that moment.
+
+A read therefore notes its caller, which takes the lease over from the helper task. The record
+iterator does not, because every record would pay for it. It warns if this mixes up two workers.
+Offsets also depend on the calling task, so `commit` selects them when it is called, and not when it
+is awaited.
 """
 
 from __future__ import annotations

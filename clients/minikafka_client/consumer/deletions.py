@@ -2,6 +2,9 @@
 
 Such a read would otherwise wait for ever, or end as if it were complete. A broker with outdated
 metadata also reports a topic as unknown, so most brokers must answer, and all of them must agree.
+They must deny the topic twice, one second apart. A topic whose id changes counts as deleted too. A
+group's member does not know how far the others have read, so it fails unless it has finished all of
+that topic itself.
 """
 
 from __future__ import annotations

@@ -5,6 +5,10 @@ reads again or commits the records. If the task fails or is cancelled, the recor
 again. If the task returns, the lease passes to the task that called the read (see `callers.py`). If
 there is no such task, the next read by any task finishes the lease. Auto commit never commits past
 an unfinished lease.
+
+Leaving a loop does not make the next read repeat its record. An iterator cannot tell an exception
+from a `return`, so a program that reads one record at a time would never advance. A normal close
+does not finish the last record, because a loop that begins with `if stopping: break` would lose it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Keeps the application's record processing from starving heartbeats, commits and signals."""
+"""Keeps the application's record processing from starving heartbeats, commits and signals.
+
+The iterators read the clock for each record, since earlier records do not predict how long the next
+one takes.
+"""
 
 import asyncio
 from typing import Final

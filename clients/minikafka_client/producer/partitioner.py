@@ -6,6 +6,10 @@ are spread evenly by bytes (KIP-794).
 
 The partitioner `consistent_random`, librdkafka's default, hashes with CRC-32 instead, and treats an
 empty key like a missing one.
+
+For records without a key, Java's producer switches partitions after `batch.size` bytes. That is
+equally even in the long run, but a program that awaits a few hundred small records would write them
+all to one partition.
 """
 
 from __future__ import annotations

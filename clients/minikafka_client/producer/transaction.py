@@ -1,4 +1,9 @@
-"""The context manager that `Producer.transaction` returns."""
+"""The context manager that `Producer.transaction` returns.
+
+Several requests can fail at once, and any of their errors can end the block. A transaction
+therefore remembers its error objects, and the block replaces exactly those with the outcome. The
+type of an exception cannot decide that, because the block may use other clients.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 EndTxn returns the same error for a timed-out transaction as for a fenced producer. InitProducerId
 with the current epoch distinguishes the two, because it succeeds only after a timeout (KIP-360,
 KIP-588). If the cluster's `transaction.version` is below 2, it fails after a timeout too.
+
+An expired transactional id is not fatal. That would stop a fenced producer from returning, but a
+merely idle producer gets the same answer.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Any other serializer or deserializer can be a plain function. Both base classes separate I/O from
 the per-record work, so that `Producer.send` and `FetchedBatch.records` remain synchronous.
+
+A blocking lookup would stop the event loop, and thus the heartbeats. Async serializers would cost a
+coroutine per record, and change the signature of `send`.
 """
 
 from abc import ABC, abstractmethod

@@ -4,6 +4,10 @@ During an outage of the handler's database, a service at full speed would use up
 every record that it can read, and move them all to the dead-letter topic. `Slowdown` limits how
 many records are exposed to the outage, and `LastAttempts` makes those records outlast it.
 
+A fixed limit on the records that are being retried would not do, because with unlimited attempts a
+few bad records would stop the service permanently. Longer backoffs for all records would delay
+every dead letter.
+
 This module does no I/O, and times are in seconds.
 """
 
