@@ -1,5 +1,8 @@
 """Distinguishes a slow cluster, which is worth waiting for, from a cluster with an unavailable
 broker.
+
+A command checks the brokers with a second client, and gives up early only if a broker that it may
+need is fenced, or is unresponsive while another responds.
 """
 
 from __future__ import annotations

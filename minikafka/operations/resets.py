@@ -1,4 +1,8 @@
-"""Plans and applies a reset or a deletion of a group's offsets."""
+"""Plans and applies a reset or a deletion of a group's offsets.
+
+A reset changes nothing if a partition is unavailable. If it shifted only some offsets, running it
+again would shift those a second time.
+"""
 
 from __future__ import annotations
 

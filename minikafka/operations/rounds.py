@@ -2,6 +2,10 @@
 
 A run keeps no state outside the cluster. After an interruption, the operator plans again, and the
 new plan contains what is left to do.
+
+Rounds are needed because a controller changes at most 10,000 partitions per request, and a topic's
+list of throttled replicas has at most 32,767 bytes. `--no-wait` cannot use rounds, so it may have
+to throttle all of a topic's replicas with `*` (see `throttles`).
 """
 
 from __future__ import annotations

@@ -1,5 +1,9 @@
 """Queries a cluster that may be partly down, keeping the available results and recording
 failures.
+
+The failures are collected here, because every caller would have to merge them if each query
+returned its own. The short timeouts are not the SDK's defaults, because applications must survive a
+failover.
 """
 
 from __future__ import annotations

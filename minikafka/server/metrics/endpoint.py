@@ -3,6 +3,9 @@
 Requests arrive on the HTTP server's thread, which reads only the node's phase and the watchdog's
 findings. While the node's event loop is blocked, or in a phase that may block it, that thread
 responds without using the loop. Otherwise it runs the work on the loop.
+
+The server is not `http.server`, which starts a thread per connection without a limit, nor aiohttp,
+which would make health probes need an optional dependency.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Writes metrics in the Prometheus text format, version 0.0.4 (docs/design/tools.md#metrics)."""
+"""Writes metrics in the Prometheus text format, version 0.0.4 (docs/design/tools.md#metrics).
+
+prometheus-client would replace only twenty lines. It takes a lock per increment, creates an object
+per sample, and renders everything in one call, which would block the event loop or, in a thread,
+read changing state.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,11 @@
 """Decides whether a broker's replicas are in sync, so that the next node may be stopped.
 
-This module does no I/O and keeps no history. See docs/design/tools.md#probes.
+The probe scans the node's metadata in time slices. It does not remember that it has passed, so a
+broker that falls out of an ISR later also holds back evictions. Stale metadata could still list a
+broker in its ISRs. The node must therefore have applied its own registration, which removes the
+previous process from them, and must have caught up since it last found the quorum's leader.
+
+This module does no I/O. See docs/design/tools.md#probes.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ protoc cannot run in the registry's own process, because it writes directly to s
 the GIL, and aborts the process when an internal check fails. The child handles one request at a
 time and exits when its standard input is closed. Each request and each response is one line of
 JSON.
+
+The closed input keeps the child from outliving a killed registry. One child serves all schemas,
+because a process for each would spend nearly all its time starting.
 """
 
 import atexit
