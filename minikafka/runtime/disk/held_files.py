@@ -10,6 +10,9 @@ the descriptors of the affected files, and tries again. A file that is still bei
 under its new name. The real disk and the simulated disk share this code, so the simulation tests
 it.
 
+`FILE_SHARE_DELETE` would not do, because a directory that contains an open file still could not be
+renamed.
+
 See docs/design/platforms.md#open-files.
 """
 

@@ -1,4 +1,7 @@
-"""Sets the parameters of PyPy's memory management, which it reads only when a process starts."""
+"""Sets the parameters of PyPy's memory management, which it reads only when a process starts.
+
+The JIT compiler keeps its defaults, because a `trace_limit` of 20,000 was slower after a warm-up.
+"""
 
 import os
 import sys

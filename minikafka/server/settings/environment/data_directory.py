@@ -2,6 +2,19 @@
 
 Kafka's images keep their data in different directories, and compose files mix the variables of
 several images. The variables therefore say less about the right directory than the mounts do.
+
+The node recognizes the image's anonymous volume by its path in the mount table. With an engine that
+names such volumes differently, it takes that volume for the user's, and may warn about the right
+one instead of using it.
+
+In a pod, the runtime mounts the anonymous volume over a claim at a parent directory, and deletes it
+with the container. A new node refuses to start there. A node that has run only warns, because it
+must serve its data until that is copied. The mount table does not say which volumes are claims, so
+every volume counts as one, except for those that the kubelet keeps in memory or deletes with the
+pod.
+
+Bitnami's directory is not a link in the image, because Docker would copy the link into a new
+volume, which would then stay empty.
 """
 
 from collections.abc import Sequence
