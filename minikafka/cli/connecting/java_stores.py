@@ -3,6 +3,10 @@
 The SDK itself reads only PEM files. This module loads stores in other formats with the broker's
 code, and passes the result to the SDK as certificates or as a configured `SSLContext`.
 
+Reading the stores in the SDK would move that code into a shared package, although Python services
+are usually given PEM files. Making users convert their stores, as kcat does, would leave an
+unencrypted private key on the disk.
+
 See docs/design/security.md#key-stores.
 """
 

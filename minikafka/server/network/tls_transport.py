@@ -5,6 +5,9 @@ cannot change a listener's context, and performs the handshake before the connec
 checked. This module therefore drives OpenSSL through memory buffers. The connection receives no
 data until the handshake is complete.
 
+A non-blocking `SSLSocket` would save one copy of the data, but bypass the event loop's transports,
+through which the test kit injects faults.
+
 See docs/design/security.md#tls.
 """
 
