@@ -4,6 +4,11 @@ blocked. This module does no I/O and reads no clock.
 A disk call is *slow* if it takes a second. A directory is *stalled* if the node has been waiting
 for a longer, configured time during which the directory's disk made no progress at all.
 
+Only the time in which the process runs counts. A late sample adds one interval plus the CPU time
+used since the previous one, so SIGSTOP and a suspended machine add almost nothing. The time without
+progress grows by at most one interval per sample, because a computation that delays the watchdog
+also delays the probe.
+
 See docs/design/disks.md#stalled-disks.
 """
 

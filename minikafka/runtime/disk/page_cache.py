@@ -6,6 +6,9 @@ a file that changes in the meantime needs no locking.
 This works only on Linux. Elsewhere, and if a system call is refused, all data counts as cached and
 the event loop reads it directly.
 
+A range of up to 16 KiB is tested by reading it with `RWF_NOWAIT`, and a larger one with `mincore`.
+Nothing is read ahead, because the broker already loads the partitions of a fetch in parallel.
+
 See docs/design/disks.md#cold-reads.
 """
 

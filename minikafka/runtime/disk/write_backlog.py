@@ -6,6 +6,9 @@ limit by delaying just the writers that cause it (docs/design/disks.md#write-bac
 
 The appended data is divided into *chunks* of a few megabytes, each of which can span many files.
 The newest chunks are left to the kernel. The others are *overdue*, and are written one by one.
+
+The limit follows the kernel's, because a fixed, small one would slow every burst to the speed of
+the disk, even with gigabytes of free memory.
 """
 
 from collections import deque

@@ -3,6 +3,9 @@
 `write_backlog` makes the decisions. This module needs Linux. On other systems, only the kernel
 slows writers down.
 
+The thread calls `sync_file_range`, because `fdatasync` also commits the file system's journal,
+which blocks appends to other files.
+
 See docs/design/disks.md#write-backpressure.
 """
 

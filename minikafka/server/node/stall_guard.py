@@ -6,6 +6,11 @@ so the usual failover follows. When the disk responds again, the node undoes all
 
 Except where noted, this code runs in the watchdog's thread, because the event loop may be blocked.
 
+A broker whose loop still runs sets `WantFence` in its heartbeats. Only Linux can stop a socket from
+listening without closing it. Elsewhere, the watchdog accepts and closes new connections, and a
+broker with a blocked loop is fenced when its session expires. Short-lived threads do the logging,
+because the log file may be on the stalled disk.
+
 See docs/design/disks.md#stalled-disks.
 """
 

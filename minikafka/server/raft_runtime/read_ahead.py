@@ -1,9 +1,14 @@
 """Keeps a node's metadata current while a full disk prevents it from storing any.
 
 The node reads the leader's log as a consumer would, so the leader counts none of its requests as an
-acknowledgement. It applies the committed batches to its image and then drops them, so memory does
-not grow. The Raft state machine knows nothing of this. When there is space again, it fetches the
-same batches and stores them, and `replay` skips them.
+acknowledgement. It applies the committed batches to its image and then drops them. Keeping them
+would save fetching them twice, but needs unbounded memory. The Raft state machine knows nothing of
+this. When there is space again, it fetches the same batches and stores them, and `replay` skips
+them.
+
+The node tries all of the leader's addresses, and counts no failure, because a change of address
+would interrupt its heartbeats. Its metadata stays old while a name lookup hangs, or while all those
+addresses are wrong, because it does not search the bootstrap servers for this purpose.
 
 See docs/design/disks.md#a-full-metadata-log.
 """

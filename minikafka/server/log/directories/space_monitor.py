@@ -1,5 +1,15 @@
 """Measures the free space of a node's directories, and enforces their reserves.
 
+The node removes one ballast file at a time when almost nothing is free, and saves the last four for
+its next start. If 4 GiB are free, it writes the files only after ten minutes, so short-lived
+clusters have none. The test kit never writes them.
+
+A quota that the file system does not report as its size gets no reserve or warning. If writes fail
+despite reported free space, as with such a quota or on btrfs, the node releases ballast and refuses
+producers until a trial write succeeds. A node that has ballast also starts with a trial write. A
+file system that reports no size, or no free inodes, counts as full only after a trial write has
+failed.
+
 See docs/design/disks.md#the-disk-space-reserve.
 """
 
