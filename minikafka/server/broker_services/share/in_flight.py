@@ -2,6 +2,11 @@
 
 Records that are acquired and acknowledged together stay in a single range, however many there are.
 
+The ranges cover all in-flight offsets, including gaps in the log, which thus need no second data
+structure. A change splits the ranges at both of its ends, and merges neighbors that have the same
+state. Several operations scan all ranges, whose number is bounded by the limit on in-flight
+records.
+
 See docs/design/coordinators.md#in-flight-records.
 """
 

@@ -2,9 +2,10 @@
 
 The leader loads the share partition's state, stores changes to that state and expires acquisition
 locks. Each share partition has at most one request in flight to the share coordinator. Writes
-therefore arrive in order, and changes made during one write go into the next write. A failed write
-is retried instead of rolled back (docs/design/coordinators.md#writing-share-state). Dead letters
-are written in the background (docs/design/coordinators.md#dead-letters).
+therefore arrive in order, and changes made during one write go into the next write, together with
+the current start offset. A failed write is retried instead of rolled back
+(docs/design/coordinators.md#writing-share-state). Dead letters are written in the background
+(docs/design/coordinators.md#dead-letters).
 """
 
 from __future__ import annotations

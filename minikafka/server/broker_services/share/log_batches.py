@@ -1,6 +1,7 @@
 """Lazily reads the batch headers in a byte range of a log file for a share fetch.
 
-Records are decoded only if a member is about to acquire a part of a small, compacted batch.
+Records are decoded only to find the gaps in a small, compacted batch of which a member is about to
+acquire just a part.
 """
 
 from __future__ import annotations

@@ -4,8 +4,9 @@ The log cleaner may already have removed all older records, so a coordinator mus
 state without them. This module also implements Kafka's rule for transactional offsets: of two
 commits, the one with the later record wins, regardless of the order of their markers.
 
-Only the records' offsets are kept, in about 32 bytes for each key. The records themselves would
-take twice the memory of the state that is built from them.
+Only the records' offsets are kept, in about 32 bytes for each key. Keeping the records would save
+the second read of the log, but they take twice the memory of the state that is built from them, and
+deleted keys take as much as live ones.
 """
 
 from __future__ import annotations

@@ -1,6 +1,11 @@
 """Checks, creates and appends to the dead-letter topics of share groups.
 
 Every failure is a `KafkaError`. It is temporary if its code is retriable, and permanent otherwise.
+
+A broker with an authorizer sends a Produce request even to partitions that it leads, because ACLs
+may forbid the write, and its principal is known only after it has authenticated to the inter-broker
+listener. Without an authorizer, it appends to them directly, so a single node need not reach its
+own advertised address.
 """
 
 from __future__ import annotations

@@ -3,6 +3,13 @@
 A temporary failure is retried for as long as it lasts. Only offset ranges wait in the meantime,
 because each attempt builds its batch from the log. After a permanent failure the writer logs an
 error and gives up on the affected dead letters, as Kafka does.
+
+`share.partition.max.record.locks` limits those ranges. A batch has at most 1 MiB, unless a single
+dead letter is larger. A share partition has at most one batch in flight, and a broker has at most
+eight for each destination broker.
+
+The writer is not an idempotent producer, and neither is Kafka's. That would avoid duplicates after
+a retry, but not after a leader change.
 """
 
 from __future__ import annotations

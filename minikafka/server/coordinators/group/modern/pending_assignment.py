@@ -6,6 +6,15 @@ they have made stale is left out.
 
 Another coordinator may take over after any step, and Kafka's assignors never repair a partition
 that is in two targets. So all members give up their partitions before any member gets a new one.
+
+The result leaves out members that have left, and topics or tasks that are gone or no longer
+subscribed. A restarted member with the same `group.instance.id` inherits its target. The whole
+result is dropped if the group was emptied, the log rejected one of its records or the coordinator
+has moved.
+
+Until the last step, members keep their partitions, even across a failover, so that no partition
+changes its owner within an epoch. The next assignment then waits as long as the recording took,
+which gives the members time to move.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Member epoch 0 joins the group, -1 leaves it, and -2 lets a static member leave temporarily. Tasks
 move between members in the same way as the partitions of a consumer group.
+
+A streams group gets its first target at the first heartbeat after its initial rebalance delay.
+Kafka computes it when the delay ends, but its members receive their tasks no sooner.
 """
 
 from __future__ import annotations
