@@ -6,6 +6,9 @@ broker, which is enough time, but minikafka takes a fraction of a second. The gr
 only the list of brokers, and only in clusters that use transactions. Leaders and coordinators still
 move immediately.
 
+Fenced brokers are not listed indefinitely, because operations that clients send to all brokers,
+such as ListGroups, would then fail while any broker is down.
+
 See docs/design/quorum.md#departed-brokers.
 """
 

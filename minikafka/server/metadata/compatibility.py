@@ -1,8 +1,8 @@
 """Decides whether this version can use metadata that another version has written.
 
 Metadata is unusable if it has a feature level outside `SUPPORTED`, or a record that this version
-cannot decode. Only the last level of each feature counts, so a level that was raised and lowered
-again does no harm.
+cannot decode. Only the last level of each feature counts, because operators usually lower a level
+before they downgrade, and the higher level then remains in the log.
 
 See docs/design/quorum.md#metadata-from-newer-versions.
 """

@@ -5,8 +5,18 @@ fetched from the leader. No source therefore outranks another for long: an addre
 behind all the others. Addresses only say where to connect. Votes and commits count by the
 identities in the voter set.
 
-An address that is known to belong to another listener is not used, because that listener would
-receive the credentials of this one.
+An outdated address that drops packets costs one request timeout per turn. Connections for
+heartbeats and forwarded requests also count as failures if they do not open or if they reach
+another node, because the Raft connection can outlive a change of its host name. That connection
+stays in use, but its responses no longer clear the failure. Closing it would let an outage of the
+name service break up a working quorum.
+
+An address that is known to belong to another listener is not used, because a listener with the same
+security protocol and mechanism would receive the PLAIN password or the OAuth token. The newest
+endpoints that a node has announced, registered or stored determine which listener has which
+address. No handshake names the listener. A node therefore cannot know that a port has gone to
+another listener of the same kind until the new endpoints reach it, nor whether its settings are
+outdated while the peer is unreachable. See docs/design/quorum.md#controller-addresses.
 """
 
 from __future__ import annotations

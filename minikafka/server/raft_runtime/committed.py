@@ -7,6 +7,11 @@ extra files next to the log, which Apache Kafka ignores:
     committed-offset     `END_OFFSET EPOCH` of the last committed batch that changed the metadata
     metadata-conflict    the reason why this node left its quorum, removed when it rejoins
 
+An idle cluster thus writes nothing to `committed-offset`, and restored backups cause no conflict if
+they differ only in no-op records. The file is not flushed. If it is lost, the node infers an offset
+from the log: a record that unfences a broker proves that this broker's registration was committed.
+That is enough to detect a leader that voters with empty disks have elected.
+
 See docs/design/quorum.md#history-check.
 """
 

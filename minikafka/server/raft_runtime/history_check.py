@@ -16,6 +16,9 @@ This node therefore never appends a leader's records to a log that it has not co
 leader's log. The check sits between the Raft state machine and the network, so the state machine
 never sees a conflicting response.
 
+After a conflict, the node does not choose a history, such as the one with more topics, because only
+the operator can make that decision.
+
 See docs/design/quorum.md#history-check.
 """
 

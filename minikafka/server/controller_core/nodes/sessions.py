@@ -10,6 +10,11 @@ therefore never expires, and never prevents another process from registering.
 A single broker that has closed its connection and stays away is fenced before its session expires
 (docs/design/quorum.md#vanished-brokers). It is then *awaited* for the rest of the session: it may
 still return, so no unclean election replaces it yet.
+
+Such a broker's heartbeat must also be overdue. That is the case 0.5 s after the configured
+interval, or after the longest recent gap if that is longer, because the broker may have another
+setting than the controller. A controller that notices a pause of its own process starts counting
+again.
 """
 
 from __future__ import annotations

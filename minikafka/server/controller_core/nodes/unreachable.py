@@ -1,7 +1,10 @@
 """Tells the death of a broker from a network failure that several brokers share.
 
-Every controller, including standbys, records here what happens to its connections to the brokers.
-See docs/design/quorum.md#shared-failures.
+Every controller, including standbys, records here what happens to its connections to the brokers
+(docs/design/quorum.md#shared-failures).
+
+Brokers that refuse connections together are not always left to their sessions, because two killed
+processes, as on one host, would keep their partitions unavailable for nine seconds.
 """
 
 from __future__ import annotations
