@@ -20,7 +20,8 @@ FOLDERS = ("bench", "clients", "docs", "minikafka", "tests")
 # A source path in the docs may start at any package, as long as a file's path ends with it.
 SOURCE_PATH = re.compile(r"`((?:\w+/)+\w+\.py)`")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
-PAGE_IN_CODE = re.compile(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?")
+# A pattern that starts with a literal is found much faster than one that starts with `\b`.
+PAGE_IN_CODE = re.compile(r"docs/(?<!\wdocs/)[\w/-]+\.md(?:#[\w-]+)?")
 DECISION_RECORD = re.compile(r"(?i)\bADRs?\b")
 API_MODULE = r"(?:minikafka_client|minikafka\.testing)[\w.]*"
 # These modules have an `__all__`, but users import nothing from them.
@@ -36,6 +37,7 @@ INTERNAL_MODULES = {
 }
 
 
+@cache
 def files(pattern: str) -> list[Path]:
     nested = (path for folder in FOLDERS for path in (ROOT / folder).rglob(pattern))
     return sorted(
@@ -125,17 +127,18 @@ def test_a_bad_citation_is_noticed(citation: str, faults: int) -> None:
 
 
 def test_nothing_cites_a_numbered_decision_record() -> None:
-    citing = [name for name, text in text_files() if DECISION_RECORD.search(text)]
+    suspects = ((name, text) for name, text in text_files() if "adr" in text.lower())
+    citing = [name for name, text in suspects if DECISION_RECORD.search(text)]
     assert not citing, "cite a section of a page in docs/design instead"
 
 
 def test_source_files_named_in_the_docs_exist() -> None:
-    sources = [path.as_posix() for path in files("*.py")]
+    sources = "".join(f"/{name}\n" for name, _ in text_files() if name.endswith(".py"))
     missing = [
         f"{page.relative_to(ROOT)}: {path}"
         for page in files("*.md")
         for path in SOURCE_PATH.findall(prose(page))
-        if not any(source.endswith(f"/{path}") for source in sources)
+        if f"/{path}\n" not in sources
     ]
     assert not missing, "\n".join(missing)
 
@@ -157,7 +160,7 @@ def test_the_api_reference_has_every_public_module() -> None:
     exporting = (
         re.sub(r"^clients/|(/__init__)?\.py$", "", name).replace("/", ".")
         for name, text in text_files()
-        if name.endswith(".py") and re.search(r"(?m)^__all__", text)
+        if name.endswith(".py") and "\n__all__" in f"\n{text}"
     )
     public = {module for module in exporting if re.fullmatch(API_MODULE, module)}
     public.update(re.findall(rf"(?m)^ *(?:from|import) ({API_MODULE})", pages))

@@ -1,7 +1,7 @@
 """Applies the style rules that ruff lacks, and shows that each rule can fail."""
 
 import subprocess
-import sys
+import sysconfig
 from collections.abc import Iterator
 from fnmatch import fnmatch
 from pathlib import Path
@@ -14,6 +14,7 @@ from harness.tidy_cache import CHECKER, Found, find_offences
 from harness.tidy_rules import Module, Offence, Project, Rule
 
 ROOT = Path(__file__).parents[1]
+RUFF = str(Path(sysconfig.get_path("scripts"), "ruff"))
 
 EVERYWHERE: tuple[Rule, ...] = (rules.sizes, rules.names, rules.explained)
 PRODUCT: tuple[Rule, ...] = (
@@ -265,7 +266,7 @@ def test_the_rules_find_what_was_planted(what: str) -> None:
 
 
 def is_refused_by_ruff(path: str, source: str) -> bool:
-    command = [sys.executable, "-m", "ruff", "check", "--ignore=I,F", f"--stdin-filename={path}"]
+    command = [RUFF, "check", "--ignore=I,F", f"--stdin-filename={path}"]
     done = subprocess.run(command, input=source, cwd=ROOT, capture_output=True, text=True)
     assert not done.stderr
     return done.returncode != 0
