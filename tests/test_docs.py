@@ -129,7 +129,7 @@ def test_a_bad_citation_is_noticed(citation: str, faults: int) -> None:
 def test_nothing_cites_a_numbered_decision_record() -> None:
     suspects = ((name, text) for name, text in text_files() if "adr" in text.lower())
     citing = [name for name, text in suspects if DECISION_RECORD.search(text)]
-    assert not citing, "cite a section of a page in docs/design instead"
+    assert citing == ["tests/test_docs.py"], "cite a section of a page in docs/design instead"
 
 
 def test_source_files_named_in_the_docs_exist() -> None:
