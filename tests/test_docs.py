@@ -129,6 +129,7 @@ def test_a_bad_citation_is_noticed(citation: str, faults: int) -> None:
 def test_nothing_cites_a_numbered_decision_record() -> None:
     suspects = ((name, text) for name, text in text_files() if "adr" in text.lower())
     citing = [name for name, text in suspects if DECISION_RECORD.search(text)]
+    # This file has the word in the line that selects the suspects.
     assert citing == ["tests/test_docs.py"], "cite a section of a page in docs/design instead"
 
 

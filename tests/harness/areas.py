@@ -21,7 +21,7 @@ AREAS = {
     "quorum": "*raft* *controller* *metadata* *voter* */state_machine/* scenarios/cluster/*",
     "groups": "*group* *coordinator* *share_* *queue* *transaction* *txn* */regex/*",
     "security": "*tls* *quota* *scram* *certificate*",
-    "node": "*/runtime/* */metrics/* *setting* *config* platforms/* unit/extras",
+    "node": "*/runtime/* */metrics/* *setting* *config* platforms/* */extras */restart */loop_*",
     "sdk": "*/client/* */channel/* simulation/kit/*",
     "tools": """
         */cli/* */console/* */doctor/* *registry* */operations/* */changes/* experiments/*
