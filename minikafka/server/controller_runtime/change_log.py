@@ -2,7 +2,7 @@
 
 The log lines are derived from the metadata records that the controller writes, so no request can
 make an unlogged change. Passwords, keys and sensitive values are never logged.
-See docs/operating/logging.md.
+See docs/reference/monitoring.md.
 """
 
 from __future__ import annotations

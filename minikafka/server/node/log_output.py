@@ -1,4 +1,4 @@
-"""Formats and writes a node's log output (see docs/operating/logging.md).
+"""Formats and writes a node's log output (see docs/reference/monitoring.md).
 
 Every log line passes through this module, which escapes control characters and limits the rate of
 repeated messages, so callers do not have to.

@@ -5,7 +5,7 @@ acknowledged records may be only in the page cache, and replication provides the
 
 `flush.messages` and `flush.ms` cause more frequent flushes. With `flush.messages=1`, a record is
 acknowledged only after an fsync that started after the record was written. Appends that arrive
-during one fsync share the next. See docs/operating/durability.md.
+during one fsync share the next. See docs/reference/failures.md#flush-modes.
 """
 
 from __future__ import annotations
