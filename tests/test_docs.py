@@ -186,8 +186,9 @@ def test_the_changelog_names_the_commits_from_which_upgrades_are_tested() -> Non
 
 def test_the_production_guide_installs_the_latest_release() -> None:
     latest, *_ = next(iter(released_commits().values()))
-    guide = (ROOT / "docs/operating/README.md").read_text(encoding="utf-8")
-    assert set(re.findall(r"(?m)^release=(\w+)$", guide)) == {latest}
+    for page in ("README.md", "upgrading.md"):
+        guide = (ROOT / "docs/operating" / page).read_text(encoding="utf-8")
+        assert set(re.findall(r"(?m)^release=(\w+)$", guide)) == {latest}
 
 
 def test_a_missing_page_or_heading_is_noticed(tmp_path: Path) -> None:

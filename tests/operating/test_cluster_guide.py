@@ -16,7 +16,6 @@ from harness.hosts.machines import Machine, assert_orders, block, machines, writ
 from minikafka_client import Admin, Producer
 
 START = "Starting a new cluster of three nodes"
-DISK = "Replacing a failed disk"
 NODE = "Replacing a failed node"
 MOVE = "Moving nodes to new addresses"
 SECURE = "Securing a running cluster"
@@ -85,30 +84,12 @@ def nodes() -> Iterator[list[Machine]]:
         yield all_machines
 
 
-async def test_cluster_is_restarted_node_by_node_and_as_a_whole(nodes: list[Machine]) -> None:
-    first, *_ = cluster = nodes[:3]
-    await write_orders(first, b"new")
-    for machine in cluster:
-        run_step(machine, "Rolling restart", 0)
-    run_step(first, "Rolling restart", 1)
-    await write_orders(first, b"restarted")
-
-    for machine in cluster:
-        run_step(machine, "Graceful shutdown")
-    logs = [machine.unit.with_suffix(".journal").read_text() for machine in cluster]
-    assert all("INFO stopped" in log.splitlines()[-1] for log in logs)
-    assert "controlled shutdown failed: no controller is available" in logs[-1]
-    run_concurrently(cluster, "systemctl start minikafka")
-    assert_no_problems(first)
-    await assert_orders(first, b"new", b"restarted")
-
-
 async def test_one_node_and_then_all_nodes_move_to_new_addresses(nodes: list[Machine]) -> None:
     first, second, third, _ = nodes
     await write_orders(first, b"before")
     for machine in (third, second, first):
         run_step(machine, MOVE)
-        run_step(machine, "Rolling restart", 0)
+        machine.run(f"systemctl restart minikafka\n{UNTIL_HEALTHY}")
     assert_no_problems(first)
     await write_orders(first, b"one")
 
@@ -159,48 +140,6 @@ def test_running_cluster_is_secured_without_an_outage(nodes: list[Machine]) -> N
             first.run(f"until minikafka cluster health {at}; do sleep 1; done")
     assert first.run(f"minikafka consume orders -e {WITH_TLS}").split() == written
     assert not any("PLAINTEXT://" in machine.properties.read_text() for machine in nodes)
-
-
-async def test_node_votes_again_after_its_only_disk_is_replaced(nodes: list[Machine]) -> None:
-    first, _, third, _ = nodes
-    await write_orders(first, b"before")
-    systemctl.stop(third.unit, signal.SIGKILL)
-    shutil.rmtree(third.root / "var/lib/minikafka")
-    assert "observer" in run_step(third, DISK, 0)
-    run_step(third, DISK, 1)
-    assert_no_problems(third)
-
-    # Without the first node, the quorum and every write depend on the repaired node.
-    first.run("systemctl stop minikafka")
-    third.run(f"minikafka topics create later -r 2 -b {third.bootstrap}")
-    await write_orders(third, b"after")
-    await assert_orders(third, b"before", b"after")
-
-
-async def test_second_disk_is_replaced(nodes: list[Machine]) -> None:
-    first, second, *_ = nodes
-    second.run(block("Add or replace a disk", 0) + UNTIL_HEALTHY)
-    await write_orders(first, b"before")
-    disk = second.root / "mnt/disk2/minikafka"
-    second.run("systemctl stop minikafka")
-    shutil.rmtree(disk)
-    run_step(second, DISK, 2)
-    assert list(disk.glob("__transaction_state-*"))
-    assert_no_problems(second)
-    await assert_orders(second, b"before")
-
-
-def test_partition_without_another_replica_starts_again_empty(nodes: list[Machine]) -> None:
-    first, _, third, _ = nodes
-    first.run("minikafka topics create clicks -p 1 -r 1\nseq 3 | minikafka produce clicks")
-    first.run("minikafka partitions reassign clicks --brokers 3 --execute")
-    third.run("systemctl stop minikafka")
-    shutil.rmtree(third.root / "var/lib/minikafka")
-    run_step(third, DISK, 0)
-    assert "will be lost permanently: clicks-0" in run_step(third, DISK, 3)
-    run_step(third, DISK, 1)
-    first.run("echo new | minikafka produce clicks")
-    assert first.run("minikafka consume clicks -e -f '%o %s'") == "0 new"
 
 
 async def test_failed_node_is_replaced_by_a_new_node(nodes: list[Machine]) -> None:

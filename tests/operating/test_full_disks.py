@@ -23,7 +23,7 @@ from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer
 
 pytestmark = pytest.mark.skipif(target() is Software.APACHE, reason="Apache Kafka has no reserve")
 
-MANUAL = Path(__file__).parents[2] / "docs/operating/README.md"
+MANUAL = Path(__file__).parents[2] / "docs/operating/disks.md"
 ORDERS = [b"%d" % number for number in range(100)]
 
 

@@ -120,7 +120,7 @@ def test_every_finding_code_is_documented() -> None:
     source = "".join(path.read_text() for path in (PROJECT / "minikafka/doctor").rglob("*.py"))
     codes = set(re.findall(r'Finding\(\s*"([a-z-]+)"', source))
     codes |= {each.name.lower().replace("_", "-") for each in Obstacle}
-    page = (PROJECT / "docs/operating/doctor.md").read_text()
+    page = (PROJECT / "docs/reference/doctor.md").read_text()
     first_cells = re.findall(r"(?m)^\| (`.*?`) \|", page)
     assert set(re.findall(r"`(.*?)`", " ".join(first_cells))) == codes
 

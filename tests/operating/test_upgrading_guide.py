@@ -1,0 +1,113 @@
+"""Runs the commands of docs/operating/upgrading.md, and compares their output with the page."""
+
+import json
+import re
+import subprocess
+from contextlib import ExitStack
+from pathlib import Path
+
+from harness.brokers.broker import PROJECT, free_port
+from harness.documents import shell_blocks
+from harness.guides import Reader
+from harness.hosts.machines import assert_orders, block, machines, write_orders
+from harness.hosts.terminal import Terminal
+from operating.test_cluster_guide import (
+    UNTIL_HEALTHY,
+    assert_no_problems,
+    run_concurrently,
+    start_cluster,
+)
+
+from minikafka_client import Admin, TopicPartition
+
+PAGE = "operating/upgrading.md"
+EARLIER_RELEASE = "be63304"
+UNSAFE_RECIPE = "152faf0a:docs/operating/security.md"
+
+
+async def test_cluster_is_restarted_node_by_node_and_as_a_whole() -> None:
+    with machines(3) as nodes, ExitStack() as terminals:
+        first = nodes[0]
+        start_cluster(nodes)
+        await write_orders(first, b"new")
+        for machine in nodes:
+            terminals.enter_context(Terminal(machine)).follow(PAGE, "Rolling restart")
+        first.run(*shell_blocks(PAGE, "Rolling restart"))
+        await write_orders(first, b"restarted")
+
+        for machine in nodes:
+            machine.run(*shell_blocks(PAGE, "Graceful shutdown"))
+        logs = [machine.unit.with_suffix(".journal").read_text() for machine in nodes]
+        assert all("INFO stopped" in log.splitlines()[-1] for log in logs)
+        assert "controlled shutdown failed: no controller is available" in logs[-1]
+        run_concurrently(nodes, "systemctl start minikafka")
+        assert_no_problems(first)
+        await assert_orders(first, b"new", b"restarted")
+
+
+async def test_one_node_and_then_the_whole_cluster_is_backed_up_and_restored() -> None:
+    saving, restoring = shell_blocks(PAGE, "Back up and restore")
+    with machines(3) as nodes:
+        first, second, _ = nodes
+        start_cluster(nodes)
+        second.run(saving + UNTIL_HEALTHY)
+        await write_orders(first, b"saved")
+        second.run(f"{restoring}{UNTIL_HEALTHY}\nrm -r /var/lib/minikafka/data.before")
+        for script in (saving, restoring):
+            stop, *copying, start = script.splitlines()
+            for machine in nodes:
+                machine.run(stop)
+            for machine in nodes:
+                machine.run("\n".join(copying))
+            run_concurrently(nodes, start)
+            first.run(UNTIL_HEALTHY)
+            await assert_orders(first, b"saved")
+            await write_orders(first, b"later")
+
+
+def installing(revision: str, script: str) -> str:
+    commit = subprocess.check_output(["git", "rev-parse", revision], cwd=PROJECT, text=True).strip()
+    return re.sub(r"(?m)^release=\w+$", f"release={commit}", script)
+
+
+async def test_an_earlier_release_is_installed_and_upgraded() -> None:
+    upgrading, enabling_features = shell_blocks(PAGE, "Upgrade")
+    with machines(1) as (machine,):
+        (machine.root / "minikafka").symlink_to(PROJECT)
+        machine.run(installing(EARLIER_RELEASE, block("Install", 0)) + block("Install", 1))
+        machine.run(block("Install", 2).replace("Type=notify", "Type=exec"))
+        machine.run("seq 2 | minikafka produce orders")
+        async with Admin(machine.bootstrap) as admin:
+            await admin.alter_group_offsets("billing", {TopicPartition("orders", 0): 1})
+        machine.run(installing("HEAD", upgrading))
+        machine.run(block("Install", 2).replace("enable --now", "restart"))
+        assert "disabled" in machine.run("minikafka doctor")
+        machine.run(enabling_features)
+        await write_orders(machine, b"3")
+        await assert_orders(machine, b"1", b"2", b"3")
+        assert "disabled" not in machine.run("minikafka doctor")
+
+
+def test_a_cluster_of_the_earlier_secured_recipe_gets_safe_replication(tmp_path: Path) -> None:
+    page = subprocess.check_output(["git", "show", UNSAFE_RECIPE], cwd=PROJECT, text=True)
+    (recipe,) = re.findall(r"(?s)```bash\n(.*?)```", page)
+    # Each node gets an address of its own, so that three free ports are enough.
+    ports = {stem: free_port() for stem in ("909", "919", "929")}
+    recipe = re.sub(
+        r"127\.0\.0\.1:(9\d9)(\d|\$n)", lambda at: f"127.0.0.{at[2]}:{ports[at[1]]}", recipe
+    ).replace("IP:127.0.0.1", "IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3")
+    with Reader(tmp_path, f"127.0.0.1:{ports['909']}") as reader:
+        reader.run(f"set -e\n{recipe}echo one | minikafka produce clicks -F admin.properties")
+        (remedy,) = shell_blocks(PAGE, "What may need a change")
+        assert "No problems were found." in reader.run(f"set -e\n{remedy}")
+
+        def described(command: str):
+            return json.loads(
+                "".join(reader.run(f"minikafka {command} --json -F admin.properties"))
+            )
+
+        for topic in ("orders", "clicks"):
+            (partition,) = described(f"topics describe {topic}")[0]["partitions"]
+            assert len(partition["replicas"]) == 3
+            configs = described(f"configs describe topic {topic} --all")["configs"]
+            assert {each["name"]: each["value"] for each in configs}["min.insync.replicas"] == "2"
