@@ -1,4 +1,4 @@
-"""Scenarios in which a fetch session must read a partition again, although nothing has changed.
+"""Scenarios in which a fetch session must read a partition again, although no notification follows.
 
 `tests/mutants` uses them to detect a session that skips a partition with new records.
 """
@@ -6,6 +6,7 @@
 from harness.brokers.replicated import TOPIC, World
 from scenarios.replication.replication_scenarios import start_cluster, wait_until_caught_up
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import (
     FetchPartition,
     FetchRequest,
@@ -19,11 +20,15 @@ SKIPPED = "the session has skipped a partition with new records"
 
 
 class SessionConsumer:
-    """A consumer of broker 1 that names a partition only when its fetch offset has changed."""
+    """A consumer of broker 1 that names a partition only when its fetch offset has changed.
+
+    `errors` has the error code of each partition in the last response.
+    """
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._session_id = self._epoch = 0
+        self.errors: dict[int, int] = {}
 
     async def fetch(self, offsets: dict[int, int], max_bytes: int = 1 << 20) -> dict[int, int]:
         """Send the changed `offsets`, and return the next offset of each partition with records."""
@@ -44,10 +49,11 @@ class SessionConsumer:
         response = await self._world.call(1, request, FetchResponse)
         assert response.session_id
         self._session_id, self._epoch = response.session_id, self._epoch + 1
+        answers = [answer for topic in response.responses for answer in topic.partitions]
+        self.errors = {answer.partition_index: answer.error_code for answer in answers}
         return {
             answer.partition_index: header.next_offset
-            for topic in response.responses
-            for answer in topic.partitions
+            for answer in answers
             for _, header in walk(answer.records)
         }
 
@@ -77,7 +83,21 @@ async def cold_records_come_when_they_are_loaded(world: World) -> None:
     assert await consumer.fetch({0: 1}) == {0: 2}, SKIPPED
 
 
+async def idle_partition_reports_that_a_later_read_took_it_offline(world: World) -> None:
+    await world.nodes[1].start()
+    world.create(1, partitions=2)
+    await wait_until_caught_up(world, 2)
+    await world.produce(1, b"a", index=1)
+    world.nodes[1].disk.fail("pread", f"/data/{TOPIC}-1/")
+    consumer = SessionConsumer(world)
+    await consumer.fetch({0: 0, 1: 0})
+    assert consumer.errors == {0: ErrorCode.NONE, 1: ErrorCode.KAFKA_STORAGE_ERROR}
+    await consumer.fetch({})
+    assert consumer.errors == dict.fromkeys((0, 1), ErrorCode.KAFKA_STORAGE_ERROR)
+
+
 SCENARIOS = [
     records_that_did_not_fit_come_in_the_next_response,
     cold_records_come_when_they_are_loaded,
+    idle_partition_reports_that_a_later_read_took_it_offline,
 ]

@@ -184,7 +184,8 @@ class FetchedPartitions:
         Call this only for an outcome that is being sent, or that has no news for the client. A
         fetch that continues to wait discards its other outcomes, and has to read them again.
         """
-        if outcome is CAUGHT_UP:
+        # Since this partition was read, the read of another may have taken their directory offline.
+        if outcome is CAUGHT_UP and fetch.partition is not None and not fetch.partition.retired:
             self.dirty.pop(fetch.key, None)
 
     def take_back(self, fetch: PartitionFetch) -> None:
