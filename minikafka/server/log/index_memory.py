@@ -14,6 +14,7 @@ _WINDOW_OVERHEAD_BYTES = 400
 """The size of a window's objects, without its entries."""
 _WINDOWS_PER_INDEX = 8
 """A reader that passes through a segment leaves windows behind that nobody needs again."""
+_COSTLY_SHARE = 0.75
 
 
 class IndexMemory:
@@ -24,10 +25,13 @@ class IndexMemory:
     last two numbers are small, and count as part of the fixed cost of a partition.
 
     The outlines of transaction indexes count as windows, and so do their blocks, which have
-    `block_entries` entries (see `segments.transaction_index`).
+    `block_entries` entries (see `segments.transaction_index`). A window is *costly* if replacing it
+    takes many reads. Others are dropped first, unless the costly ones fill most of their half.
     """
 
     __slots__ = (
+        "_costly",
+        "_costly_bytes",
         "_half_bytes",
         "_unwritten",
         "_windows",
@@ -45,10 +49,11 @@ class IndexMemory:
         self.block_entries = self.window_entries // 4
         self.step_entries = max(2, self.window_entries // 16)
         self.kept_entries = max(1, self.window_entries // 32)
-        self.unwritten_bytes = self.window_bytes = 0
+        self.unwritten_bytes = self.window_bytes = self._costly_bytes = 0
         self._unwritten: dict[object, int] = {}
-        # Maps each window, oldest first, to its size and to the list in which its index keeps it.
+        # These map each window, oldest first, to its size and the list in which its index keeps it.
         self._windows: dict[object, tuple[int, list[Any]]] = {}
+        self._costly: dict[object, tuple[int, list[Any]]] = {}
 
     def may_postpone(self, owner: object, entry_count: int) -> bool:
         """Return whether `owner` may keep `entry_count` unwritten entries of both of a segment's
@@ -65,19 +70,27 @@ class IndexMemory:
     def release(self, owner: object) -> None:
         self.unwritten_bytes -= self._unwritten.pop(owner, 0)
 
-    def keep(self, window: object, size: int, windows: list[Any]) -> None:
+    def keep(
+        self, window: object, size: int, windows: list[Any], *, is_costly: bool = False
+    ) -> None:
         """Add a window of `size` bytes to its index's `windows`, and drop the oldest as needed."""
         size += _WINDOW_OVERHEAD_BYTES
         windows.append(window)
-        self._windows[window] = size, windows
+        (self._costly if is_costly else self._windows)[window] = size, windows
         self.window_bytes += size
+        self._costly_bytes += size if is_costly else 0
         if len(windows) > _WINDOWS_PER_INDEX:
             self.drop(windows[0])
         while self.window_bytes > self._half_bytes:
-            self.drop(next(iter(self._windows)))
+            is_crowded = self._costly_bytes > self._half_bytes * _COSTLY_SHARE
+            self.drop(next(iter(self._costly if is_crowded else self._windows)))
 
     def drop(self, window: object) -> None:
-        size, windows = self._windows.pop(window)
+        if window in self._costly:
+            size, windows = self._costly.pop(window)
+            self._costly_bytes -= size
+        else:
+            size, windows = self._windows.pop(window)
         windows.remove(window)
         self.window_bytes -= size
 

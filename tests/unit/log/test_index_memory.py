@@ -27,7 +27,7 @@ from minikafka.server.log.formats.transaction_index import ENTRY_BYTES
 from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.requests import ReadRequest
-from minikafka.server.log.segments import index_file
+from minikafka.server.log.segments import index_file, transaction_index
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import FileNode
 
@@ -391,6 +391,22 @@ async def test_transaction_indexes_of_all_logs_share_the_limit() -> None:
     finally:
         tracemalloc.stop()
     assert kept_bytes < 2 * SMALL_BYTES < 10 * 400 * ENTRY_BYTES / 4
+
+
+async def test_replay_of_many_logs_reads_each_large_index_only_once(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(transaction_index, "_STEP_BYTES", 32 * ENTRY_BYTES)
+    node = Node(SMALL_BYTES, count=6)
+    for log in node.logs:
+        abort(log, 100)
+        aborted(log, 0, 2)
+    for start in range(0, 160, 16):
+        for log in node.logs:
+            # The search has a pause before each of its two blocks, and one between them.
+            assert len(list(log.reader.aborted_transactions_in_steps(start, start + 16))) <= 3
+            run_to_completion(locate(log, start))
+    assert node.memory.window_bytes <= SMALL_BYTES // 2
 
 
 @pytest.mark.parametrize("fault", ["flipped", "shortened", "deleted"])

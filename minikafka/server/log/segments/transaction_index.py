@@ -218,7 +218,9 @@ class TransactionIndex:
 
     def _keep_outline(self, outline: _Outline) -> None:
         self.memory.drop_all(self._outlines)
-        self.memory.keep(outline, outline.memory_bytes, self._outlines)
+        # If blocks displaced it, a replay of many partitions would read a whole file per fetch.
+        is_costly = len(outline.last_offsets) * outline.block_bytes >= _STEP_BYTES
+        self.memory.keep(outline, outline.memory_bytes, self._outlines, is_costly=is_costly)
 
     def _block(self, outline: _Outline, number: int) -> Steps[AbortedEntries | None]:
         """Return a block or the tail. If the file no longer matches `outline`, return None, and
