@@ -79,7 +79,7 @@ def _options(arguments: argparse.Namespace) -> Options:
     if arguments.jobs < 0:
         raise SystemExit("--jobs must be 0 or more.")
     has_parts = arguments.workload in ("combined", "files")
-    parts = (*catalog.PARTS, *catalog.FAULTS) if has_parts else ()
+    parts = (*catalog.PARTS, *catalog.FAULTS, *catalog.THEMES) if has_parts else ()
     return Options(
         topology=None if arguments.nodes == "any" else arguments.nodes,
         order=arguments.order,
@@ -191,19 +191,21 @@ def _add_fault_options(parser: argparse.ArgumentParser) -> None:
         default="",
         metavar="NAMES",
         help="a comma-separated list of the parts and faults that every combined seed has, if its "
-        f"layout allows them. The parts are: {', '.join(catalog.PARTS)}.",
+        f"layout allows them. The parts are: {', '.join(catalog.PARTS)}. It can also name a theme: "
+        f"{', '.join(catalog.THEMES)}.",
     )
     parser.add_argument(
         "--without",
         dest="omitted",
         default="",
         metavar="NAMES",
-        help="the parts and faults that no combined seed has. A seed without a transactor always "
-        "has a writer.",
+        help="the parts, faults and themes that no combined seed has. A seed without a transactor "
+        "always has a writer.",
     )
     parser.add_argument(
         "--faults",
         help="a comma-separated list of the faults that seeds choose from, or 'none'. "
+        "With this option, combined seeds draw no theme. "
         f"For records on one node: {', '.join(single_broker.FAULTS)}. Also, but only if named "
         "in this option: "
         f"{', '.join(single_broker.STORAGE_FAULTS)}. "

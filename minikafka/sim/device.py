@@ -5,6 +5,7 @@ The device outlives the machine's processes, which access it through `SimDisk.mo
 
 import errno
 import math
+import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -17,10 +18,11 @@ from minikafka.sim.inode import PAGE, DirectoryNode, FileNode, Loss
 from minikafka.sim.names import Names, os_error
 from minikafka.sim.page_cache import SimPageCache
 
-CrashTiming = Literal["before", "within", "after"]
+CrashTiming = Literal["before", "within", "torn", "after"]
 """The moment of a crash: before, during or after a disk operation.
 
-If the crash happens during an append, only part of the data is written.
+If the crash happens during an append, only part of the data is written. That part ends at a page
+boundary ("within") or at any byte ("torn").
 """
 
 _READS: Final = frozenset(("open", "pread", "scan"))
@@ -82,6 +84,7 @@ class SimDevice:
         note: Called with every modification, for the simulation's trace.
         before_change: Callbacks that get the operation and the path of every modification, and may
             inject a fault into it.
+        is_in_thread: Whether a background thread makes the current call.
         has_failed_fsync: True from a failed fsync until the next power loss. During that time,
             reads may return data that is not durable and that no later fsync will make durable.
     """
@@ -102,6 +105,7 @@ class SimDevice:
         self.faults: list[Fault] = []
         self.unreadable: set[FileNode] = set()
         self.stalls = DiskStalls()
+        self.is_in_thread = False
         self.has_failed_fsync = False
         self.locks: set[int] = set()
         self.refusals = 0
@@ -161,6 +165,10 @@ class SimDevice:
         """
         assert operation > 0, "the operation number must be at least 1"
         self._crash_point = (self.operations + operation, power, moment)
+
+    def tear_append(self) -> None:
+        """Kill the process at a random byte of the append that `before_change` is announcing."""
+        self._crash_point = (self.operations, False, "torn")
 
     def cancel_crash(self) -> None:
         self._crash_point = None
@@ -246,6 +254,9 @@ class SimDevice:
     def require_alive(self, generation: int) -> None:
         """Raise `ProcessGone` if the caller mounted the disk before the last crash."""
         if generation != self.generation:
+            if isinstance(sys.exception(), GeneratorExit):
+                # The garbage collector is closing a generator, and would print any other error.
+                raise GeneratorExit
             raise ProcessGone("a process that has crashed tried to use the disk")
 
     def begin(self, generation: int, operation: str, path: str) -> None:
@@ -278,10 +289,13 @@ class SimDevice:
     def append_in_part(self, node: FileNode, position: int, data: bytes) -> None:
         """If a crash is scheduled to happen during the current append to a file, write only a
         prefix of `data` and crash. Otherwise do nothing.
-
-        The prefix has a random length and ends at a page boundary.
         """
-        if self._crash_point is not None and self._is_due("within"):
+        if self._crash_point is None:
+            return
+        if self._is_due("torn"):
+            node.write(position, data[: int(self.random.random() * len(data))])
+            self._crash_if("torn")
+        elif self._is_due("within"):
             pages = (position + len(data)) // PAGE - position // PAGE
             end = (position // PAGE + int(self.random.random() * (pages + 1))) * PAGE
             node.write(position, data[: max(0, end - position)])

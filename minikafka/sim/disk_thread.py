@@ -8,6 +8,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator
 
+from minikafka.sim.device import SimDevice
 from minikafka.sim.errors import ProcessGone
 
 
@@ -45,15 +46,12 @@ class Job:
 class DiskThread:
     """Runs disk jobs one at a time, in the order of submission."""
 
-    __slots__ = ("_jobs", "_require_alive", "_timer")
+    __slots__ = ("_disk", "_generation", "_jobs", "_timer")
 
-    def __init__(self, require_alive: Callable[[], None]) -> None:
-        """Create a simulated disk thread.
-
-        The thread calls `require_alive` before each step of a job. That function must raise
-        `ProcessGone` once the thread's process is dead.
-        """
-        self._require_alive = require_alive
+    def __init__(self, disk: SimDevice) -> None:
+        """Create a thread of the current process. Its jobs end with the next crash of `disk`."""
+        self._disk = disk
+        self._generation = disk.generation
         self._jobs: deque[Job] = deque()
         self._timer: asyncio.Handle | None = None
 
@@ -112,13 +110,15 @@ class DiskThread:
         None if the job has finished or failed.
         """
         job = self._jobs[0]
-        job.started = True
+        job.started = self._disk.is_in_thread = True
         try:
-            self._require_alive()
+            self._disk.require_alive(self._generation)
             return next(job.steps)
         except StopIteration:
             job.end(None)
         except (OSError, ProcessGone) as error:
             job.end(error)
+        finally:
+            self._disk.is_in_thread = False
         self._jobs.popleft()
         return None

@@ -45,8 +45,8 @@ class Mount:
         self._begin = partial(disk.begin, disk.generation)
         self._require_alive = partial(disk.require_alive, disk.generation)
         self._versions: dict[str, int] = {}  # These count the blocking replacements of each file.
-        self._thread = DiskThread(self._require_alive)
-        self._remover = DiskThread(self._require_alive)
+        self._thread = DiskThread(disk)
+        self._remover = DiskThread(disk)
         self._jobs = DiskJobs(disk, self)
         self._held: HeldFiles[SimFile] = HeldFiles(lambda: self._thread.finish(disk.stall))
 

@@ -149,7 +149,7 @@ class PartitionChecker:
     committed. Those in `on_commit_by_id` can also tell a recreated topic from its predecessor.
     `emptied` has the broker epoch in which a fault removed replicas from a broker. `settings` has
     the brokers' settings, which apply unless a topic overrides them. `applied_metadata` has each
-    node's own image.
+    node's own image. `on_loss` is called when committed batches become at risk.
     """
 
     def __init__(
@@ -164,6 +164,7 @@ class PartitionChecker:
         self.leaders: dict[tuple[TopicIdPartition, int], int] = {}
         self.on_commit: list[Callable[[str, Batch], None]] = []
         self.on_commit_by_id: list[Callable[[TopicIdPartition, str, Batch], None]] = []
+        self.on_loss: Callable[[], None] = lambda: None
         self.settings: Mapping[str, str] = {}
         self.emptied: dict[int, int] = {}
         self.applied_metadata: dict[int, MetadataImage] = {}
@@ -295,6 +296,7 @@ class PartitionChecker:
         image = partition_image(self._metadata.image, key)
         if image is not None and image.leader_epoch > epoch and log.was_at_risk:
             # The committing leader does not know yet that an unclean election has replaced it.
+            self.on_loss()
             lost = log.at_risk(header.base_offset, image.leader_epoch)
             self.lost.update((key, *record) for record in lost)
         elif image is not None:
@@ -409,6 +411,8 @@ class PartitionChecker:
     def put_at_risk(self, key: TopicIdPartition, offset: int) -> None:
         """Record that Kafka may lose the partition's records from `offset` on."""
         image = partition_image(self._metadata.image, key)
+        if offset < self.log(key).end_offset:
+            self.on_loss()
         lost = self.log(key).at_risk(offset, 0 if image is None else image.leader_epoch)
         if lost:
             self._findings.reach("loss of power took committed records")

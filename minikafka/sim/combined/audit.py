@@ -60,7 +60,7 @@ class _Replica:
             data = (await client.call_at(self._node_id, call)).responses[0].partitions[0]
         except KafkaError as error:
             is_corrupt = (
-                error.code is ErrorCode.CORRUPT_MESSAGE and self._node_id not in world.harmed
+                error.code is ErrorCode.CORRUPT_MESSAGE and self._node_id not in world.suspects
             )
             if is_corrupt or error.code is ErrorCode.UNKNOWN_SERVER_ERROR:
                 world.findings.violate(INTACT, f"{reader} got {error!r}")

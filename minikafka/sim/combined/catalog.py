@@ -22,6 +22,7 @@ from minikafka.sim.combined import (
     restored_cluster,
     returned_files,
     storage_faults,
+    thresholds,
     windows,
     writers,
 )
@@ -161,6 +162,16 @@ PARTS: Final = {
     "idle period": PartSpec(0.4, idle.IdlePeriod, needs=(PEERS,)),
     # Topics
     "second topic": PartSpec(0.5),
+    "three partitions": PartSpec(0.2),
+    "one replica": PartSpec(0.1, needs=(PEERS,)),
+    "two replicas": PartSpec(0.25, needs=(PEERS,)),
+    "append time": PartSpec(0.1, configs={"message.timestamp.type": "LogAppendTime"}),
+    "unclean elections": PartSpec(
+        0.08,
+        settings={"unclean.leader.election.interval.ms": 500},
+        configs={"unclean.leader.election.enable": "true"},
+        needs=(PEERS,),
+    ),
     "compaction": PartSpec(0.7, configs={"cleanup.policy": ("compact", "compact,delete")}),
     # The parts below override these configs.
     "endless times": PartSpec(
@@ -219,6 +230,11 @@ PARTS: Final = {
     "bootstrap names": PartSpec(0.7, prepare=redeployments.name_bootstrap_servers),
     "short slices": PartSpec(0.5, ShortSlices),
     "slow moves": PartSpec(0.5, SlowMoves),
+    **{
+        name: PartSpec(0.25, partial(thresholds.LoweredThresholds, values))
+        for name, values in thresholds.LOWERED.items()
+    },
+    "INFO logging": PartSpec(0.25, lambda _: thresholds.InfoLogging()),
     "windows": PartSpec(
         0.15,
         windows.WindowsRules,
@@ -235,8 +251,10 @@ FAULTS: Final = {
     "add partition": FaultSpec(operations.add_partition, at_most=2),
     "recreate topic": FaultSpec(operations.recreate_topic, ("second topic",), weight=3),
     "reassign": FaultSpec(operations.reassign, (PEERS,), weight=2),
+    "cancel reassignment": FaultSpec(operations.cancel_reassignment, (PEERS,), weight=2),
     "move leader": FaultSpec(operations.move_leader, (PEERS,), weight=2),
     "move log": FaultSpec(operations.move_log, weight=3, at_most=4),
+    "failed move": FaultSpec(operations.fail_move, at_most=2),
     "change voters": FaultSpec(operations.change_voters, (QUORUM, "dynamic voters"), weight=4),
     "rolling restart": FaultSpec(operations.rolling_restart, at_most=1),
     "reserved name": FaultSpec(windows.use_reserved_name, ("windows",), weight=5, at_most=1),
@@ -280,11 +298,13 @@ FAULTS: Final = {
     "full data disk": FaultSpec(partial(shortage, errno.ENOSPC, ("append", "mkdir"))),
     "disk at its reserve": FaultSpec(storage_faults.reach_reserve, weight=1.5, at_most=2),
     "no inodes": FaultSpec(partial(shortage, errno.ENOSPC, ("create", "mkdir"))),
+    "no descriptors": FaultSpec(storage_faults.no_descriptors, weight=1.5),
     "failed data disk": FaultSpec(storage_faults.failed_data_disk, weight=1.5),
     "aimed shortage": FaultSpec(partial(aim, log_change, storage_faults.full_disk), weight=2),
     "aimed error": FaultSpec(partial(aim, log_change, storage_faults.disk_error), weight=1.5),
     "aimed crash": FaultSpec(partial(aim, log_change, storage_faults.crash), weight=2),
     "aimed outage": FaultSpec(partial(aim, coordinator_write, storage_faults.outage), at_most=2),
+    "torn tail": FaultSpec(partial(aim, storage_faults.segment_write, storage_faults.torn_append)),
     "delete derived files": FaultSpec(storage_faults.delete_derived_files, at_most=2),
     "rot derived files": FaultSpec(storage_faults.rot_derived_files, weight=1.5),
     "lower index entries": FaultSpec(storage_faults.lower_index_entries, at_most=2),
@@ -322,7 +342,34 @@ FAULTS: Final = {
     "all disks full": FaultSpec(partial(afterwards, lasting_faults.fill_all_nodes), at_most=1),
 }
 
+THEMES: Final = {
+    f"{name} theme": tuple(kinds.split(", "))
+    for name, kinds in {
+        "quorum": "change voters, drop controller role, isolate, split, cut, kill, kill container, "
+        "clean stop, pause, full disk, stalled disk, no descriptors",
+        "address": "move nodes, swap addresses, wrong address, switch listeners, change voters, "
+        "stale names, failing names, slow names, full disk, reset",
+        "replica": "reassign, cancel reassignment, move leader, depose, change min ISR, isolate, "
+        "delete records, recreate topic, add partition, clean stop, long outage, pause",
+        "directory": "move log, failed move, failed data disk, aimed error, aimed shortage, "
+        "aimed crash, reassign, recreate topic, delete records, change policy, no descriptors",
+        "repair": "damage segments, damage two replicas, interrupted repair, move log, depose, "
+        "move leader, reassign, delete records, change policy, aimed shortage, no descriptors",
+        "shortage": "no descriptors, no inodes, full disk, full data disk, disk at its reserve, "
+        "aimed shortage, depose, move leader, delete records, clean stop, kill",
+        "recovery": "torn tail, kill at an operation, power at an operation, aimed crash, "
+        "clean stop, delete derived files, rot derived files, delete records, no descriptors",
+        "coordinator": "aimed outage, refused writes, move leader, depose, kill client, "
+        "pause client, cut client, packet loss, full data disk, recreate topic",
+    }.items()
+}
+"""Kinds of faults that act on the same code. A seed with a theme has a few of them, many times."""
+
 EXCLUSIONS: Final = {
+    "a topic has one replication factor": [Exclusion(("two replicas",), given=("one replica",))],
+    "nothing repairs a partition's only replica": [
+        Exclusion(("fewer replicas", "queued repairs"), given=("one replica",))
+    ],
     "a single node loses unflushed records with its power": [
         Exclusion(POWER_LOSSES, unless=("fsync", PEERS))
     ],

@@ -14,17 +14,13 @@ from itertools import zip_longest
 from typing import Any, Final
 from unittest.mock import patch
 
-from minikafka.protocol.errors import ErrorCode
 from minikafka.records.batch import BATCH_LENGTH_AT, MAGIC_AT
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats import checkpoints
-from minikafka.server.log.recovery.loaded_log import LoadedLog
-from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
-from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps
+from minikafka.server.log.segments.gaps import GAP_SUFFIX
 from minikafka.server.replication.repair import log_checker
-from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.sim import file_damage
-from minikafka.sim.cluster.branch_probes import Probe, count_branches, wrap
+from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
 from minikafka.sim.cluster.log_files import intact_batches, segments
 from minikafka.sim.cluster.parameters import Random, pick
@@ -37,25 +33,6 @@ from minikafka.sim.node import BrokerNode
 from minikafka.sim.runner import Part, Patches
 
 _UNREADABLE = f"[Errno {errno.EIO}]"
-_PROBES: Final = (
-    Probe("recovery continued after damage", SegmentRecovery, "_skip"),
-    Probe("offsets of a lost tail kept", LoadedLog, "continue_at"),
-    Probe(
-        "damaged replica redirected a client",
-        ReplicaRepairs,
-        "error_for_client",
-        ends=lambda error: error.code is ErrorCode.KAFKA_STORAGE_ERROR,
-    ),
-    Probe("damaged replica replaced", ReplicaRepairs, "_replace"),
-    Probe(
-        "copy for a repair abandoned",
-        LogDirectory,
-        "discard_future",
-        begins=lambda directory: any(log.damage for log in directory.logs.values()),
-    ),
-    Probe("gap recorded", Gaps, "add"),
-)
-BRANCHES: Final = tuple(probe.branch for probe in _PROBES)
 _DAMAGES: Final = (
     file_damage.flip_bit,
     file_damage.zero_page,
@@ -126,7 +103,7 @@ def _with_good_copy(world: World, random: Random) -> list[str]:
     names = [
         f"{topic.name}-{index}"
         for topic, index, partition in world.image.partitions()
-        if any(each not in world.harmed and not has_died(each) for each in partition.isr)
+        if any(each not in world.suspects and not has_died(each) for each in partition.isr)
     ]
     return [pick(random, names)] if names and random() < 0.4 else names
 
@@ -217,7 +194,6 @@ class Repairs(Part):
 
     def patches(self) -> Patches:
         return [
-            count_branches(self._world.findings.reach, _PROBES),
             wrap(LogDirectory, "_note_damage", self._note_damage),
             # A clock that jumps can hide a modification, which the next daily check then finds.
             patch.object(log_checker, "_RECHECK_MS", 1000 * RECOVERY_TIMEOUT_S),
@@ -230,19 +206,21 @@ class Repairs(Part):
 
     def _note_damage(self, note: Any, directory: LogDirectory, key: Any, segment: Any) -> None:
         world, machine = self._world, self._world.loop.current.machine
-        for node_id, node in world.cluster.nodes.items():
-            # An unreadable segment counts as damaged until the next check has read it.
-            if node.machine is machine and node.had_disk_fault and _UNREADABLE in segment.damage:
-                world.harmed.add(node_id)
-        is_harmed = any(world.cluster.nodes[each].machine is machine for each in world.harmed)
+        nodes = world.cluster.nodes
+        node_id = next(each for each in nodes if nodes[each].machine is machine)
+        which = node_id, key, segment.base_offset
+        # An unreadable segment counts as damaged until the next check has read it.
+        if nodes[node_id].had_disk_fault and _UNREADABLE in segment.damage:
+            world.unreadable.add(which)
+        has_cause = node_id in world.harmed or which in world.unreadable
         message = f"{machine.name} takes {key} for damaged: {segment.damage}"
-        world.findings.require(is_harmed, NO_FALSE_ALARM, message)
+        world.findings.require(has_cause, NO_FALSE_ALARM, message)
         note(directory, key, segment)
 
 
 def describe_damage(world: World) -> str:
     """Describe a replica that is still damaged, whether or not its broker knows, or return ""."""
-    for node in (world.cluster.nodes[each] for each in sorted(world.harmed)):
+    for node in (world.cluster.nodes[each] for each in sorted(world.suspects)):
         if node.broker is None or not node.is_serving:
             return f"{node.machine.name} is down"
         for replica in partitions_of(node.broker):

@@ -41,6 +41,7 @@ class Entry:
     log: "Log"
     id: bytes
     record: Record
+    batch: BatchHeader
     state: State = "open"
 
     @property
@@ -120,21 +121,23 @@ class Ledger:
                     entry.state = "aborted"
             return
         for record in decode_batch(batch.data, STORED_LIMITS):
-            entry = log.entries[record.offset] = Entry(log, id_of(record), record)
+            entry = log.entries[record.offset] = Entry(log, id_of(record), record, header)
             self._by_id.setdefault(entry.id, []).append(entry)
             if header.is_transactional:
                 log.open.setdefault(header.producer_id, []).append(entry)
             else:
-                self._commit(entry, may_repeat=self._cluster.has_producer_expired(header))
-                self._check_order(entry, header)
+                # With LogAppendTime, only the first copy shows how long ago the record was sent.
+                has_expired = self._cluster.has_producer_expired(self._by_id[entry.id][0].batch)
+                self._commit(entry, may_repeat=has_expired)
+                self._check_order(entry, has_expired=has_expired)
 
-    def _check_order(self, entry: Entry, header: BatchHeader) -> None:
+    def _check_order(self, entry: Entry, *, has_expired: bool) -> None:
         log, number = entry.log, int(entry.id.rpartition(b".")[2])
-        last = log.last_numbers.get(header.producer_id, 0)
-        log.last_numbers[header.producer_id] = number
+        last = log.last_numbers.get(entry.batch.producer_id, 0)
+        log.last_numbers[entry.batch.producer_id] = number
         # A log that has forgotten a producer accepts any sequence number from it.
         has_deleted = self._cluster.partitions.log(log.key).deleted_end > 0
-        if number < last and not (has_deleted or self._cluster.has_producer_expired(header)):
+        if number < last and not (has_deleted or has_expired):
             self._violate(SEND_ORDER, f"{entry} follows record {last} of its producer")
 
     def _commit(self, entry: Entry, *, may_repeat: bool) -> None:

@@ -10,14 +10,16 @@ from typing import Final
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages import alter_replica_log_dirs as log_dirs
 from minikafka.server.metadata.features import TRANSACTION_VERSION
-from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.cluster.parameters import Random, between, pick
+from minikafka.sim.combined import storage_faults
 from minikafka.sim.combined.ledger import MAIN, SECOND
 from minikafka.sim.combined.world import World
 from minikafka.sim.transactions.client import Call, ProtocolClient
 from minikafka_client import Admin, ResourceType
 from minikafka_client.fetched import TopicPartition
 
-_MAX_PARTITIONS: Final = 3
+BRANCHES: Final = ("voter removed", "voter added")
+_MAX_ADDED_PARTITIONS: Final = 2
 _RESTART_TIMEOUT_S: Final = 2.0
 
 
@@ -63,7 +65,8 @@ async def delete_records(world: World, random: Random) -> None:
 
 
 async def add_partition(world: World, random: Random) -> None:
-    count = min(_MAX_PARTITIONS, len(world.image.topics[MAIN].partitions) + 1)
+    limit = world.partition_count + _MAX_ADDED_PARTITIONS
+    count = min(limit, len(world.image.topics[MAIN].partitions) + 1)
     async with world.admin() as admin:
         await admin.create_partitions(MAIN, count)
     world.findings.reach("partitions added")
@@ -84,6 +87,20 @@ async def reassign(world: World, random: Random) -> None:
         await admin.alter_partition_reassignments({where: replicas})
         if random() < 0.3:
             await admin.alter_partition_reassignments({where: None})
+
+
+async def cancel_reassignment(world: World, random: Random) -> None:
+    """Start to replace a replica, and cancel that at about the time when the new one catches up."""
+    where, partition = world.any_partition(random)
+    outside = [each for each in world.brokers if each not in partition.replicas]
+    newcomer = pick(random, outside or world.brokers)
+    others = [each for each in partition.replicas if each != newcomer]
+    async with world.admin() as admin:
+        if not outside:
+            await admin.alter_partition_reassignments({where: others})
+        await admin.alter_partition_reassignments({where: [newcomer, *others[1:]]})
+        await asyncio.sleep(between(random, 0.001, 0.1))
+        await admin.alter_partition_reassignments({where: None})
 
 
 async def _prefer_a_follower(
@@ -134,6 +151,14 @@ async def move_log(world: World, random: Random) -> None:
         await client.call_at(node_id, Call(None, request, 2, lambda _: 0))
 
 
+async def fail_move(world: World, random: Random) -> None:
+    """Move a replica to a log directory in which a write to the copy fails."""
+    await asyncio.gather(
+        storage_faults.aim(storage_faults.copy_write, storage_faults.failed_append, world, random),
+        move_log(world, random),
+    )
+
+
 async def change_voters(world: World, random: Random) -> None:
     """Remove a voter from the quorum, and add it again."""
     async with world.admin() as admin:
@@ -145,9 +170,11 @@ async def change_voters(world: World, random: Random) -> None:
                 return  # The node runs without the controller role.
             world.log_event(f"{node.machine.name} is removed from the voters")
             await admin.remove_raft_voter(voter.replica_id, voter.directory_id)
+            world.findings.reach("voter removed")
             await asyncio.sleep(0.001 + random())
             listeners = {each.name: (each.host, each.port) for each in advertised}
             await admin.add_raft_voter(voter.replica_id, voter.directory_id, listeners)
+            world.findings.reach("voter added")
 
 
 async def rolling_restart(world: World, random: Random) -> None:

@@ -1,6 +1,7 @@
 """Faults of the brokers' log directories: shortages, errors, damaged indexes and lost replicas.
 
-The metadata log has its own directory, which only the faults of `FaultInjector` affect.
+The metadata log has its own directory, which only `no_descriptors` and the faults of
+`FaultInjector` affect.
 """
 
 import asyncio
@@ -15,7 +16,7 @@ from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.topologies import format_data_directory
 from minikafka.sim.cluster.watcher import directories_of
 from minikafka.sim.combined.world import World
-from minikafka.sim.device import Fault
+from minikafka.sim.device import Fault, SimDevice
 from minikafka.sim.inode import FileNode
 from minikafka.sim.node import BrokerNode
 
@@ -76,6 +77,26 @@ async def shortage(error: int, operations: Sequence[str], world: World, random: 
     for_s = 0.05 + 2 * random()
     for operation in operations:
         _fail_for(world, node, for_s, Fault(operation, path, error, after, None))
+    await asyncio.sleep(for_s)
+
+
+class _NoDescriptor(Fault):
+    """Spares the disk's background threads, because real ones wait until a descriptor is free."""
+
+    def __init__(self, disk: SimDevice, operation: str, after: int, times: int | None) -> None:
+        super().__init__(operation, "/", errno.EMFILE, after, times)
+        self._disk = disk
+
+    def matches(self, operation: str, path: str) -> bool:
+        return not self._disk.is_in_thread and super().matches(operation, path)
+
+
+async def no_descriptors(world: World, random: Random) -> None:
+    """Let a node open no file, or only a few more, as when the machine's file table is full."""
+    node, for_s = pick(random, list(world.cluster.nodes.values())), 0.05 + 2 * random()
+    after, times = int(random() ** 2 * 40), pick(random, (None, None, 1, 5))
+    for operation in ("open", "create"):
+        _fail_for(world, node, for_s, _NoDescriptor(node.disk, operation, after, times))
     await asyncio.sleep(for_s)
 
 
@@ -149,6 +170,24 @@ def log_change(node: BrokerNode, operation: str, path: str) -> float:
 def coordinator_write(node: BrokerNode, operation: str, path: str) -> float:
     """Aim at the append for an offset commit, a rebalance or a step of a transaction."""
     return 0.3 if operation == "append" and "/__" in path and path.endswith(".log") else 0.0
+
+
+def segment_write(node: BrokerNode, operation: str, path: str) -> float:
+    return 0.2 if operation == "append" and path.endswith(".log") else 0.0
+
+
+def copy_write(node: BrokerNode, operation: str, path: str) -> float:
+    """Aim at an append to the copy of a log that is being moved."""
+    return 0.7 if operation == "append" and "-future/" in path else 0.0
+
+
+def failed_append(world: World, node: BrokerNode, path: str, random: Random) -> None:
+    error = pick(random, (errno.ENOSPC, errno.EIO))
+    _fail_for(world, node, 0.4, Fault("append", path, error, 0, 1))
+
+
+def torn_append(world: World, node: BrokerNode, path: str, random: Random) -> None:
+    node.disk.tear_append()
 
 
 def full_disk(world: World, node: BrokerNode, path: str, random: Random) -> None:

@@ -2,6 +2,9 @@
 
 Every choice has a random stream that is named after it. Adding, forcing or omitting a part or a
 fault therefore leaves the seed's other choices as they were.
+
+Among all kinds of faults, a given pair rarely shares a seed, and overlaps even more rarely. Half of
+the seeds therefore take their kinds from one theme, and inject each several times as often.
 """
 
 import zlib
@@ -18,12 +21,14 @@ from minikafka.sim.combined import (
     catalog,
     damage,
     file_actions,
+    operations,
+    probes,
     redeployments,
     returned_files,
     windows,
 )
 from minikafka.sim.combined.audit import Audit
-from minikafka.sim.combined.catalog import EXCLUSIONS, FAULTS, PARTS, PEERS, QUORUM
+from minikafka.sim.combined.catalog import EXCLUSIONS, FAULTS, PARTS, PEERS, QUORUM, THEMES
 from minikafka.sim.combined.restored_cluster import RestoredCluster
 from minikafka.sim.combined.world import ENDED_EARLY, World, choose_values
 from minikafka.sim.loop import SimLoop
@@ -33,21 +38,30 @@ from minikafka.sim.transactions import parameters as transactions
 
 BRANCHES: Final = (
     *windows.BRANCHES,
-    *damage.BRANCHES,
+    *probes.BRANCHES,
+    *operations.BRANCHES,
     *file_actions.BRANCHES,
     *returned_files.BRANCHES,
     "fault inside a rare change",
     "follower cut its log",
     "partitions added",
+    "reassignment cancelled",
     "reassignment completed",
     "records deleted",
+    "torn log cut at the start",
 )
 _LAYOUTS: Final = (*(11 * ["1"]), *(3 * ["1+3"]), *(4 * ["3"]), "4", "3+3")
 """A single node is the most frequent layout, because it costs a quarter as much as a cluster."""
 _KINDS_PER_SEED: Final = 4.5
+_THEME_SHARE: Final = 0.5
+_THEME_LAYOUTS: Final = ("1", "1", "1", "3", "3", "3", "1+3", "1+3", "4", "5", "3+3")
+_KINDS_PER_THEME: Final = 4
+_NUMBERS_PER_KIND: Final = 10
 _WARM_UP_S: Final = 0.7
-_NEEDS: Final = {name: spec.needs for name, spec in PARTS.items()} | {
-    name: spec.needs for name, spec in FAULTS.items()
+_NEEDS: Final = {
+    **{name: spec.needs for name, spec in PARTS.items()},
+    **{name: spec.needs for name, spec in FAULTS.items()},
+    **dict.fromkeys(THEMES, ()),
 }
 
 _FILES_PARTS: Final = ("windows", "writer", "slow reader", "large values", "many keys")
@@ -87,7 +101,7 @@ def _allowed(names: set[str], topology: str, forced: Collection[str] = ()) -> se
 
 def possible_pairs(options: Options) -> Iterator[tuple[str, str]]:
     """Yield the sorted pairs of parts and faults that can meet in a run with these options."""
-    topologies = {options.topology} if options.topology else set(_LAYOUTS)
+    topologies = {options.topology} if options.topology else {*_LAYOUTS, *_THEME_LAYOUTS}
     for pair in combinations(sorted({*PARTS, *options.faults_or(list(FAULTS))}), 2):
         # Flushing excludes nothing, and makes power losses possible.
         names = _with_needs([*pair, *options.forced, "fsync"]).difference(options.omitted)
@@ -95,12 +109,32 @@ def possible_pairs(options: Options) -> Iterator[tuple[str, str]]:
             yield pair
 
 
-def _draw_names(loop: SimLoop, options: Options, topology: str) -> set[str]:
-    kinds = options.faults_or(list(FAULTS))
+def _has_theme(loop: SimLoop, options: Options) -> bool:
+    if THEMES.keys() & options.forced:
+        return True
+    is_free = options.faults is None and bool(THEMES.keys() - options.omitted)
+    return is_free and loop.stream("has theme").random() < _THEME_SHARE
+
+
+def _draw_theme(loop: SimLoop, options: Options, topology: str) -> set[str]:
+    """Return a theme's name, a few of its kinds that the layout allows, and what those need."""
+    random = loop.stream("theme").random
+    kinds = {
+        name: [each for each in theme if each in _allowed(_with_needs([each, "fsync"]), topology)]
+        for name, theme in THEMES.items()
+        if name not in options.omitted
+    }
+    forced = [name for name in kinds if name in options.forced]
+    name = pick(random, forced or list(kinds))
+    return _with_needs([name, *sorted(kinds[name], key=lambda _: random())[:_KINDS_PER_THEME]])
+
+
+def _draw_names(loop: SimLoop, options: Options, topology: str, theme: set[str]) -> set[str]:
+    kinds = () if theme else options.faults_or(list(FAULTS))
     shares = {name: spec.share for name, spec in PARTS.items()}
     shares |= {kind: FAULTS[kind].weight * _KINDS_PER_SEED / len(kinds) for kind in kinds}
     names = {name for name, share in shares.items() if loop.stream(f"has {name}").random() < share}
-    names = (names | _with_needs(options.forced)).difference(options.omitted)
+    names = (names | theme | _with_needs(options.forced)).difference(options.omitted)
     if "transactor" not in names:
         names.add("writer")
     return _allowed(names, topology, options.forced)
@@ -129,13 +163,19 @@ def _draw_parameters(loop: SimLoop, topology: str, names: set[str]) -> ClusterPa
     )
 
 
-def _draw_faults(loop: SimLoop, parameters: ClusterParameters, options: Options) -> Iterator[Fault]:
+def _draw_faults(
+    loop: SimLoop, parameters: ClusterParameters, options: Options, theme: set[str]
+) -> Iterator[Fault]:
     for kind in parameters.faults:
         random, at_most = loop.stream(f"schedule {kind}").random, FAULTS[kind].at_most
         count = 1 + int(random() * at_most)
+        if kind in options.forced:
+            count = at_most
+        if kind in theme and at_most > 1:
+            count = min(count * pick(random, (2, 3, 4)), _NUMBERS_PER_KIND)
         # A fault's number seeds its details, so the number must not depend on the other kinds.
-        first = 10 * (zlib.crc32(kind.encode()) % 10_000)
-        for number in range(first, first + (at_most if kind in options.forced else count)):
+        first = _NUMBERS_PER_KIND * (zlib.crc32(kind.encode()) % 10_000)
+        for number in range(first, first + count):
             at_s = _WARM_UP_S + random() * (parameters.faults_for_s - _WARM_UP_S)
             for_s = between(random, 0.05, parameters.longest_fault_s)
             fault = Fault(number, kind, at_s, for_s, pick(random, TARGETS), random())
@@ -161,14 +201,17 @@ def _make_parts(names: set[str], cluster: SimCluster) -> list[Part]:
         returned_files.ReturnedFiles(world),
         RestoredCluster(world),
     )
-    return [world, *drawn, redeployments.ListenerChoice(world), *checks]
+    return [world, *drawn, redeployments.ListenerChoice(world), probes.Probes(world), *checks]
 
 
 def _plan(loop: SimLoop, options: Options) -> Plan:
-    topology = options.topology or pick(loop.stream("layout").random, _LAYOUTS)
-    names = _draw_names(loop, options, topology)
+    has_theme = _has_theme(loop, options)
+    layouts = _THEME_LAYOUTS if has_theme else _LAYOUTS
+    topology = options.topology or pick(loop.stream("layout").random, layouts)
+    theme = _draw_theme(loop, options, topology) if has_theme else set()
+    names = _draw_names(loop, options, topology, theme)
     parameters = _draw_parameters(loop, topology, names)
-    schedule = sorted(_draw_faults(loop, parameters, options), key=lambda fault: fault.at_s)
+    schedule = sorted(_draw_faults(loop, parameters, options, theme), key=lambda fault: fault.at_s)
     drawn = tuple(name for name in PARTS if name in names)
     branches = (*BRANCHES, *rights.BRANCHES, *transactions.BRANCHES, ENDED_EARLY)
     return Plan(parameters, schedule, partial(_make_parts, names), branches, drawn=drawn)

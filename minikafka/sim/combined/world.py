@@ -27,6 +27,8 @@ ENDED_EARLY: Final = "run ended by a loss that Kafka allows"
 INTACT: Final = "an intact log can be read"
 NO_FALSE_ALARM: Final = "no damage is reported unless a file was damaged"
 POWER_LOSSES: Final = ("power", "power at an operation", "failing fsync")
+_TAKE_A_COPY: Final = ("reassign", "cancel reassignment", *POWER_LOSSES)
+"""The faults that can take records from one more replica than those that were harmed."""
 TIMEOUTS: Final[dict[str, Any]] = {
     "request_timeout_ms": 1_000,
     "close_timeout_ms": 1_000,
@@ -54,6 +56,7 @@ class World(Part):
     Attributes:
         parts: The names of the parts and faults that the seed has drawn.
         topics: The topics that clients write and read.
+        partition_count, replica_count: The size with which these topics are created.
         goals: For each reader or group, a function that returns the entries that it still lacks.
         seen: The entries that each group has processed.
         restarts: For each client's machine, a function that kills the client and starts it again.
@@ -63,6 +66,7 @@ class World(Part):
         is_idle: Whether the writers must wait before they write new records.
         is_damaged: Whether a fault has damaged or deleted a file.
         harmed: The brokers whose logs a fault may have damaged or removed.
+        unreadable: The broker, partition and base offset of each segment in which a read failed.
         damaged_checkpoints: For each broker, the names of the checkpoints that a fault has damaged.
     """
 
@@ -74,6 +78,9 @@ class World(Part):
         plans = TOPOLOGIES[cluster.parameters.topology]
         self.brokers = [plan.node_id for plan in plans if plan.is_broker]
         self.topics = [MAIN, SECOND] if "second topic" in parts else [MAIN]
+        self.partition_count = 3 if "three partitions" in parts else 1
+        wanted_count = 1 if "one replica" in parts else 2 if "two replicas" in parts else 3
+        self.replica_count = min(wanted_count, len(self.brokers))
         self.pause_s = 0.15 + 0.3 * self.loop.stream("pace").random()
         self.goals: dict[str, Callable[[], Iterable[Entry]]] = {}
         self.seen: defaultdict[str, set[Entry]] = defaultdict(set)
@@ -84,6 +91,7 @@ class World(Part):
         self.deployment = Deployment(cluster.nodes, dynamic_voters="dynamic voters" in parts)
         self.redeploying = asyncio.Lock()
         self.harmed: set[int] = set()
+        self.unreadable: set[tuple[int, tuple[str, int], int]] = set()
         self.damaged_checkpoints: defaultdict[int, set[str]] = defaultdict(set)
         self._configs = configs
         self._counts: Counter[str] = Counter()
@@ -92,9 +100,15 @@ class World(Part):
                 format_data_directory(cluster.nodes[node_id], node_id, path)
         cluster.fault_injector.reboots_after_failure = False
         cluster.unclean_shutdowns.at_risk = self._end_if_records_are_at_risk
+        cluster.partitions.on_loss = self._end_early
         cluster.metadata.after.append(lambda image, _: self._end_if_last_leader_is_empty(image))
         # The ledger is meaningless after a violation, and waiting for the time limits is slow.
         cluster.findings.on_violation = self.loop.interrupt
+
+    @property
+    def suspects(self) -> set[int]:
+        """The brokers that have a reason to report damage."""
+        return self.harmed | {node_id for node_id, _, _ in self.unreadable}
 
     async def set_up(self) -> None:
         await self.cluster.until(RECOVERY_TIMEOUT_S, self.cluster.describe_down_nodes)
@@ -152,10 +166,11 @@ class World(Part):
         wanted = {} if name == COPIES else self._configs
         configs = choose_values(wanted, lambda key: self.loop.stream(f"{purpose} {key}").random)
         self.log_event(f"topic {name} is created with {configs}")
+        topic = NewTopic(name, self.partition_count, self.replica_count, configs)
         while name not in self.image.topics:
             with suppress(ClientError):
                 async with self.admin() as admin:
-                    await admin.create_topic(NewTopic(name, 1, len(self.brokers[:3]), configs))
+                    await admin.create_topic(topic)
             await asyncio.sleep(0.05)
 
     def any_partition(
@@ -169,9 +184,8 @@ class World(Part):
 
     def try_to_harm(self, brokers: Collection[int]) -> bool:
         """Add `brokers` to `harmed` and return True, unless that could leave no good copy."""
-        # Each of these can take records from one more replica.
-        limit = 1 if any(each in self.parts for each in ("reassign", *POWER_LOSSES)) else 2
-        if is_allowed := len(self.harmed.union(brokers)) <= limit:
+        good_copies = 2 if any(each in self.parts for each in _TAKE_A_COPY) else 1
+        if is_allowed := len(self.suspects.union(brokers)) <= self.replica_count - good_copies:
             self.harmed.update(brokers)
         return is_allowed
 
@@ -210,7 +224,7 @@ class World(Part):
 
     def _end_if_records_are_at_risk(self, key: TopicIdPartition, offset: int) -> None:
         """End the run, because transactions and groups promise nothing once records are lost."""
-        is_possible = "fsync" not in self.parts or self.harmed
+        is_possible = "fsync" not in self.parts or self.suspects
         if offset < self.cluster.partitions.log(key).end_offset and is_possible:
             self._end_early()
 
@@ -270,7 +284,7 @@ class Clients(Part):
             except ClientError as error:
                 world.log_event(f"{name} failed: {error!r}")
                 # A damaged leader reports the damage while no other replica can take over.
-                is_reported = isinstance(error, BrokerError) and world.harmed
+                is_reported = isinstance(error, BrokerError) and world.suspects
                 if isinstance(error, CorruptData) and not is_reported:
                     world.findings.violate(INTACT, f"{name} got {error!r}")
                 await asyncio.sleep(_RETRY_DELAY_S)

@@ -1,0 +1,50 @@
+"""Counts the rare events inside brokers that only combined runs are meant to reach."""
+
+from typing import Final
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.recovery.loaded_log import LoadedLog
+from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
+from minikafka.server.log.segments.gaps import Gaps
+from minikafka.server.replication.implicit_session import ImplicitSession
+from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
+from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
+from minikafka.sim.cluster.branch_probes import Probe, count_branches
+from minikafka.sim.combined.world import World
+from minikafka.sim.runner import Part, Patches
+
+_PROBES: Final = (
+    Probe("recovery continued after damage", SegmentRecovery, "_skip"),
+    Probe("offsets of a lost tail kept", LoadedLog, "continue_at"),
+    Probe(
+        "damaged replica redirected a client",
+        ReplicaRepairs,
+        "error_for_client",
+        ends=lambda error: error.code is ErrorCode.KAFKA_STORAGE_ERROR,
+    ),
+    Probe("damaged replica replaced", ReplicaRepairs, "_replace"),
+    Probe(
+        "copy for a repair abandoned",
+        LogDirectory,
+        "discard_future",
+        begins=lambda directory: any(log.damage for log in directory.logs.values()),
+    ),
+    Probe("gap recorded", Gaps, "add"),
+    Probe("directory move failed", ReplicaAlterLogDirsManager, "_give_up"),
+    Probe(
+        "implicit session reused",
+        ImplicitSession,
+        "take_request",
+        begins=lambda session: bool(session.topics),
+    ),
+)
+BRANCHES: Final = tuple(probe.branch for probe in _PROBES)
+
+
+class Probes(Part):
+    def __init__(self, world: World) -> None:
+        self._reach = world.findings.reach
+
+    def patches(self) -> Patches:
+        return [count_branches(self._reach, _PROBES)]
