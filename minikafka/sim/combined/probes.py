@@ -7,7 +7,7 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.recovery.loaded_log import LoadedLog
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.gaps import Gaps
-from minikafka.server.replication.implicit_session import ImplicitSession
+from minikafka.server.replication.fetch.implicit_session import ImplicitSession
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
 from minikafka.sim.cluster.branch_probes import Probe, count_branches

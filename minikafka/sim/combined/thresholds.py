@@ -19,7 +19,7 @@ LOWERED: Final[dict[str, dict[str, int]]] = {
         "server.api.discovery.topic_metadata._WORK_PER_STEP": 1,
         "server.dispatch.long_responses._MAX_STRUCTS_PER_STEP": 3,
         "server.network.region_sender.READ_BYTES": 300,
-        "server.replication.reading._IN_MEMORY_MAX_BYTES": 100,
+        "server.replication.fetch.reading._IN_MEMORY_MAX_BYTES": 100,
     },
     "wide fetches": {
         "server.api.partitions.fetch.MAX_PARTITIONS": 1,

@@ -1,8 +1,10 @@
 """Tests of the `combined` workload and of the search. `make simulate` runs more seeds."""
 
 import asyncio
+import pkgutil
 import shlex
 import sys
+from collections import Counter
 from functools import partial
 
 import pytest
@@ -10,9 +12,11 @@ from simulation.other_processes import output_of_subprocess
 
 from minikafka.runtime.slices import in_slices
 from minikafka.sim import __main__ as program
+from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.combined import readers, workload
 from minikafka.sim.combined.audit import Audit
-from minikafka.sim.combined.catalog import FAULTS, PARTS
+from minikafka.sim.combined.catalog import FAULTS, PARTS, THEMES
+from minikafka.sim.combined.thresholds import LOWERED
 from minikafka.sim.combined.workload import possible_pairs, run_combined
 from minikafka.sim.combined.world import World
 from minikafka.sim.loop import simulation
@@ -23,6 +27,12 @@ from minikafka_client import TopicPartition
 def plan(seed: int, **options) -> Plan:
     with simulation(seed) as loop:
         return workload._plan(loop, Options(**options))
+
+
+def run_only(seed: int, topology: str, names: str) -> ClusterOutcome:
+    forced = names.split(", ")
+    omitted = PARTS.keys() - forced
+    return run_combined(seed, topology=topology, faults=(), forced=forced, omitted=omitted)
 
 
 @pytest.fixture
@@ -85,6 +95,40 @@ def test_one_more_part_or_fault_changes_no_other_choice() -> None:
         assert set(more.drawn) ^ set(less.drawn) == {"reader"}
         assert [each for each in more.schedule if each.kind != "kill"] == less.schedule
         assert more.parameters.settings == less.parameters.settings
+
+
+def test_half_of_the_seeds_repeat_a_few_faults_of_one_theme() -> None:
+    pairs = [(plan(seed), plan(seed, omitted=list(THEMES))) for seed in range(60)]
+    themed = [(drawn, plain) for drawn, plain in pairs if drawn.schedule != plain.schedule]
+    assert 20 <= len(themed) <= 40
+    for drawn, _ in themed:
+        kinds = Counter(fault.kind for fault in drawn.schedule)
+        assert any(kinds.keys() <= set(theme) for theme in THEMES.values())
+        assert all(count > 1 or FAULTS[kind].at_most == 1 for kind, count in kinds.items())
+        assert len({fault.number for fault in drawn.schedule}) == kinds.total()
+    assert "5" in {drawn.parameters.topology for drawn, _ in themed}
+
+
+def test_each_lowered_threshold_names_a_larger_constant_of_the_product() -> None:
+    for values in LOWERED.values():
+        for name, value in values.items():
+            assert pkgutil.resolve_name(f"minikafka.{name}") > value
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("topology", "names", "branch"),
+    [
+        ("1", "implicit sessions, reader, three partitions", "implicit session reused"),
+        ("1", "failed move", "directory move failed"),
+        ("1", "torn tail", "torn log cut at the start"),
+        ("1+3", "cancel reassignment, two replicas", "reassignment cancelled"),
+        ("3", "change voters, dynamic voters", "voter added"),
+    ],
+)
+def test_draw_reaches_its_situation(topology: str, names: str, branch: str) -> None:
+    outcomes = (run_only(seed, topology, names) for seed in range(10))
+    assert next(each for each in outcomes if branch in each.reached).violations == []
 
 
 def test_all_faults_can_be_forced_and_have_different_numbers() -> None:

@@ -32,6 +32,22 @@ async def durable_file(mount: Disk, path: str, data: bytes) -> DataFile:
     return file
 
 
+def test_generator_of_a_dead_process_closes_quietly_and_changes_nothing() -> None:
+    disk, mount = new_disk()
+
+    def copy():
+        mount.open("/d/a")
+        try:
+            yield
+        finally:
+            mount.unlink("/d/a")
+
+    next(steps := copy())
+    disk.crash(power=False)
+    steps.close()
+    assert disk.mount().exists("/d/a")
+
+
 def test_a_kill_loses_nothing() -> None:
     disk, mount = new_disk()
     mount.open("/d/a").append((b"unsynced",))
