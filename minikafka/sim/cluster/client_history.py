@@ -2,6 +2,17 @@
 
 Every record has a unique value. Each response is checked twice: on arrival against the records that
 `PartitionChecker` knows to be committed, and at the end of the run against the logs.
+
+These guarantees are checked at each response:
+
+- A record that is acknowledged with acks=all, or consumed, is committed at that offset.
+- An offset never has two different values.
+- ListOffsets returns no log end offset below that of an earlier leader epoch.
+- The controller and the group coordinator confirm only committed changes.
+
+At the end, no acknowledged record may be lost, duplicated or out of order, and no unknown record
+may appear. No consumed record may have disappeared or changed, and no committed group offset may be
+lost.
 """
 
 from collections.abc import Callable, Mapping

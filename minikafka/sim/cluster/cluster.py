@@ -1,4 +1,9 @@
-"""A simulated cluster without a workload: its nodes, their checkers and the fault injector."""
+"""A simulated cluster without a workload: its nodes, their checkers and the fault injector.
+
+In every run, a broker must be able to restart after any crash, no exception other than `OSError`
+may be ignored or only logged, and the scenario must finish. Within 20 s of the last fault, all
+partitions must have leaders, full ISRs and equal replicas, and all clients must succeed.
+"""
 
 import asyncio
 import logging

@@ -1,4 +1,7 @@
-"""Checks that a group which returns to the classic protocol leaves no partition unread."""
+"""Checks that a group which returns to the classic protocol leaves no partition unread.
+
+At each downgrade, the group must rebalance, or each of its partitions must have one owner.
+"""
 
 from contextlib import AbstractContextManager
 from typing import Any, Final

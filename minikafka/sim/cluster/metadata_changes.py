@@ -1,4 +1,10 @@
-"""Checks the leader elections and ISR changes in the committed metadata."""
+"""Checks the leader elections and ISR changes in the committed metadata.
+
+A replica that joins an ISR must have all committed records. When a broker registers after an
+unclean shutdown, it must leave the eligible leader replicas (ELR). Leaders must come from the ISR
+or the ELR, unless the topic allows unclean elections, or all members of both had an unclean
+shutdown.
+"""
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.delta import MetadataDelta

@@ -7,6 +7,16 @@ state.
 When a node advances its high watermark, the checker reads the newly committed records from that
 node's disk and compares them with those of the first node that committed them. The checker also
 replays the records into a metadata image that the other checkers use.
+
+The checks run at these moments:
+
+- After every callback: The quorum has one leader per epoch, and no node has truncated committed
+  metadata.
+- When a leader is elected: It has all committed records, and its epoch is durable on a majority of
+  the voters.
+- When the leader commits: It commits only with a record of its own epoch, and no other leader
+  commits.
+- When a standby controller's metadata or role changes: It has only committed state.
 """
 
 import sys

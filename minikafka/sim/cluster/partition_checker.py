@@ -7,6 +7,9 @@ member must have the batch.
 
 The module `unclean_shutdowns` reports which committed records Kafka is allowed to lose. It reports
 them at the moment when the loss becomes possible, and never after a loss has been detected.
+
+Each partition must also have one leader per epoch, and no leader may commit alone below
+`min.insync.replicas`. With `flush.messages=1`, the ISR members must have the batch on disk.
 """
 
 from collections.abc import Callable, Mapping

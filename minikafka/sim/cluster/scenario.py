@@ -4,6 +4,9 @@ faults.
 `metadata_checker`, `partition_checker`, `metadata_changes` and `client_history` check the
 guarantees during the run. After the last fault, the cluster must recover within a time limit. The
 content of the logs is then compared with all responses that the clients received.
+
+The clients are idempotent producers with acks=all, producers with acks=1, consumers, group members
+that commit offsets, a client that polls the log end offsets, and admin clients.
 """
 
 import asyncio

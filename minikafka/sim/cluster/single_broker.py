@@ -1,6 +1,14 @@
 """Additions to the cluster scenario for `--nodes 1`: two storage faults and a durability check.
 
 A single broker has no replica to fall back on, so its guarantees depend on its disk alone.
+
+With `--durability page-cache`, a power loss may lose unflushed records, but a kill may not. At each
+response, a created topic must be able to survive any power loss. With `--durability fsync`, so must
+each record that is consumed, or acknowledged with acks=all. At the end, no record may have returned
+after DeleteRecords reported it as deleted.
+
+The faults `missing disk` and `kill after deletion` need a second disk and a client that deletes
+records, so they occur only if `--faults` names them.
 """
 
 import asyncio

@@ -2,8 +2,9 @@
 
 `catalog` lists what a seed can draw, and `workload` draws it. The parts share a `World`: clients
 (`writers`, `readers`), operators' actions (`operations`, `redeployments`), `name_faults` and disk
-faults (`storage_faults`, `damage`, `windows`). `ledger` knows every committed record and judges
-every read, including those with which `audit` examines all replicas.
+faults (`storage_faults`, `damage`, `windows`). `thresholds` makes a short run take the paths of a
+large one. `ledger` knows every committed record and judges every read, including those with which
+`audit` examines all replicas.
 
 See docs/design/testing.md#combined-features.
 """

@@ -2,6 +2,15 @@
 
 A follower's wrong state stays hidden from clients until that follower leads, and a wrong file stays
 hidden until a restart. The audit therefore fetches from all replicas, before and after a crash.
+
+The audit checks these guarantees:
+
+- Within 20 s of the last fault: Every writer succeeds again, and every reader and group gets all
+  records. Every node follows the metadata log, and the voter set has the advertised addresses.
+- In both audits: Each key has its last value, deleted records stay deleted, and nothing else is
+  deleted. No key repeats in the part of a replica that counts as compacted.
+- Between the audits: Every directory move ends, and every log that is due gets compacted.
+- At each log message: No node reports damage, unless a file was damaged or the node lost power.
 """
 
 import asyncio

@@ -3,6 +3,16 @@
 One good copy always remains: some broker's records are never harmed, and a partition is damaged
 only while such a broker is in its ISR.
 
+The faults flip a bit in a file, zero one of its pages, shorten it or remove it, after the broker
+was stopped or killed. A broker that was killed then counts as having lost power. A run harms at
+most one broker fewer than its topics have replicas, and one fewer still if a reassignment or a
+power loss could take another copy. A broker never loses both its start offsets and its leader
+epochs.
+
+Only a broker whose files were damaged may mark a segment as damaged, unless a read of that segment
+has failed. Every damaged replica must be repaired within 40 s of the last fault, whether or not a
+client reads it.
+
 See docs/design/replication.md#damage-and-repair.
 """
 

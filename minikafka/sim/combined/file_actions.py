@@ -3,6 +3,10 @@
 These actions begin when the other faults are over and all damage is repaired, so they meet the
 files that those faults have left. The clients keep running, and all checks stay in force. See
 `restored_cluster` for the restore that sets all nodes back.
+
+The operator deletes old segments, often with no room for a repair, or restores a backup that was
+copied over an older one, on one broker or on all. The operator may also set one broker back to a
+slow copy that was made while it ran. Every partition must then accept a write.
 """
 
 import asyncio

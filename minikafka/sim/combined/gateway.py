@@ -3,6 +3,9 @@
 To a controller, each broker then looks like a killed container. Clients still reach the brokers, so
 a leader that was fenced would lose the records that it acknowledges with `acks=1` meanwhile
 (docs/design/quorum.md#shared-failures).
+
+Nobody may be fenced if all connections between the nodes close, and the network is then silent for
+less than a session.
 """
 
 import asyncio

@@ -3,6 +3,9 @@
 Every append makes the leader and its followers look at a partition again, which corrects a wrong
 view of each other before any check can see it. A real partition may get no record for hours, and
 cannot get one at all while its ISR is too small.
+
+Within 20 s of the last fault, every ISR must be full, no write may be pending, and each leader must
+know its followers' offsets.
 """
 
 import asyncio

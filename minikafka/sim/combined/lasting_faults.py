@@ -2,6 +2,11 @@
 
 They begin when all other faults are over, because a cluster of three survives only one failed node.
 The clients keep running. The fault is repaired only after the writes, for the final audit.
+
+One node stays full, stalled, cut off or unresolvable until every partition that can spare it has
+accepted a write. A full broker must stay unfenced and follow the metadata, and is sometimes killed
+in that state. After `all disks full`, deleting a topic must be enough to allow writes again, even
+for brokers without a free byte.
 """
 
 import asyncio

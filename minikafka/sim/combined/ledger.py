@@ -1,6 +1,15 @@
 """The ledger of all records that were ever committed, before compaction and retention removed any.
 
 Every record has a unique id in a header, because tombstones have no value and keys repeat.
+
+The ledger checks these guarantees:
+
+- At each commit and response: An acknowledged record is committed, once and in order. The
+  exactly-once loop copies it once. As in Kafka, a retry may repeat a record once its producer has
+  expired or its first copy was deleted.
+- At each read: Readers get only committed records, and skip only those that were deleted or may be
+  compacted.
+- At the end: A transaction is atomic, with the outcome that the SDK reported.
 """
 
 import sys

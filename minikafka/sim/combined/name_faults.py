@@ -2,6 +2,8 @@
 
 A name is looked up only for a new connection, so each fault also restarts nodes or resets their
 connections.
+
+A lookup can also hang. A cluster must start even while all its lookups stay slow.
 """
 
 import asyncio

@@ -2,6 +2,10 @@
 
 The operator makes one of these changes at a time, but other faults strike meanwhile. Each change
 ends with the right settings, after which the cluster must recover without further help.
+
+One, most or all nodes get new, swapped or wrong addresses, get SASL listeners, or lose one of their
+roles. Each connection of a node must go to its first controller listener or its inter-broker
+listener.
 """
 
 import asyncio

@@ -3,6 +3,8 @@
 Windows refuses to rename or delete an open file, and Apache Kafka then takes the log directory
 offline. minikafka's disk layer must handle every such refusal
 (docs/design/platforms.md#open-files).
+
+No refusal may reach the log, the quorum or a client, and every deleted file must disappear.
 """
 
 import asyncio

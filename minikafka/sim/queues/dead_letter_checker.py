@@ -3,6 +3,10 @@
 The checker compares the records in the dead-letter topic with the record states in
 `__share_group_state`. It also watches the brokers' error messages for records that were archived
 without a dead letter.
+
+A rejected or exhausted record may be archived only after its dead letter is committed, or after an
+error is logged about a wrongly configured topic. Each dead letter must describe a record that is
+stored as archiving, with the right reason and value.
 """
 
 import asyncio

@@ -3,6 +3,25 @@
 The checker receives the leaders' deliveries and acknowledgements (from `leader_probes`), the
 records that applications process, and the batches that are committed to the group's topic and to
 `__share_group_state`.
+
+These guarantees are checked:
+
+- At each record of `__share_group_state`: No record is skipped.
+- At each delivery and each SDK `commit()`: No record is redelivered after its acceptance was
+  confirmed, unless the group's offsets were altered, or a broker that is no longer the leader
+  delivers it.
+- At each delivery: Within a leader epoch, no two workers hold a record's lock, and its delivery
+  count rises. The count never exceeds the limit. Workers receive the log's records, never only
+  markers, and no aborted or open ones with `read_committed`.
+
+A record counts as skipped if the broker marks it as finished, unless the worker that held its lock
+acknowledged it, it reached the delivery limit, or it is a marker, deleted or aborted. If the group
+starts at `latest`, the check begins at the first delivered record or at the first stored start
+offset. In partitions that were added later, it begins at offset 0.
+
+The checker skips a partition if a duplicate of the request that altered its offset reaches the
+share coordinator after records were delivered. As in Kafka, the duplicate is applied, which can
+repeat records but skips none.
 """
 
 from collections import Counter, defaultdict

@@ -1,4 +1,14 @@
-"""The `queues` workload, which runs a share group and a streams group on a cluster with faults."""
+"""The `queues` workload, which runs a share group and a streams group on a cluster with faults.
+
+A producer writes jobs. Some always fail, and some are in transactions that abort. Two or three
+workers consume them in a share group, one with raw requests, and the others possibly with the SDK's
+`ShareConsumer` or `ShareService`. Two to four simulated stream threads in up to three processes
+form a streams group with standby tasks. All cluster faults occur, but those that lose the page
+cache only in seeds that flush every record.
+
+Within 20 s of the last fault, all records must be finished, and exactly the live threads must run
+all tasks and standbys.
+"""
 
 import asyncio
 from functools import partial

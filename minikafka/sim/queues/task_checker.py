@@ -1,5 +1,8 @@
 """Checks which members own the tasks of the streams group, both according to the coordinator's log
 and according to the members themselves.
+
+At each heartbeat and log batch, a task must have one active owner, and no process may have a task
+twice in any role.
 """
 
 from collections import Counter

@@ -3,6 +3,11 @@
 Brokers learn of an ACL shortly after it is committed. So a decision is correct if it matches the
 ACLs at some metadata offset between the offset that the broker must have known at the time of the
 request and the end of the metadata log.
+
+The checker implements the ACL rules independently. A broker must know all ACLs that were committed
+before it started, and the controller must use no ACL whose removal was committed before the
+request. At the end, no log may contain a record that was denied, or whose writer had no permission
+at any time since sending it.
 """
 
 from collections.abc import Iterable

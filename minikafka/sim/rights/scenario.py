@@ -1,5 +1,8 @@
 """The `rights` workload of the simulation, which checks authorization while ACLs change and faults
 are injected.
+
+The workload adds an authorizer to `records`. An operator keeps adding and removing literal,
+prefixed and wildcard ACLs, both allowing and denying.
 """
 
 from functools import partial

@@ -2,6 +2,10 @@
 
 Each transaction processes one input record. So the input is processed exactly once if every commit
 advances an offset by exactly one.
+
+At each heartbeat and log batch, no partition may have two owners, either in one epoch or in the
+coordinator's log. At each marker and OffsetFetch, no committed offset may decrease, skip a record,
+or be returned while a newer one is pending.
 """
 
 from collections import Counter, defaultdict

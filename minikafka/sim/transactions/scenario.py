@@ -3,6 +3,14 @@ while faults are injected.
 
 A run is short, and all its faults are scheduled within half a second. Half of the faults are
 delayed until a moment when a transaction's outcome is decided but its markers are not written yet.
+
+Two or three instances of the service form a consumer group (KIP-848) with dynamic or static
+members, and use version 1 or 2 of the transaction protocol (KIP-890). They abort, crash and wake up
+as zombies, and their requests arrive out of order. The consumer fetches from random offsets. Power
+losses and disk errors occur only in seeds that flush every record.
+
+Within 20 s of the last fault, every instance must commit again, and the group must own all
+partitions.
 """
 
 import asyncio

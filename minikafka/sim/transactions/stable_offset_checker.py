@@ -3,6 +3,8 @@
 The last stable offset must advance past each transactional record within a time limit. The limit is
 the sum of the transaction timeout, one interval of the coordinator's timeout check, and the time to
 replicate the abort and its markers. A fault extends the limit until the cluster has recovered.
+
+The check runs every 50 ms.
 """
 
 import asyncio

@@ -3,6 +3,27 @@
 Producers report their requests and the responses to the checker. The actual outcome of each write
 comes from the committed logs, where it is decided by the producer's next marker in the same
 partition.
+
+These guarantees are checked:
+
+- At each marker and at the end: A transaction is visible completely or not at all, as reported to
+  its producer.
+- At each marker and offset commit: A fenced producer commits nothing, and a removed member commits
+  no offsets.
+- At each error: A version 2 transaction gets `INVALID_TXN_STATE` only if its epoch is outdated.
+- At each state change: A transactional id keeps its producer id until its epochs are exhausted.
+- At each fetch: `read_committed` returns exactly the committed records.
+
+As in Kafka, a replica that has loaded a producer snapshot does not wait until the markers below
+that snapshot are replicated. The checker accepts such a fetch only if it shows the outcome that the
+coordinator has committed.
+
+In version 1 of the transaction protocol, all transactions of a producer share one epoch, so a late
+EndTxn ends the producer's next transaction. The checker exempts a transaction from atomicity only
+if such a request, and not the transaction itself, asked for its outcome. The summary counts these
+cases as `late v1 EndTxn ended the next transaction`, and their acknowledged records as at risk. A
+late write would likewise join the next transaction, so the simulated producers get a new epoch
+after they abandon one.
 """
 
 from collections import defaultdict
