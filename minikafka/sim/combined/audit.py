@@ -17,6 +17,7 @@ import asyncio
 import logging
 import re
 from contextlib import closing, suppress
+from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -232,7 +233,11 @@ class Audit(Part):
         await world.settle()
         self._obstacle = "the audit has not started"
         world.loop.machine(world.unique("audit")).start(self._read_all_replicas)
-        await world.cluster.until(RECOVERY_TIMEOUT_S, lambda: self._obstacle)
+        while self._obstacle:  # Each replica has its own time limit, because there can be many.
+            await world.cluster.until(RECOVERY_TIMEOUT_S, partial(self._if_current, self._obstacle))
+
+    def _if_current(self, obstacle: str) -> str:
+        return obstacle if obstacle == self._obstacle else ""
 
     async def _read_all_replicas(self) -> None:
         with closing(ProtocolClient(self._world.cluster, "audit")) as client:
