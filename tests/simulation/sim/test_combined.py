@@ -10,18 +10,23 @@ from functools import partial
 import pytest
 from simulation.other_processes import output_of_subprocess
 
+from minikafka.protocol.messages import produce
+from minikafka.records.builder import build_batch
 from minikafka.runtime.slices import in_slices
 from minikafka.sim import __main__ as program
 from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.combined import readers, workload
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import FAULTS, PARTS, THEMES
+from minikafka.sim.combined.ledger import ID_HEADER
 from minikafka.sim.combined.thresholds import LOWERED
 from minikafka.sim.combined.workload import possible_pairs, run_combined
-from minikafka.sim.combined.world import World
+from minikafka.sim.combined.world import ENDED_EARLY, World
+from minikafka.sim.combined.writers import EXPIRY_MS
 from minikafka.sim.loop import simulation
 from minikafka.sim.runner import Options, Plan
-from minikafka_client import TopicPartition
+from minikafka.sim.transactions.client import Call, ProtocolClient
+from minikafka_client import ResourceType, TopicPartition
 
 
 def plan(seed: int, **options) -> Plan:
@@ -129,6 +134,45 @@ def test_each_lowered_threshold_names_a_larger_constant_of_the_product() -> None
 def test_draw_reaches_its_situation(topology: str, names: str, branch: str) -> None:
     outcomes = (run_only(seed, topology, names) for seed in range(10))
     assert next(each for each in outcomes if branch in each.reached).violations == []
+
+
+@pytest.mark.slow
+def test_retry_of_an_expired_producer_may_repeat_a_record_with_append_time(monkeypatch) -> None:
+    async def finish(world: World) -> None:
+        record = (world.loop.outside.machine.wall_ms(), b"key", b"", [(ID_HEADER, b"retried.1")])
+        batch = build_batch([record], producer_id=999, producer_epoch=0, base_sequence=0)
+        data = [produce.PartitionProduceData(index=0, records=batch)]
+        topic = produce.TopicProduceData(name="a", partition_data=data)
+        request = produce.ProduceRequest(acks=-1, timeout_ms=500, topic_data=[topic])
+        for _ in range(2):
+            await ProtocolClient(world.cluster, "late").call_at(
+                1, Call(None, request, 9, lambda _: 0)
+            )
+            await asyncio.sleep(2 * EXPIRY_MS / 1000)
+        world.findings.violate("copies", str(len(world.ledger.committed(b"retried.1"))))
+
+    monkeypatch.setattr(World, "finish", finish)
+    assert run_only(0, "1", "append time, producers expire").violations == ["copies: 2"]
+
+
+@pytest.mark.slow
+def test_unclean_election_that_loses_records_ends_the_run(monkeypatch) -> None:
+    async def finish(world: World) -> None:
+        async with world.admin() as admin:
+            await admin.alter_configs(ResourceType.TOPIC, "a", {"min.insync.replicas": "1"})
+        leader, follower = (world.cluster.nodes[each] for each in world.image.partition("a", 0).isr)
+        kept_down = world.cluster.fault_injector.kept_down
+        for node in (follower, leader):
+            kept_down.clear()
+            kept_down[node] = 1
+            node.crash(power=False)
+            await asyncio.sleep(5)
+        world.findings.violate("the run continues", "after the unclean election")
+
+    monkeypatch.setattr(World, "finish", finish)
+    outcome = run_only(0, "1+3", "unclean elections, two replicas, fsync")
+    assert outcome.violations == []
+    assert {"unclean election", ENDED_EARLY} <= outcome.reached.keys()
 
 
 def test_all_faults_can_be_forced_and_have_different_numbers() -> None:
