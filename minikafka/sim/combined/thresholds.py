@@ -36,7 +36,6 @@ LOWERED: Final[dict[str, dict[str, int]]] = {
         "server.replication.storage.log_cleaner.EARLY_ROLL_BYTES": 300,
     },
     "long logs": {
-        "server.log.partition_log._RECENT_BATCHES": 2,
         "server.log.producers.state.PRODUCERS_PER_STEP": 1,
         "server.log.producers.unstable_transactions._RECENT_COUNT": 1,
         "server.log.reading.aborted_transactions._ENTRIES_PER_STEP": 1,
@@ -47,6 +46,7 @@ LOWERED: Final[dict[str, dict[str, int]]] = {
         "server.log.recovery.segment_recovery._STEP_BYTES": 200,
         "server.log.segments.indexing._SEARCH_STEP_BYTES": 200,
         "server.log.segments.log_segments._RECENTLY_READ_MAX": 1,
+        "server.log.segments.log_segments._RECENT_BATCHES": 2,
         "server.log.segments.verified_ranges._RANGES_MAX": 1,
         "server.replication.follower.partition_fetch_state._BATCHES_PER_APPEND": 1,
         "server.replication.storage.alter_log_dirs._FINAL_COPY_BYTES": 200,
