@@ -397,7 +397,8 @@ def kafka(_minikafka: Cluster) -> Cluster:
 def kafka_cluster(_minikafka_three: None, _minikafka: Cluster) -> Cluster:
     """Provide a running `Cluster` of at least three brokers that is reset after the test.
 
-    The test's other kafka fixtures, except `kafka_session`, use the same cluster.
+    Topics have three replicas and `min.insync.replicas=2` by default. The test's other kafka
+    fixtures, except `kafka_session`, use the same cluster.
     """
     return _minikafka
 
@@ -425,7 +426,7 @@ def kafka_topic(_minikafka: Cluster, _minikafka_pool: ClusterPool) -> str:
 @pytest.fixture
 def kafka_registry(_minikafka: Cluster) -> str:
     """Provide the URL of a schema registry for the test's cluster. The registry's schemas are reset
-    after the test.
+    after the test. This needs the extra `registry`.
     """
     return _minikafka.start_registry()
 
@@ -443,8 +444,8 @@ def kafka_producer(_minikafka: Cluster) -> Iterator[BlockingProducer]:
 def kafka_consumer(_minikafka: Cluster, kafka_topic: str) -> Iterator[BlockingConsumer]:
     """Provide a started `Consumer` of the SDK that reads `kafka_topic` from the beginning.
 
-    The consumer is in the group "test-group". In a synchronous test, call its methods without
-    `await`.
+    The consumer is in the group "test-group", and takes part in rebalances even while the test is
+    not reading. In a synchronous test, call its methods without `await`.
     """
     topic: object = kafka_topic
     if not isinstance(topic, str):

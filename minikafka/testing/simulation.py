@@ -82,7 +82,7 @@ class Simulation:
     async def create_topic(
         self, name: str, partitions: int = 3, *, config: Mapping[str, str | int] | None = None
     ) -> None:
-        """Create a topic with three replicas of each partition.
+        """Create a topic with three replicas of each partition, and `min.insync.replicas=2`.
 
         Args:
             name: The name of the topic.
@@ -127,9 +127,24 @@ class Simulation:
     def with_faults(self, items: Iterable[T], *, crashes: bool = True) -> AsyncIterator[T]:
         """Inject several rounds of faults, and yield each item when the test should send it.
 
+        Send the items with `post`, because awaiting each record delays the input until the fault is
+        over. No fault loses a record that was acknowledged with `acks="all"`.
+
+        These rounds run in random order, each with its share of the items. Before each round, the
+        simulation waits up to a minute for groups to finish rebalancing.
+
+        - Brokers are killed, stopped, frozen or isolated, and links are cut, slow or lossy, for up
+          to 8 seconds. Meanwhile, a service freezes or receives SIGTERM.
+        - A service is cut off from one broker, and loses power before the link heals.
+        - A service is killed in the middle of a burst of input.
+        - If there are several services, one freezes at an `await` in its handler. It resumes when
+          its session has expired and the others have had 8 seconds for its records, or after 90
+          seconds. This finds a check followed by an unguarded write.
+
         Args:
             items: The test's input. Thirty items are enough to keep every round busy.
-            crashes: Whether services are also killed, frozen and restarted.
+            crashes: Whether services are also killed, frozen and restarted. If not, three rounds
+                affect only brokers and links.
 
         Returns:
             An iterator over `items`, which ends when the faults are over.

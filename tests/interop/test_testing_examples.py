@@ -1,10 +1,11 @@
-"""Runs the examples of docs/testing*.md that need clients which tests/testing does not use."""
+"""Runs the examples of docs/testing that need programs which tests/testing does not use."""
 
 from pathlib import Path
 
 import pytest
+from harness.brokers.broker import free_port
 from harness.third_party import apache
-from testing.projects import CLIENTS, Project
+from testing.projects import CLIENTS, Project, reader
 
 pytestmark = pytest.mark.interop
 
@@ -12,6 +13,22 @@ pytestmark = pytest.mark.interop
 def test_the_python_clients(tmp_path: Path) -> None:
     project = Project(tmp_path)
     project.run(*project.pytest("-p", "pytest_asyncio.plugin", *CLIENTS))
+
+
+def test_the_web_application(tmp_path: Path) -> None:
+    with reader(tmp_path) as person:
+        person.follow("testing/application.md", skip=("pip",))
+
+
+def test_curl_over_http(tmp_path: Path) -> None:
+    port = free_port()
+    replace = {
+        "--brokers 1": f"--brokers 1 --port {port}",
+        "9099": str(free_port()),
+        "curl ": "curl --silent --noproxy '*' ",  # It shows its progress unless it has a terminal.
+    }
+    with reader(tmp_path, f"127.0.0.1:{port}", replace=replace) as person:
+        person.follow("testing/http.md", background=("minikafka up",))
 
 
 def test_java_over_http(tmp_path: Path) -> None:

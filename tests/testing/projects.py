@@ -1,18 +1,28 @@
 """Simulates a user's project: writes the documented examples, runs pytest, and finds leftovers."""
 
 import os
-import re
 import subprocess
 import sys
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
+
+from harness import guides
 
 ROOT = Path(__file__).parents[2]
+PAGES = (
+    *sorted(ROOT.glob("docs/testing/*.md")),
+    "reference/test-kit.md",
+    "reference/api/testing.md",
+)
+CONFIGURATION = ("conftest.py", "pyproject.toml", "pytest.ini")
+"""The documented files that would affect every test of a project."""
+GUIDED = ("test_first.py", "test_failover.py", "test_retry.py", "test_time.py")
+"""The passing examples that need only pytest, and whose command and output a guide shows."""
 PLAIN = (
-    "test_first.py",
+    "test_api.py",
     "test_choosing.py",
     "test_without_fixtures.py",
-    "test_time.py",
     "test_snapshots.py",
     "test_process.py",
 )
@@ -25,16 +35,20 @@ CLIENTS = {
 }
 
 
+def documented_files() -> dict[str, str]:
+    """Return the files that the test kit's pages show, by the name in their first line."""
+    return {name: text for page in PAGES for name, text in guides.files(page).items()}
+
+
 def examples() -> dict[str, str]:
-    """Return the example programs of the docs, keyed by the file name in their first line."""
-    text = "".join(page.read_text("utf-8") for page in sorted(ROOT.glob("docs/testing/*.md")))
-    return dict(re.findall(r"```(?:python|java)\n(?:#|//) (\S+)\n(.*?)```", text, re.DOTALL))
+    """Return the documented files that are written to every project."""
+    return {name: text for name, text in documented_files().items() if name not in CONFIGURATION}
 
 
-def recipe(name: str) -> str:
-    """Return a file from the docs that is not written to every project."""
-    text = (ROOT / "docs/testing/README.md").read_text("utf-8")
-    return re.findall(rf"```(?:py|ini)\n# {name}\n(.*?)```", text, re.DOTALL)[0]
+def reader(directory: Path, bootstrap: str = "localhost:9092", **options: Any) -> guides.Reader:
+    """Return a reader of the guides whose pytest loads no plugin but minikafka's."""
+    env = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_PLUGINS": "minikafka.testing.plugin"}
+    return guides.Reader(directory, bootstrap, env=env, **options)
 
 
 class Project:

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 from harness.brokers.broker import free_port
-from testing.projects import Project, recipe
+from testing.projects import Project, documented_files
 
 CONFTEST = """
 import os, pytest
@@ -151,7 +151,7 @@ def project(tmp_path):
 
 
 def test_documented_options_give_all_tests_one_cluster(project):
-    project.write("pytest.ini", recipe("pytest.ini"))
+    project.write("pytest.ini", documented_files()["pytest.ini"])
     project.write("conftest.py", CONFTEST)
     project.environment["KAFKA_BOOTSTRAP_SERVERS"] = "overwritten"
     output = project.run(*project.pytest(project.write("test_it.py", CONFIGURED)), code=1)
@@ -208,7 +208,7 @@ def test_missing_codec_fails_without_retrying(project):
 
 @pytest.mark.skipif(sys.platform == "win32", reason="the example has a POSIX path")
 def test_documented_conftest_for_older_python(project):
-    project.write("conftest.py", recipe("conftest.py"))
+    project.write("conftest.py", documented_files()["conftest.py"])
     (project.directory / ".minikafka").symlink_to(sys.prefix)
     project.environment |= {"HOME": str(project.directory), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     file = project.write("test_it.py", OLDER_PYTHON)

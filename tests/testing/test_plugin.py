@@ -6,8 +6,16 @@ import sys
 
 import pytest
 from harness.waiting import wait_until
-from testing.projects import ASYNC, CLIENTS, PLAIN, ROOT, Project, examples, recipe
+from testing.projects import ASYNC, CLIENTS, GUIDED, PLAIN, Project, examples, reader
 
+WITH_OWN_TEST = (
+    "test_orders.py",
+    "test_secured.py",
+    "test_billing.py",
+    "app.py",
+    "test_app.py",
+    "FailoverTest.java",
+)
 FAILING = """
 from minikafka.testing import connect
 from minikafka_client import Admin
@@ -56,11 +64,11 @@ def project(tmp_path):
 
 
 def test_the_examples_pass_and_a_failure_shows_the_events(project):
-    assert {*PLAIN, *CLIENTS, *ASYNC, "test_billing.py", "FailoverTest.java"} == examples().keys()
+    assert {*GUIDED, *PLAIN, *CLIENTS, *ASYNC, *WITH_OWN_TEST} == examples().keys()
     files = (project.write("test_failing.py", FAILING), *PLAIN, *ASYNC, "test_aiokafka.py")
     command = project.pytest("-p", "pytest_asyncio.plugin", "--asyncio-mode=auto", *files)
     output = project.run(*command, code=1)
-    assert "1 failed, 12 passed" in output, output
+    assert "1 failed, 11 passed" in output, output
     lines = output.partition("Kafka cluster events")[2].splitlines()[1:5]
     assert [" ".join(line.split()[1:]) for line in lines] == [
         "node 1 topic topic1 created, leaders [1]",
@@ -74,18 +82,11 @@ def test_the_examples_pass_and_a_failure_shows_the_events(project):
     assert len(project.leftovers()) == (sys.platform == "win32")
 
 
-def test_documented_failure_prints_the_timeout_and_the_events(project):
-    file = project.write("test_orders.py", recipe("test_orders.py"))
-    output = project.run(*project.pytest(file), code=1)
-    page = (ROOT / "docs/testing/README.md").read_text("utf-8")
-    for text in (
-        "WaitTimeout: timed out after 2 s: topic orders has only 1 of 2 expected records",
-        "- Kafka cluster events -",
-        "test    fault     NOT_ENOUGH_REPLICAS for Produce (count=1)",
-        "error     Produce of kafka_producer: NOT_ENOUGH_REPLICAS for orders-0",
-    ):
-        assert text in page
-        assert text in output, output
+@pytest.mark.skipif(sys.platform == "win32", reason="the reader needs a POSIX shell")
+@pytest.mark.parametrize("page", ["testing/README.md", "testing/faults.md"])
+def test_the_guide_shows_what_pytest_prints(tmp_path, page):
+    with reader(tmp_path) as person:
+        person.follow(page, skip=("pip",), failing=("pytest -q test_orders.py",))
 
 
 def test_only_tests_with_a_fixture_import_the_kit(project):

@@ -12,7 +12,7 @@ from aiokafka import AIOKafkaProducer
 from harness.waiting import wait_until
 from simulation.security.rights.stage import producing
 from testing.foreign_clients import PATIENCE_S
-from testing.projects import ROOT, Project
+from testing.projects import Project
 
 from minikafka.channel.connector import open_channel
 from minikafka.channel.sasl_login import log_in
@@ -205,10 +205,7 @@ def test_invalid_options_raise_helpful_errors(security, message):
 def test_the_flag_and_the_marker_secure_the_fixtures(tmp_path):
     project = Project(tmp_path)
     command = project.pytest("--minikafka-security=scram", project.write("test_it.py", MARKED))
-    blocks = (ROOT / "docs/testing/README.md").read_text("utf-8").split("```")[1::2]
-    example = next(block for block in blocks if "mark.kafka(security=" in block)
-    command.append(project.write("test_manual.py", example.removeprefix("python")))
-    assert "2 passed" in project.run(*command)
+    assert "2 passed" in project.run(*command, "test_secured.py")
 
 
 def test_up_command_writes_client_properties_for_each_user(tmp_path):

@@ -8,7 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from testing.projects import CLIENTS, PLAIN, ROOT, Project
+from testing.projects import CLIENTS, GUIDED, PLAIN, ROOT, Project, documented_files
 
 
 def check(python: str, wheel: Path, directory: Path) -> None:
@@ -26,14 +26,15 @@ def check(python: str, wheel: Path, directory: Path) -> None:
 
     def marked(marker: str) -> str:
         source = (directory / "test_async.py").read_text()
-        return project.write(f"test_{marker}.py", f"import pytest\n@pytest.mark.{marker}\n{source}")
+        mark = f"import pytest\npytestmark = pytest.mark.{marker}\n"
+        return project.write(f"test_{marker}.py", mark + source)
 
     pip("install", str(wheel))
     for old in ("6.2.5", "7.0.1"):
         pip("install", f"pytest=={old}")
         pytest(project.write("test_unrelated.py", "def test_it(): pass"), "test_first.py")
     pip("install", "--upgrade", "pytest")
-    pytest("-Werror", *PLAIN)
+    pytest("-Werror", *GUIDED, *PLAIN, "test_billing.py")
     imported_first = "import minikafka_client, pytest; raise SystemExit(pytest.main())"
     project.run(project.python, "-c", imported_first, "-Werror", "test_first.py")
     pip("install", "--no-compile", "anyio", "trio")
@@ -44,6 +45,10 @@ def check(python: str, wheel: Path, directory: Path) -> None:
     for example, package in CLIENTS.items():
         pip("install", "--no-compile", package)
         pytest(example)
+    pip("install", "--no-compile", "fastapi", "httpx2")
+    (directory / "pytest.ini").unlink()  # It would take precedence.
+    project.write("pyproject.toml", documented_files()["pyproject.toml"])
+    pytest("test_app.py")
 
 
 def main(pythons: list[str]) -> None:
