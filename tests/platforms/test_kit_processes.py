@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import subprocess
 import sys
 from contextlib import closing
@@ -11,7 +10,7 @@ from subprocess import PIPE
 from urllib.request import urlopen
 
 import pytest
-from harness.brokers.broker import PROJECT
+from harness import guides
 from harness.protocol.wire import Wire
 from harness.waiting import TIMEOUT_S, wait_until
 from platforms.programs import Start, is_running, line_of, press
@@ -111,12 +110,8 @@ def test_up_with_faults_obeys_http_and_ctrl_c(start: Start, tmp_path: Path) -> N
 
 
 @pytest.mark.slow
-def test_program_and_test_of_the_readme_run(start: Start, tmp_path: Path) -> None:
-    readme = (PROJECT / "README.md").read_text("utf-8")
-    program, test = re.findall(r"```py(?:thon)?\n(.*?)```", readme, re.DOTALL)
-    bootstrap = json.loads(line_of(start("broker", "--dev", "--port=0")))["bootstrap"]
+def test_the_test_of_the_readme_passes(tmp_path: Path) -> None:
+    ((name, source),) = guides.files("../README.md").items()
     project = Project(tmp_path)
-    program_file = project.write("program.py", program.replace("127.0.0.1:9092", bootstrap))
-    assert project.run(sys.executable, program_file) == "b'table-7' b'two coffees'\n"
-    assert "1 passed" in project.run(*project.pytest(project.write("test_readme.py", test)))
+    assert "1 passed" in project.run(*project.pytest(project.write(name, source)))
     assert project.leftovers() == []

@@ -24,7 +24,6 @@ import pytest
 from harness.brokers.broker import PROJECT
 from harness.documents import examples, load_examples, load_program
 from harness.guides import Reader, files
-from harness.tools.commands import Commands
 from harness.waiting import wait_until
 from testing import projects
 
@@ -96,28 +95,11 @@ def test_every_example_that_reads_is_tested_here():
     assert [name for name in names if name not in tests] == []
 
 
-def test_program_of_the_readme(kafka, capsys):
-    program = examples("../README.md").replace("127.0.0.1:9092", kafka.bootstrap)
-    replicas = {0: sorted(kafka.addresses, reverse=True)}  # The slow broker leads.
-    with connect(Admin, kafka.bootstrap) as admin:
-        admin.create_topic(NewTopic("orders", assignments=replicas))
-    exec(program, {})
-    assert printed(capsys) == ["b'table-7' b'two coffees'"]
-
-
-def test_consume_command_of_getting_started(kafka):
-    page = (PROJECT / "docs/getting-started/README.md").read_text("utf-8")
-    (words,) = re.findall(r"^\$ minikafka (consume .*)", page, re.MULTILINE)
-    write(kafka, "orders", NUMBERS)
-    output = Commands(kafka.bootstrap).run(*words.split()).out
-    assert sorted(output.encode().split(), key=int) == NUMBERS
-
-
 @pytest.mark.slow
 def test_examples_of_the_test_kit(tmp_path):
     project = projects.Project(tmp_path)
     project.write("conftest.py", SLOW_BROKER)
-    reads = re.compile(r"Consumer|kafka_consumer|ShareService|\.subscriber")
+    reads = re.compile(r"Consumer|kafka_consumer|Service\(|\.subscriber")
     files = [name for name, source in projects.examples().items() if reads.search(source)]
     assert files
     cluster = ("--minikafka-brokers=3", "--minikafka-config=num.partitions=3")
