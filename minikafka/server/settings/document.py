@@ -95,7 +95,7 @@ and their passwords](../operating/security.md#key-stores-and-trust-stores). |
 | `KAFKA_OPTS` and the other `KAFKA_*_OPTS` | The node reads only the [security \
 options](../operating/security.md#jvm-options) from these variables. |
 | `KAFKA_CFG_*`, `KAFKA_CREATE_TOPICS` and the other variables of Kafka's container images | See \
-[Containers](../getting-started/containers.md#variables). |
+[The container image](image.md#variables). |
 
 Without a properties file, the internal topics have one replica, unless the variables describe \
 [several brokers](../getting-started/containers.md#several-brokers).

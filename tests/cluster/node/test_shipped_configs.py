@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from harness import guides
 from harness.brokers.broker import PROJECT, free_port
 
 
@@ -47,7 +48,7 @@ def shell(tmp_path):
 @pytest.mark.parametrize("page", ["README.md", "docs/getting-started/README.md"])
 def test_first_commands_can_be_pasted_into_zsh(page):
     """The default shell of macOS passes a pasted comment to the command as arguments."""
-    blocks = re.findall(r"```sh\n(.*?)```", (PROJECT / page).read_text("utf-8"), re.DOTALL)
+    blocks = [text for kind, text in guides.blocks(PROJECT / page) if kind in ("sh", "console")]
     assert blocks
     assert "#" not in "".join(blocks)
 
