@@ -26,7 +26,7 @@ PLAIN = (
     "test_snapshots.py",
     "test_process.py",
 )
-ASYNC = ("test_async.py", "test_queue.py")
+ASYNC = ("test_async.py", "test_service.py", "test_queue.py")
 CLIENTS = {
     "test_aiokafka.py": "aiokafka",
     "test_confluent_kafka.py": "confluent-kafka",

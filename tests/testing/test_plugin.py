@@ -68,7 +68,7 @@ def test_the_examples_pass_and_a_failure_shows_the_events(project):
     files = (project.write("test_failing.py", FAILING), *PLAIN, *ASYNC, "test_aiokafka.py")
     command = project.pytest("-p", "pytest_asyncio.plugin", "--asyncio-mode=auto", *files)
     output = project.run(*command, code=1)
-    assert "1 failed, 11 passed" in output, output
+    assert "1 failed, 12 passed" in output, output
     lines = output.partition("Kafka cluster events")[2].splitlines()[1:5]
     assert [" ".join(line.split()[1:]) for line in lines] == [
         "node 1 topic topic1 created, leaders [1]",

@@ -8,7 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from testing.projects import CLIENTS, GUIDED, PLAIN, ROOT, Project, documented_files
+from testing.projects import ASYNC, CLIENTS, GUIDED, PLAIN, ROOT, Project, documented_files
 
 
 def check(python: str, wheel: Path, directory: Path) -> None:
@@ -26,8 +26,7 @@ def check(python: str, wheel: Path, directory: Path) -> None:
 
     def marked(marker: str) -> str:
         source = (directory / "test_async.py").read_text()
-        mark = f"import pytest\npytestmark = pytest.mark.{marker}\n"
-        return project.write(f"test_{marker}.py", mark + source)
+        return project.write(f"test_{marker}.py", f"import pytest\n@pytest.mark.{marker}\n{source}")
 
     pip("install", str(wheel))
     for old in ("6.2.5", "7.0.1"):
@@ -40,7 +39,7 @@ def check(python: str, wheel: Path, directory: Path) -> None:
     pip("install", "--no-compile", "anyio", "trio")
     pytest(marked("anyio"))
     pip("install", "pytest-asyncio")
-    pytest("-pno:anyio", "--asyncio-mode=auto", "test_async.py")
+    pytest("-pno:anyio", "--asyncio-mode=auto", *ASYNC)
     pytest("-pno:anyio", "--asyncio-mode=strict", marked("asyncio"))
     for example, package in CLIENTS.items():
         pip("install", "--no-compile", package)
