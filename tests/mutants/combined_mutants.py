@@ -27,6 +27,7 @@ from minikafka.server.log.recovery.restored_files import RestoredFiles
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import entries_at_position
 from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.replication.fetch.implicit_session import ImplicitSession
 from minikafka.server.replication.fetch.reading import PartitionReader
 from minikafka.server.replication.leader import isr_manager
 from minikafka.server.replication.repair.damaged_replica import DamagedReplica
@@ -326,7 +327,14 @@ def keep_filler(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RestoredFiles, "_settle_end", lambda *_: iter(()))
 
 
+def repeat_quiet_responses(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(ImplicitSession, "changed", lambda *_: None)
+
+
 MUTANTS: dict[str, Mutant] = {
+    "implicit session misses an append": mutant(
+        repeat_quiet_responses, "reader, implicit sessions, three partitions", "did not get"
+    ),
     "shared network failure counts as deaths": mutant(
         judge_each_absence_alone, "long sessions, gateway outage", NOBODY_FENCED, topology="1+3"
     ),
