@@ -10,7 +10,8 @@ The audit checks these guarantees:
 - In both audits: Each key has its last value, deleted records stay deleted, and nothing else is
   deleted. No key repeats in the part of a replica that counts as compacted.
 - Between the audits: Every directory move ends, and every log that is due gets compacted.
-- At each log message: No node reports damage, unless a file was damaged or the node lost power.
+- At each log message: No node reports damage, unless a file was damaged, a read has failed, or the
+  node lost power.
 """
 
 import asyncio
@@ -30,6 +31,7 @@ from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, watch_log_messages
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.watcher import directories_of, partitions_of, replicas_of
+from minikafka.sim.combined.damage import UNREADABLE
 from minikafka.sim.combined.ledger import COPIES, Entry
 from minikafka.sim.combined.world import INTACT, NO_FALSE_ALARM, World
 from minikafka.sim.runner import Part, Patches
@@ -255,6 +257,8 @@ class Audit(Part):
             return
         if message.endswith("index is missing"):
             return  # A segment's files are created and renamed one by one, as in Kafka.
+        if world.unreadable or UNREADABLE in message:
+            return  # A read has failed. `Repairs` still judges each segment that is marked.
         is_torn = any(
             node.machine is machine and cluster.unclean_shutdowns.has_ever_lost_power(node_id)
             for node_id, node in cluster.nodes.items()

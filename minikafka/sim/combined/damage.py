@@ -42,7 +42,7 @@ from minikafka.sim.disk import SimDisk
 from minikafka.sim.node import BrokerNode
 from minikafka.sim.runner import Part, Patches
 
-_UNREADABLE = f"[Errno {errno.EIO}]"
+UNREADABLE: Final = f"[Errno {errno.EIO}]"
 _DAMAGES: Final = (
     file_damage.flip_bit,
     file_damage.zero_page,
@@ -220,7 +220,7 @@ class Repairs(Part):
         node_id = next(each for each in nodes if nodes[each].machine is machine)
         which = node_id, key, segment.base_offset
         # An unreadable segment counts as damaged until the next check has read it.
-        if nodes[node_id].had_disk_fault and _UNREADABLE in segment.damage:
+        if nodes[node_id].had_disk_fault and UNREADABLE in segment.damage:
             world.unreadable.add(which)
         has_cause = node_id in world.harmed or which in world.unreadable
         message = f"{machine.name} takes {key} for damaged: {segment.damage}"

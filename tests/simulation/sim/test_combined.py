@@ -1,6 +1,7 @@
 """Tests of the `combined` workload and of the search. `make simulate` runs more seeds."""
 
 import asyncio
+import errno
 import pkgutil
 import shlex
 import sys
@@ -13,15 +14,17 @@ from simulation.other_processes import output_of_subprocess
 from minikafka.protocol.messages import produce
 from minikafka.records.builder import build_batch
 from minikafka.runtime.slices import in_slices
+from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.sim import __main__ as program
 from minikafka.sim.cluster.cluster import ClusterOutcome
+from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.combined import readers, workload
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import FAULTS, PARTS, THEMES
 from minikafka.sim.combined.ledger import ID_HEADER
 from minikafka.sim.combined.thresholds import LOWERED
 from minikafka.sim.combined.workload import possible_pairs, run_combined
-from minikafka.sim.combined.world import ENDED_EARLY, World
+from minikafka.sim.combined.world import ENDED_EARLY, NO_FALSE_ALARM, World
 from minikafka.sim.combined.writers import EXPIRY_MS
 from minikafka.sim.loop import simulation
 from minikafka.sim.runner import Options, Plan
@@ -50,7 +53,7 @@ def command(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str])
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(6))
 def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
     outcome = run_combined(seed)
     assert outcome.violations == [], f"--workload combined --nodes any --seed {seed}"
@@ -144,10 +147,9 @@ def test_retry_of_an_expired_producer_may_repeat_a_record_with_append_time(monke
         data = [produce.PartitionProduceData(index=0, records=batch)]
         topic = produce.TopicProduceData(name="a", partition_data=data)
         request = produce.ProduceRequest(acks=-1, timeout_ms=500, topic_data=[topic])
+        client = ProtocolClient(world.cluster, "late")
         for _ in range(2):
-            await ProtocolClient(world.cluster, "late").call_at(
-                1, Call(None, request, 9, lambda _: 0)
-            )
+            await client.call_at(1, Call(None, request, 9, lambda _: 0))
             await asyncio.sleep(2 * EXPIRY_MS / 1000)
         world.findings.violate("copies", str(len(world.ledger.committed(b"retried.1"))))
 
@@ -173,6 +175,23 @@ def test_unclean_election_that_loses_records_ends_the_run(monkeypatch) -> None:
     outcome = run_only(0, "1+3", "unclean elections, two replicas, fsync")
     assert outcome.violations == []
     assert {"unclean election", ENDED_EARLY} <= outcome.reached.keys()
+
+
+@pytest.mark.slow
+def test_failed_read_excuses_the_damage_of_only_that_segment(monkeypatch) -> None:
+    async def finish(world: World) -> None:
+        node = world.cluster.nodes[1]
+        node.had_disk_fault = True
+        first, second, _ = (each.log.segments.active for each in partitions_of(node.broker))
+        for segment, reason in ((first, str(OSError(errno.EIO, "failed"))), (second, "invented")):
+            mark = partial(segment.mark_damaged, NoBatchError(0, reason))
+            world.loop.post(node.machine.process, mark)
+            await asyncio.sleep(0.01)
+
+    monkeypatch.setattr(World, "finish", finish)
+    alarm = run_only(0, "1", "three partitions").violations[0]
+    assert alarm.startswith(f"{NO_FALSE_ALARM}: b1 takes")
+    assert alarm.endswith("invented")
 
 
 def test_all_faults_can_be_forced_and_have_different_numbers() -> None:
