@@ -2,6 +2,15 @@
 
 Every pytest run loads this module, so the rest of the test kit is imported only when it is needed.
 
+The fork server starts when one of the first test files mentions a fixture, or when a test that uses
+one is collected. Always starting it would hide the import time, but slow down every run that needs
+no broker.
+
+As a separate distribution, the plugin would spare pytest from reading minikafka's long list of
+files, but users would need two wheels. A second metadata directory in our wheel would make
+`pip freeze` list a package that cannot be installed, and one behind a `.pth` file would not be
+found after `pip install --target`.
+
 PYTEST_DONT_REWRITE
 """
 

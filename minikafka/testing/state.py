@@ -3,6 +3,11 @@
 No node restarts. Topics that differ from the snapshot are deleted and recreated, with higher leader
 epochs, in one batch of the metadata log. Every replica then fills its new log from the snapshot's
 files. Client requests are held back during the restore.
+
+A client that an earlier test left open can create a deleted topic again. The kit does not refuse
+that, because it cannot tell that client from a new one with the same default id, or a metadata
+refresh from its next record. Pretending that the topic exists until it is written to would need
+support in every API.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Moves the clocks of all nodes of a test cluster together."""
+"""Moves the clocks of all nodes of a test cluster together.
+
+The clocks move in steps that grow by a factor of four, and each periodic check runs once per step.
+Firing every timer would take 700,000 periodic checks for one week.
+"""
 
 from __future__ import annotations
 

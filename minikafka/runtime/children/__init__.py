@@ -3,6 +3,8 @@
 A test process starts one helper process, which starts all further children. Each process gets one
 end of a socket pair. `posix` forks the children, and `windows` starts a new interpreter for each.
 The two modules define the same names, and `posix` documents them.
+
+On Windows, a job object kills even a paused node when the helper process exits.
 """
 
 import sys

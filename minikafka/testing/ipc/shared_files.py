@@ -1,6 +1,8 @@
 """Files that all processes of a test cluster write to: the event log and the counters.
 
-Both rely on atomic appends, so they stay intact when a node is killed.
+Both rely on atomic appends, so they stay intact when a node is killed. Appends are not atomic on
+Windows, so they need a mutex there. The test process holds it while it pauses a node, so that a
+paused node cannot have it.
 """
 
 from __future__ import annotations
