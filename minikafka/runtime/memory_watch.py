@@ -1,7 +1,9 @@
 """Notices when this process's own memory comes close to its limit.
 
 A thread takes the samples, because the event loop can be blocked while a node loads its state, and
-that is when the node grows fastest.
+that is when the node grows fastest. The thread samples every 5 s, and up to 20 times a second just
+below the threshold. It also reads the limit again every 10 s, because a container can be resized.
+The budgets keep their size until a restart.
 
 See docs/design/requests.md#the-memory-limit.
 """

@@ -1,7 +1,13 @@
 """Keeps a server's connections within their budget of file descriptors.
 
-When the budget is used up, a new connection replaces an idle one or waits until a connection
-closes.
+When the budget is used up, a new connection replaces one that has been idle for 10 s, or for 0.5 s
+if it has never received a response. If there is none, the new connection waits in the kernel's
+queue.
+
+Closing new connections instead would let one client that leaks connections lock out all others for
+`connections.max.idle.ms`. A default for `max.connections` would not help either: connections that
+wait for that limit also hold descriptors, and leaked client connections would keep other brokers
+out.
 
 See docs/design/requests.md#file-descriptors.
 """

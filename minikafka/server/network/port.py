@@ -2,7 +2,8 @@
 
 The event loops' own servers are unsuitable for accepting. uvloop accepts one connection per
 iteration, which starves new clients on a busy broker. asyncio accepts thousands, which can use up
-the last file descriptors.
+the last file descriptors. This module accepts up to 64 connections per iteration, at the cost of
+one task and one extra iteration for each.
 
 See docs/design/requests.md#file-descriptors.
 """
