@@ -7,6 +7,10 @@ Each loss is noted before the files change, and a start that is interrupted find
 again. Only the batches that fill a lost end need free space. `loss_marks` keeps what is needed to
 undo the loss.
 
+A `.gap` file could not replace those batches, because it could not end a transaction, and would
+leave consumers short of the end offset. The abort markers keep the producer's epoch, because a
+higher one would fence the producer.
+
 See docs/design/replication.md#partitions-with-one-replica.
 """
 

@@ -2,6 +2,12 @@
 
 Each check returns the reason why they do not, as the end of a sentence, or "" if they fit.
 
+A restored value is wrong if its tombstone has expired. That is impossible if no later record is
+missing. Otherwise, compaction must not have expired anything since the loss. The files may also
+come from an older backup, so the last record before the first missing one must be younger than
+`delete.retention.ms`. Tombstones are not kept while a loss can be undone, because most lost files
+never come back, so they would stay forever.
+
 See docs/design/replication.md#files-that-come-back.
 """
 

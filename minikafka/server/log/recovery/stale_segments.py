@@ -3,7 +3,9 @@
 A backup that is copied over an older one keeps such segments beside their replacement, which
 reaches past their base offsets. A segment also seems to do that if the base offset of its last
 batch is wrong, which the CRC does not show. So that one offset alone never makes a segment stale.
-If the later segment neither confirms nor contradicts the offset, only the operator can decide.
+The preceding batch or the covered segment must confirm it. If Kafka's compaction has ended the
+segment early, only a copy of that batch with records confirms it. If the later segment neither
+confirms nor contradicts the offset, only the operator can decide.
 
 See docs/design/replication.md#restored-backups.
 """

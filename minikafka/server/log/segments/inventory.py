@@ -3,7 +3,15 @@
     .segments-1200-7    the first segment starts at offset 1200, and there are 7 segments
 
 The file is empty, and is renamed before the segments change. It is therefore as durable as their
-names, and needs no space and no flush. Without it, the start relies on the checkpoints.
+names, and needs no space and no flush.
+
+Without the file, the start offset checkpoint takes its place, but cannot prove a loss after a
+crash. On a disk that refuses every write and rename, retention unlinks the file and the oldest
+segments, which looks the same as a deletion by an operator. A replica with peers then assumes a
+loss, because a false alarm ends when it adopts the leader's start offset. A partition's only
+replica assumes retention, and reports nothing. So does a replica whose checkpoints lack checksums,
+or whose log is one empty segment without a producer snapshot, which is how version 0.5.0 leaves a
+follower that has restarted at its leader's start offset.
 
 See docs/design/replication.md#detecting-damage.
 """

@@ -6,6 +6,11 @@ follower as *expected* until the follower has fetched each of its partitions in 
 epoch. The pending fetches of an expected follower are completed immediately, and its new fetches
 wait only briefly.
 
+Short waits at all times would make any two idle brokers exchange fifty fetches per second. A second
+connection for new partitions would need two fetch sessions to stay consistent. If the follower
+closed its connection to interrupt a fetch, its new session might list ten thousand partitions in
+order to add one.
+
 See docs/design/replication.md#new-partitions.
 """
 

@@ -1,5 +1,10 @@
 """Decides what a damaged replica does: wait, copy from its leader, or keep serving.
 
+If the leader's log is damaged too, it is tried again only when it reports that it is intact, when
+it has restarted, or when the records that it failed to serve have been deleted. A copy that runs
+out of space is retried at doubling intervals, because a quota may be invisible, and at once if the
+free space grows by more than a copy needs.
+
 See docs/design/replication.md#stepping-aside.
 """
 
