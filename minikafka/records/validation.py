@@ -12,8 +12,12 @@ is decompressed and parsed only in these cases:
 * The topic limits the size of a record with `max.decompressed.message.bytes`.
 * The topic requires a different codec.
 * The header's timestamps are out of range, although the records' timestamps may be valid.
-* The header has no plausible maximum timestamp, so the broker must compute it.
-* The header's maximum timestamp is not recent, so it may hide a much newer record.
+* The header's maximum timestamp is missing or older than the first one, so the broker must compute
+  it. Sarama before version 1.45.1 writes -1 or 0 there.
+* The maximum timestamp is more than five seconds old, and the topic uses `CreateTime`. kafkajs
+  considers only explicit timestamps, and kafka-go's `Conn` takes the last record's, so retention
+  could delete a new record in such a batch. This does not affect live traffic, only replayed
+  records, backlogs and producers with a slow clock.
 
 Kafka decompresses every batch and therefore rejects more of them, for example for trailing bytes,
 offset deltas that are out of order, or invalid timestamps that the header does not reveal.

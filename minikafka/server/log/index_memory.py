@@ -1,5 +1,9 @@
 """Limits the memory that the indexes of a node's segments use together.
 
+A thinned copy of each index in memory would not do, because the scan between its entries would grow
+with the node's data. Rolling segments early would keep indexes small, but segments would no longer
+have the size that the topic's settings ask for.
+
 See docs/design/log.md#index-memory.
 """
 

@@ -11,6 +11,10 @@ of policy take effect at once. The two long jobs adapt after their next pause:
     the log is closed       is abandoned                        is cancelled
     the other job begins    is abandoned                        continues
     the other job runs      expires only what the copy has      continues
+
+Kafka instead postpones retention during a pass, and compaction during a move, so a slow job can
+fill the disk. If each deletion abandoned the pass, compaction under `compact,delete` would stop
+once a pass outlasts the interval between deletions.
 """
 
 from collections.abc import Callable

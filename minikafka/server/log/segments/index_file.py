@@ -1,7 +1,14 @@
 """Searches and extends an `.index` or `.timeindex` file, of which only small parts are in memory.
 
 Kafka maps these files. A page fault would block the event loop, so a search here reads a *window*
-of consecutive entries instead, and pauses if the file is cold.
+of consecutive entries instead, and pauses if the file is cold. It pauses before it opens the
+file too, and keeps no descriptor.
+
+If a write meets a lack of space or descriptors, the append still succeeds, and the entries stay in
+memory. A truncation hides entries in memory, and the next write removes them from the files. A
+crash can thus leave stale or torn entries, but only after the log's last snapshot, where recovery
+does not use them. If somebody deletes or shortens an index file, writes leave it missing, and the
+next search that needs it rebuilds it.
 
 See docs/design/log.md#index-memory.
 """

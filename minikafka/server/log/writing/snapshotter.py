@@ -3,6 +3,16 @@
 A snapshot leaves the same files as a clean shutdown: the active segment's indexes, a producer
 snapshot at the log end offset, and flushed data. `resumption` reads them after a crash.
 
+- A snapshot is *due* after 1,000 new batches or 16 MiB. Replaying less than that is faster than
+  flushing it.
+- A large log waits for more batches: one per 32 KiB of the segment, or one per four producers. A
+  snapshot needs several flushes, and rewrites the state of all producers.
+- Due snapshots are taken every `log.flush.offset.checkpoint.interval.ms`. The kernel has written
+  most of the data by then, so the fsync is short.
+- They are taken earlier if they cover 100,000 new batches in one log directory, which is checked
+  every 2 s. This bounds recovery under load. Counting batches means that large batches cause few
+  extra flushes.
+
 See docs/design/log.md#snapshots.
 """
 

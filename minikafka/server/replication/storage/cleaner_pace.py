@@ -1,5 +1,10 @@
 """Limits how much event loop time and disk bandwidth the log cleaner uses.
 
+The cleaner's time slice lasts a quarter of the time that the loop has spent on other work since the
+previous one, but at least 0.04 ms (0.5 ms on an idle broker) and at most 2 ms. A new value of
+`log.cleaner.io.max.bytes.per.second` applies within a second, even to a pass that the old value has
+put to sleep.
+
 See docs/design/log.md#pacing-the-cleaner.
 """
 

@@ -6,7 +6,8 @@ requests and runs for a fraction of a millisecond at a time (see `cleaner_pace` 
 docs/design/log.md#pacing-the-cleaner).
 
 Examining all logs and writing their checkpoint each take time for every partition, so the cleaner
-does neither for each log that it compacts.
+does neither for each log that it compacts. It writes the checkpoint after compacting a twentieth of
+the logs, or when it has finished.
 
 If a log cannot be compacted, the cleaner logs the reason and skips that log until a config of the
 topic or a `log.cleaner.*` setting changes, or until the next restart. After an I/O error, it skips
