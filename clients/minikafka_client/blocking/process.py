@@ -1,8 +1,7 @@
 """The loop thread that a process's blocking clients share, and its handling of fork and exit.
 
 The loop thread pauses during a fork. The child neither uses nor finalizes what it inherits, because
-even closing it would affect the parent's sockets. Calls compare process ids, because uWSGI forks
-without Python's hooks.
+even closing it would affect the parent's sockets.
 """
 
 from __future__ import annotations

@@ -3,9 +3,8 @@
 Some services hang up on a new version of ApiVersions instead of answering `UNSUPPORTED_VERSION`.
 After a hang-up, the SDK asks with version 0, and then connects with the version that the peer
 announces. It uses the connection of version 0 only if the peer keeps it open and hangs up again. A
-restarting broker also hangs up, but it announces the version with the ids. The SDK remembers
-nothing, so each connection to such a service takes three attempts. Nodes never fall back after a
-hang-up.
+restarting broker instead announces a version in which the handshake checks its identity. Each
+connection to such a service takes three attempts. Nodes never fall back after a hang-up.
 """
 
 from __future__ import annotations
@@ -125,8 +124,7 @@ class Dialer:
     ) -> ClientChannel:
         """Connect to one IP address, even if the peer hangs up on a new version of ApiVersions.
 
-        A restarting broker also hangs up, so nothing is remembered for the next connection
-        (docs/design/sdk.md#identity-checks).
+        A restarting broker also hangs up, so nothing is remembered for the next connection.
         """
         now, tls = asyncio.get_running_loop().time, self._config.security.tls
         new_channel = partial(ClientChannel, address, self._config.client_id, self._traffic)

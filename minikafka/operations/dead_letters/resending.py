@@ -8,9 +8,9 @@ Any writer of a dead-letter topic can forge the headers that name an original re
 acts with the operator's permissions. The plan therefore lists every topic that is read or written,
 so that the operator can confirm them, and the resend touches no other topic.
 
-A record keeps its partition because the original producer may have used another partitioner. The
-command does not remember what it has resent. Kafka cannot delete a single record, and a committed
-offset would mark all earlier ones as done, whereas users select dead letters by cause or position.
+The command does not remember what it has resent. Kafka cannot delete a single record, and a
+committed offset would mark all earlier ones as done, whereas users select dead letters by cause or
+position.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Finds the block devices that store a directory on Linux.
 
-Files on btrfs and overlayfs report an anonymous device, so the mount table must be consulted. A
-container cannot see which device holds its own overlay, so any busy device counts as progress
-there.
+Files on btrfs and overlayfs report an anonymous device, so the mount table must be consulted.
 """
 
 import os

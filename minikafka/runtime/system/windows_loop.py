@@ -3,10 +3,9 @@
 asyncio's selector loop on Windows takes at most 512 sockets, has no signal handlers, and before
 Python 3.13 has a clock that advances in steps of 16 ms. This module removes the three limits.
 
-The limit on sockets comes from Python's `select` module, so the loop calls Winsock's `select`
-through `ctypes`. `WSAPoll` does not report failed connection attempts before Windows 10 version
-2004. The loop overrides two private members of the standard library, `_select` and
-`_clock_resolution`.
+The loop calls Winsock's `select` through `ctypes`, because `WSAPoll` does not report failed
+connection attempts before Windows 10 version 2004. The loop overrides two private members of the
+standard library, `_select` and `_clock_resolution`.
 
 See docs/design/platforms.md#event-loop.
 """

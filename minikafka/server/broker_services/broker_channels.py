@@ -3,8 +3,7 @@
 A request to this broker itself is passed directly to its handler, in the same event loop iteration.
 For each other broker there is one connection, which the first request opens. The connection is
 closed when that broker registers again or is fenced, because a machine that loses power does not
-close its connections. Produce requests, which carry dead letters, have a second connection, so that
-they cannot delay transaction markers or writes of share state.
+close its connections. Produce requests, which carry dead letters, have a second connection.
 
 `BatchedRequests` combines the work of many transactions or share partitions into one request per
 broker.
