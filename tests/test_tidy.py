@@ -25,6 +25,7 @@ PRODUCT: tuple[Rule, ...] = (
     rules.pausing,
     rules.releasing,
     rules.suppressing,
+    rules.hidden_imports,
     rules.leftovers,
     rules.circles,
     rules.module_state,
@@ -185,6 +186,8 @@ PLANTED = {
     "a kept traceback": "'''doc'''\ntry:\n    f()\nexcept KafkaError as e:\n    g((1, e))\n",
     "a batch without limits": "'''doc'''\nfrom minikafka.records import record\n"
     "x = record.decode_records(b)\n",
+    "a logged Exception": "'''doc'''\ntry:\n    f()\nexcept Exception:\n    log.exception('')\n",
+    "__import__": "'''doc'''\nx = __import__('json')\n",
     "suppress(Exception)": "'''doc'''\nimport contextlib as c\nx = c.suppress(Exception)\n",
     "a noqa without a reason": "'''doc'''\nimport os  # noqa: F401\n",
     "a registry": "'''doc'''\nhandlers: dict[str, int] = {}\n",

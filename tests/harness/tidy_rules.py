@@ -350,12 +350,25 @@ def _cleans_up(node: ast.AST) -> bool:
 
 
 def suppressing(module: Module) -> Iterator[Offence]:
-    """Find `suppress(Exception)`, which ruff's rule against a blind `except` misses."""
+    """Find what ruff's rule against a blind `except` misses: `suppress(Exception)`, and a handler
+    that only logs the exception and gives no reason.
+    """
+    broad = {"Exception", "BaseException"}
     for node in module.nodes:
         if isinstance(node, ast.Call) and module.dotted(node.func) == "contextlib.suppress":
-            for argument in node.args:
-                if _exception_names(argument) & {"Exception", "BaseException"}:
-                    yield Offence(node.lineno, "suppress() hides what nobody expected")
+            if any(_exception_names(argument) & broad for argument in node.args):
+                yield Offence(node.lineno, "suppress() hides what nobody expected")
+        elif isinstance(node, ast.ExceptHandler) and _exception_names(node.type) & broad:
+            raises = any(isinstance(each, ast.Raise) for each in ast.walk(node))
+            if not raises and "#" not in module.source.split("\n")[node.lineno - 1]:
+                yield Offence(node.lineno, "a broad except gives no reason on its line")
+
+
+def hidden_imports(module: Module) -> Iterator[Offence]:
+    """Find `__import__`, which ruff cannot ban because it is a builtin."""
+    for node in module.nodes:
+        if isinstance(node, ast.Name) and node.id == "__import__":
+            yield Offence(node.lineno, "__import__ hides a dependency: use an import statement")
 
 
 _BARE_NOQA = re.compile(r"(?m)# (?:ruff: )?noqa: [A-Z]+\d+(?:, [A-Z]+\d+)*$")
