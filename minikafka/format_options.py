@@ -12,7 +12,7 @@ def add_format_options(formatting: ArgumentParser) -> None:
         "-g",
         "--ignore-formatted",
         action="store_true",
-        help="skip directories that are already formatted",
+        help="skip directories that are already formatted, instead of exiting with status 1",
     )
     formatting.add_argument(
         "-r",
@@ -36,8 +36,9 @@ def add_format_options(formatting: ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="CREDENTIAL",
-        help="create an initial user, such as SCRAM-SHA-256=[name=alice,password=secret]; may be "
-        "repeated",
+        help="create an initial user, such as SCRAM-SHA-256=[name=alice,password=secret]. The "
+        "fields iterations, salt and saltedpassword are also accepted, the last two in "
+        "base64; may be repeated",
     )
     quorum = formatting.add_mutually_exclusive_group()
     quorum.add_argument(

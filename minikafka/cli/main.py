@@ -73,7 +73,7 @@ Other commands:
   completion    print a tab completion script for bash, zsh or fish
   version       print the version
 
-Run `minikafka <command> --help` for the options of a command.
+Run `minikafka <command> --help` for a command's examples and options.
 """
 
 _TOOLS: Final = (

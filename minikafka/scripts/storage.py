@@ -10,6 +10,4 @@ from minikafka.cli.commands.storage import arguments, command
 
 
 def run(words: Sequence[str]) -> int:
-    parser = arguments.parser()
-    parser.prog = "kafka-storage"
-    return command.run(parser.parse_args(words))
+    return command.run(arguments.parser("kafka-storage").parse_args(words))

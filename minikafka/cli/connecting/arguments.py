@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from argparse import ArgumentParser, ArgumentTypeError
+from argparse import ArgumentParser, ArgumentTypeError, _ArgumentGroup
 from typing import Final, Literal
 
 BOOTSTRAP_VARIABLE: Final = "MINIKAFKA_BOOTSTRAP_SERVER"
@@ -20,12 +20,18 @@ class DefaultBootstrap(str):
     __slots__ = ()
 
 
-def add_connection(parser: ArgumentParser) -> None:
+def connection_group(parser: ArgumentParser) -> _ArgumentGroup:
+    """Add the section of the help for `-b`, `-X` and `-F`. Add it after any other section."""
+    return parser.add_argument_group("connection options")
+
+
+def add_connection(parser: ArgumentParser) -> _ArgumentGroup:
     """Add the options that say how to connect to a cluster: `-b` for the bootstrap servers, `-X`
-    for a client setting and `-F` for a client properties file.
+    for a client setting and `-F` for a client properties file. Return their section of the help.
     """
     default = os.environ.get(BOOTSTRAP_VARIABLE, _DEFAULT)
-    parser.add_argument(
+    group = connection_group(parser)
+    group.add_argument(
         "-b",
         "--bootstrap-server",
         default=DefaultBootstrap(default),
@@ -33,14 +39,15 @@ def add_connection(parser: ArgumentParser) -> None:
         help=f"comma-separated broker addresses (default: {default}; set ${BOOTSTRAP_VARIABLE} to "
         "change the default)",
     )
-    add_client_settings(parser)
+    add_client_settings(group)
+    return group
 
 
-def add_client_settings(parser: ArgumentParser) -> None:
+def add_client_settings(group: _ArgumentGroup) -> None:
     """Add the options that configure a Kafka client: `-X` for a single setting and `-F` for a
     properties file.
     """
-    parser.add_argument(
+    group.add_argument(
         "-X",
         "--config",
         dest="configs",
@@ -49,7 +56,7 @@ def add_client_settings(parser: ArgumentParser) -> None:
         metavar="KEY=VALUE",
         help="a Kafka client setting, such as request.timeout.ms=5000; may be repeated",
     )
-    parser.add_argument(
+    group.add_argument(
         "-F",
         "--command-config",
         metavar="FILE",
@@ -57,12 +64,12 @@ def add_client_settings(parser: ArgumentParser) -> None:
     )
 
 
-def add_admin_connection(parser: ArgumentParser) -> None:
+def add_admin_connection(parser: ArgumentParser) -> _ArgumentGroup:
     """Add the options that all admin commands share: bootstrap servers, client settings and
-    `--json` output.
+    `--json` output. Return the help's section for connection options.
     """
-    add_connection(parser)
     parser.add_argument("--json", action="store_true", help="print one JSON document")
+    return add_connection(parser)
 
 
 def add_schema_registry(parser: ArgumentParser, purpose: str) -> None:

@@ -6,6 +6,7 @@ from argparse import ArgumentParser
 from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection
+from minikafka.cli.terminal.help_pages import with_help
 
 RESOURCE_OPTIONS: Final = {
     "TOPIC": "--topic",
@@ -18,9 +19,44 @@ RESOURCE_OPTIONS: Final = {
 the name of the resource type.
 """
 
+_HELP: Final = """\
+List, add and remove ACLs, with the options of kafka-acls.sh.
+
+examples:
+  minikafka acls add --allow-principal User:alice --producer --topic orders
+  minikafka acls list
+"""
+_ACTION_HELP: Final = {
+    "list": """\
+List all ACLs, or those of the given resources and principals.
+
+examples:
+  minikafka acls list --principal User:alice
+  # All ACLs that apply to a topic, including prefixes and wildcards:
+  minikafka acls list --topic orders --resource-pattern-type match
+""",
+    "add": """\
+Allow or deny a principal operations on resources. For a client, --producer and
+--consumer select the usual operations.
+
+examples:
+  minikafka acls add --allow-principal User:alice --producer --topic orders
+  minikafka acls add --allow-principal User:bob --consumer --topic orders \\
+      --group billing
+""",
+    "remove": """\
+Remove ACLs. If you give no principal, the command removes EVERY ACL of the
+named resources.
+
+examples:
+  minikafka acls remove --allow-principal User:alice --producer --topic orders
+  minikafka acls remove --topic orders
+""",
+}
+
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser("minikafka acls", description="List, add and remove ACLs.")
+    found = ArgumentParser("minikafka acls")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     listing = actions.add_parser(
@@ -43,7 +79,7 @@ def parser() -> ArgumentParser:
     )
     for action in actions.choices.values():
         add_admin_connection(action)
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
 
 
 def _add_resources(parser: ArgumentParser, *more_pattern_types: str) -> None:
@@ -84,13 +120,13 @@ def _add_entries(parser: ArgumentParser) -> None:
     for option, meaning in (
         (
             "--producer",
-            "select the operations that a producer needs on the resources given with --topic and "
-            "--transactional-id",
+            "select the operations that a producer needs: Write, Describe and Create on each "
+            "--topic, and Write and Describe on each --transactional-id",
         ),
         (
             "--consumer",
-            "select the operations that a consumer needs on the resources given with --topic and "
-            "--group",
+            "select the operations that a consumer needs: Read and Describe on each --topic, and "
+            "Read on each --group",
         ),
         (
             "--idempotent",

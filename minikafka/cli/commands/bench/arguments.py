@@ -4,27 +4,63 @@ from __future__ import annotations
 
 from argparse import SUPPRESS, ArgumentParser
 from pathlib import Path
+from textwrap import fill
 from typing import Final
 
-from minikafka.cli.connecting.arguments import add_client_settings
+from minikafka.cli.connecting.arguments import add_client_settings, connection_group
+from minikafka.cli.terminal.help_pages import with_help
 
 COMPARISON_HINT: Final = (
     "To compare minikafka with Apache Kafka, run `python -m bench --quick` in a clone of minikafka."
 )
 
+_HELP: Final = f"""\
+Measure throughput, end-to-end latency and broker CPU in under a minute, on one
+local broker and on three, or on an existing cluster. With an action, run
+experiments that measure how Kafka behaves, and chart the results.
+
+examples:
+  minikafka bench
+  minikafka bench run batching
+
+{fill(COMPARISON_HINT, 79)}
+"""
+_ACTION_HELP: Final = {
+    "list": """\
+List the experiments, and the workloads that can be profiled.
+
+examples:
+  minikafka bench list
+""",
+    "run": """\
+Run experiments, and store their results for a report.
+
+examples:
+  minikafka bench run batching
+  minikafka bench run acks compression --full
+""",
+    "report": """\
+Create an HTML report from the stored results of experiments.
+
+examples:
+  minikafka bench report
+  minikafka bench report --markdown pages
+""",
+    "profile": """\
+Put a local broker under load, and draw a flame graph of its CPU time.
+
+examples:
+  minikafka bench profile
+  minikafka bench profile produce-16k --seconds 30
+""",
+}
+
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka bench",
-        description="Measure throughput, end-to-end latency and broker CPU in under a minute, on "
-        "one local broker and on three, or on an existing cluster. With an action, run "
-        "experiments that measure how Kafka behaves, and chart the results.",
-        epilog=COMPARISON_HINT,
-        allow_abbrev=False,
-    )
-    _add_cluster(found, default=None)
+    found = ArgumentParser("minikafka bench", allow_abbrev=False)
     _add_benchmark(found)
-    actions = found.add_subparsers(dest="action")
+    _add_cluster(found, default=None)
+    actions = found.add_subparsers(dest="action", metavar="ACTION")
     actions.add_parser("list", help="list the experiments and the workloads that can be profiled")
 
     run = actions.add_parser("run", help="run experiments and store their results")
@@ -69,13 +105,14 @@ def parser() -> ArgumentParser:
             action="store_true",
             help="exit with status 1 if the results contradict a claim that an experiment makes",
         )
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
 
 
 def _add_cluster(parser: ArgumentParser, default: str | None) -> None:
     # The address has no default from the environment, so that a cluster is only put under load when
     # the user names it explicitly.
-    parser.add_argument(
+    group = connection_group(parser)
+    group.add_argument(
         "-b",
         "--bootstrap-server",
         default=default,
@@ -83,7 +120,7 @@ def _add_cluster(parser: ArgumentParser, default: str | None) -> None:
         help="run the workload against this cluster, using temporary topics (default: start local "
         "brokers)",
     )
-    add_client_settings(parser)
+    add_client_settings(group)
 
 
 def _add_benchmark(parser: ArgumentParser) -> None:

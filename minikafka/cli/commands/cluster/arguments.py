@@ -3,15 +3,108 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from typing import Final
 
 from minikafka.cli.commands.partitions.arguments import add_throttle, broker_ids
 from minikafka.cli.connecting.arguments import add_admin_connection, add_yes
+from minikafka.cli.terminal.help_pages import with_help
+
+_HELP: Final = """\
+Show the state of a cluster, and add or remove nodes.
+
+examples:
+  minikafka cluster health
+  minikafka cluster describe
+"""
+_ACTION_HELP: Final = {
+    "health": """\
+Check the brokers, the quorum, the log directories and the partitions, and exit
+with status 1 if there is a problem.
+
+examples:
+  minikafka cluster health
+  minikafka cluster health --json
+
+It is a problem if a broker is down, a quorum voter is lagging, a log directory
+has failed or is full, a replica is damaged or no longer compacted, or a
+partition is under-replicated or has no leader. The status is also 1 if the
+command could not complete a check, which it shows as `unknown`. A voter whose
+disk was replaced counts as lagging.
+""",
+    "describe": """\
+Show the cluster id, the active controller, and each broker's address and rack.
+
+examples:
+  minikafka cluster describe
+  minikafka cluster describe -b localhost:9092
+""",
+    "features": """\
+Show the supported and the finalized level of each feature, or change finalized
+levels.
+
+examples:
+  minikafka cluster features
+  minikafka cluster features --upgrade kraft.version=1
+""",
+    "quorum": """\
+Show the leader of the metadata log, and how far each voter and observer has
+replicated it.
+
+examples:
+  minikafka cluster quorum
+""",
+    "log-dirs": """\
+Show each broker's log directories and the size of each replica.
+
+examples:
+  minikafka cluster log-dirs
+  minikafka cluster log-dirs --broker 1 --topic orders
+""",
+    "api-versions": """\
+Show the APIs and versions that each broker supports.
+
+examples:
+  minikafka cluster api-versions --broker 1
+""",
+    "retire": """\
+Decommission brokers: move their replicas to other brokers, and unregister
+those that have stopped. For a running broker, stop it afterwards and repeat
+the command.
+
+examples:
+  minikafka cluster retire 4 --dry-run
+  minikafka cluster retire 4 --throttle 10M
+
+The replicas move as with --execute of `minikafka partitions reassign`, whose
+help says what happens after an interruption.
+""",
+    "add-voter": """\
+Make a controller a voter of the quorum. The controller must already be
+replicating the metadata log, and the quorum must be dynamic (kraft.version=1).
+
+examples:
+  minikafka cluster add-voter --node-config server.properties
+  minikafka cluster add-voter 4 --listener CONTROLLER://kafka4:9093
+""",
+    "remove-voter": """\
+Remove a voter from the quorum. A majority of the remaining voters must be
+running, and the quorum must be dynamic (kraft.version=1).
+
+examples:
+  minikafka cluster remove-voter 4
+""",
+    "unregister-controller": """\
+Remove the registration of a decommissioned controller. This needs
+metadata.version 33 or later.
+
+examples:
+  minikafka cluster unregister-controller 4
+""",
+}
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka cluster", description="Show the state of a cluster, and add or remove nodes."
-    )
+    found = ArgumentParser("minikafka cluster")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
     actions.add_parser(
         "health", help="check the cluster's health; exit with status 1 if there is a problem"
@@ -66,7 +159,7 @@ def parser() -> ArgumentParser:
     add_yes(unregistering)
     for action in actions.choices.values():
         add_admin_connection(action)
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
 
 
 def _add_retiring(parser: ArgumentParser) -> None:

@@ -6,12 +6,46 @@ from argparse import ArgumentParser
 from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection, add_yes
+from minikafka.cli.terminal.help_pages import with_help
 
 KINDS: Final = ("topic", "broker", "broker-logger", "client-metrics", "group")
 
+_HELP: Final = """\
+Describe and change the configs of topics, brokers and groups while the cluster
+runs.
+
+examples:
+  minikafka configs describe topic orders
+  minikafka configs alter topic orders --set retention.ms=86400000
+"""
+_ACTION_HELP: Final = {
+    "list": """\
+List the topics, brokers and other resources that have configs.
+
+examples:
+  minikafka configs list
+  minikafka configs list topic
+""",
+    "describe": """\
+Show the configs of a resource, and where each value comes from.
+
+examples:
+  minikafka configs describe topic orders
+  minikafka configs describe broker 1 --key log.retention.ms
+""",
+    "alter": """\
+Change configs without a restart. The configs that you do not name keep their
+values.
+
+examples:
+  minikafka configs alter topic orders --set retention.ms=86400000
+  minikafka configs alter topic orders --delete retention.ms
+""",
+}
+
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser("minikafka configs", description="Describe and change configs.")
+    found = ArgumentParser("minikafka configs")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     listing = actions.add_parser("list", help="list the resources that have configs")
@@ -52,14 +86,13 @@ def parser() -> ArgumentParser:
     )
     add_yes(altering)
     for action in actions.choices.values():
-        add_admin_connection(action)
-        action.add_argument(
+        add_admin_connection(action).add_argument(
             "--bootstrap-controller",
             metavar="HOST:PORT",
             help="connect to these controller listeners instead of brokers, to reach a "
             "controller-only node",
         )
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
 
 
 def _add_resource(parser: ArgumentParser) -> None:

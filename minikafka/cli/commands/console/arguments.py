@@ -6,15 +6,22 @@ from argparse import ArgumentParser
 from typing import Final
 
 from minikafka.cli.connecting.arguments import REGISTRY_VARIABLE, add_connection
+from minikafka.cli.terminal.help_pages import with_help
 
 DEFAULT_PORT: Final = 9080
 TOKEN_VARIABLE: Final = "MINIKAFKA_CONSOLE_TOKEN"
 
+_HELP: Final = """\
+Serve a live view of a cluster for the web browser.
+
+examples:
+  minikafka console
+  minikafka console --read-only -F client.properties
+"""
+
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka console", description="Serve a live view of a cluster for the web browser."
-    )
+    found = ArgumentParser("minikafka console")
     add_connection(found)
     found.add_argument(
         "--port",
@@ -37,4 +44,4 @@ def parser() -> ArgumentParser:
         f"records (default: the setting schema.registry.url, or else ${REGISTRY_VARIABLE}); "
         "give its credentials with -F or -X, as for `minikafka schemas`",
     )
-    return found
+    return with_help(found, _HELP)

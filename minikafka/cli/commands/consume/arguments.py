@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
-from argparse import ArgumentParser, RawDescriptionHelpFormatter
+from argparse import ArgumentParser
 from typing import Final
 
 from minikafka.cli.connecting.arguments import add_connection, add_regex, add_schema_registry
+from minikafka.cli.terminal.help_pages import with_help
 
-_EPILOG: Final = """\
+_HELP: Final = """\
+Read records and write them to stdout, by default only their values. The
+command waits for new records until you press Ctrl-C, unless you pass -e.
+
+examples:
+  minikafka consume orders -e
+  minikafka consume orders -e --group billing --json
+
 format tokens for -f:
   %s  value           %k  key           %t  topic       %o  offset
   %S  value length    %K  key length    %p  partition   %T  timestamp in ms
@@ -16,26 +24,32 @@ format tokens for -f:
 
 values for -o:
   beginning, end  start at the beginning or the end of each partition
-  stored          start at the committed offsets of the group in -X group.id=GROUP
+  stored          start at the offsets that the group in -X group.id committed
   N               start at offset N
-  -N              start at the last N records of each partition
+  -N              start at the last N records of each partition, not counting
+                  transaction markers or offset gaps
   s@TIME, @TIME   start at this time
   e@TIME          stop before this time; may be given in addition to a start
-  TIME is in seconds or milliseconds since the epoch, a relative time such as -2h,
-  or a date such as 2026-01-31T12:00 (in UTC unless it has a suffix such as +02:00).
+  TIME is in seconds or milliseconds since the epoch, a relative time such as
+  -2h, or a date such as 2026-01-31T12:00 (in UTC unless it has a suffix such
+  as +02:00).
 
-Offsets are committed only with --group or -o stored.
+Offsets are committed only with --group or -o stored, even if a properties file
+has a group.id. In a group, the command commits only records that it has
+written to stdout. It commits every 5 seconds, when a partition is reassigned
+to another member, and before it exits. It also commits past transaction
+markers, so a group that has read everything has no lag. A new group commits
+its start even where it prints nothing, so the next run skips no record.
+
+The command never creates a topic, but waits for a missing one, or with -e
+exits with status 1. If a partition has no leader, it reads the others, and
+without -e keeps retrying that one. With --regex, it reads only the topics that
+match when it starts.
 """
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka consume",
-        description="Read records and write them to stdout. By default, only their values are "
-        "written.",
-    )
-    found.formatter_class = RawDescriptionHelpFormatter
-    found.epilog = _EPILOG
+    found = ArgumentParser("minikafka consume")
     found.add_argument("topics", nargs="+", metavar="TOPIC", help="the topics to read")
     add_regex(found, "-r")
     add_connection(found)
@@ -67,8 +81,7 @@ def parser() -> ArgumentParser:
         const="beginning",
         help="the same as -o beginning",
     )
-    found.add_argument("-g", "-G", "--group", help="consume as a member of this consumer group")
-    found.add_argument("--share", metavar="GROUP", help="consume as a member of this share group")
+    _add_groups(found)
     found.add_argument(
         "-c",
         "-n",
@@ -87,16 +100,36 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--isolation",
         choices=("read_uncommitted", "read_committed"),
-        help="with read_committed, skip records of aborted and open transactions",
+        help="with read_committed, skip records of aborted and open transactions (default: "
+        "read_uncommitted)",
     )
     _add_output(found)
     add_schema_registry(found, "decode keys and values to JSON with this schema registry")
     found.add_argument(
         "--decode",
         choices=("key", "value", "both"),
-        help="the parts of a record to decode (default: both, if --schema-registry is given)",
+        help="the parts of a record to decode (default: both, if --schema-registry is given); "
+        "choose value if the keys are binary data, such as integers, that could be mistaken "
+        "for a schema id",
     )
-    return found
+    return with_help(found, _HELP)
+
+
+def _add_groups(found: ArgumentParser) -> None:
+    found.add_argument(
+        "-g",
+        "-G",
+        "--group",
+        help="consume as a member of this consumer group; -o beginning or -o end then applies "
+        "only to partitions without a committed offset",
+    )
+    found.add_argument(
+        "--share",
+        metavar="GROUP",
+        help="consume as a member of this share group, and acknowledge each printed record as "
+        "accepted; -o beginning or -o end sets where the group starts, and -e exits when it "
+        "has no backlog",
+    )
 
 
 def _add_output(found: ArgumentParser) -> None:

@@ -3,16 +3,47 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection, add_yes
+from minikafka.cli.terminal.help_pages import with_help
+
+_HELP: Final = """\
+List the records that services or share groups have given up on, and send them
+back to their original topics.
+
+examples:
+  minikafka dead-letters list orders.dead
+  minikafka dead-letters resend orders.dead 0:17
+"""
+_ACTION_HELP: Final = {
+    "list": """\
+List dead letters with their positions, origins and causes. A dead letter must
+meet all criteria that you give.
+
+examples:
+  minikafka dead-letters list orders.dead
+  minikafka dead-letters list orders.dead --since -2h --cause timeout
+""",
+    "resend": """\
+Send dead letters back to their original topics. Give at least one criterion,
+or --all. A dead letter must meet all criteria that you give.
+
+Resending does not remove a dead letter, so running the same command twice
+sends the records twice.
+
+examples:
+  minikafka dead-letters resend orders.dead 0:17
+  minikafka dead-letters resend orders.dead --origin orders --dry-run
+
+For permissions and unusual cases, see
+docs/reference/cli.md#resending-dead-letters.
+""",
+}
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka dead-letters",
-        description="List the records that services or share groups have given up on, and send "
-        "them back to their original topics.",
-    )
+    found = ArgumentParser("minikafka dead-letters")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     listing = actions.add_parser("list", help="list dead letters with their origins and causes")
@@ -36,7 +67,7 @@ def parser() -> ArgumentParser:
 
     for action in actions.choices.values():
         add_admin_connection(action)
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
 
 
 def _add_selection(action: ArgumentParser) -> None:
@@ -45,7 +76,8 @@ def _add_selection(action: ArgumentParser) -> None:
         "positions",
         nargs="*",
         metavar="PARTITION:OFFSET",
-        help="a position in the dead-letter topic, as shown by list, or a range such as 0:5-9",
+        help="a position in the dead-letter topic, as shown by list, or a range such as 0:5-9; it "
+        "is an error if a single position has no record",
     )
     action.add_argument(
         "--origin", metavar="TOPIC", help="select only records that came from this topic"

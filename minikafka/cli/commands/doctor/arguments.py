@@ -3,17 +3,24 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection
+from minikafka.cli.terminal.help_pages import with_help
+
+_HELP: Final = """\
+Check that a client can connect to a cluster, check the cluster's health, and
+suggest fixes. The command changes nothing. It exits with status 0 if it finds
+no problem, and with status 1 otherwise.
+
+examples:
+  minikafka doctor -b localhost:9092
+  minikafka doctor server.properties
+"""
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka doctor",
-        description="Check that a client can connect to a cluster, check the cluster's health, and "
-        "suggest fixes. The command changes nothing. It exits with status 0 if it finds no "
-        "problem, and with status 1 otherwise.",
-    )
+    found = ArgumentParser("minikafka doctor")
     found.add_argument(
         "file",
         nargs="?",
@@ -21,7 +28,6 @@ def parser() -> ArgumentParser:
         help="the configuration file of a node on this machine; if it is given, the command also "
         "checks the node's directories, process and connections to the voters",
     )
-    add_admin_connection(found)
     found.add_argument(
         "--timeout",
         type=float,
@@ -56,4 +62,5 @@ def parser() -> ArgumentParser:
         help="the system user that runs the node (default: the owner of the running process, or "
         "the current user)",
     )
-    return found
+    add_admin_connection(found)
+    return with_help(found, _HELP)

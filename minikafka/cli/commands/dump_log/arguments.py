@@ -5,6 +5,8 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
+from minikafka.cli.terminal.help_pages import with_help
+
 DECODERS: Final = {
     "offsets": "__consumer_offsets (committed offsets and group metadata)",
     "transaction-log": "__transaction_state",
@@ -12,15 +14,31 @@ DECODERS: Final = {
     "share-group-state": "__share_group_state",
 }
 
+_HELP: Final = """\
+Print log segments, indexes, snapshots and checkpoints in the format of Kafka's
+tool. You can use the command while the broker is running.
+
+examples:
+  minikafka dump-log --print-data-log data/orders-0/*.log
+  minikafka dump-log --offsets-decoder data/__consumer_offsets-0/*.log
+
+If a file is damaged, the command describes the damage on stderr and exits with
+status 1. It detects CRC mismatches, trailing bytes that are not a batch,
+indexes that do not match their log, and records that cannot be decoded. It
+still prints the intact batches that follow the damage. Like Kafka's tool, it
+also lists gaps in the offsets, which are normal in a compacted log.
+"""
+
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka dump-log",
-        description="Print the contents of log segments, indexes, snapshots and checkpoints.",
-        epilog="If a file is damaged, the command describes the damage on stderr and exits with "
-        "status 1.",
+    found = ArgumentParser("minikafka dump-log")
+    found.add_argument(
+        "paths",
+        nargs="*",
+        metavar="FILE",
+        help="the files to print: .log, .index, .timeindex, .txnindex, .snapshot, .checkpoint and "
+        ".cut files, and leader-epoch-checkpoint",
     )
-    found.add_argument("paths", nargs="*", metavar="FILE", help="the files to print")
     found.add_argument("--files", metavar="A,B", help="a comma-separated list of files to print")
     found.add_argument("--print-data-log", action="store_true", help="print keys and values")
     found.add_argument(
@@ -56,4 +74,4 @@ def parser() -> ArgumentParser:
         "--max-bytes", type=int, metavar="N", help="read at most N bytes of each log"
     )
     found.add_argument("--json", action="store_true", help="print one JSON object per line")
-    return found
+    return with_help(found, _HELP)

@@ -3,18 +3,93 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection, add_regex, add_yes
+from minikafka.cli.terminal.help_pages import with_help
 
 _TOPIC_HELP = "a topic, or some of its partitions; may be repeated"
 _TYPES = ("classic", "consumer", "share", "streams")
 
+_HELP: Final = """\
+List, describe and delete groups, and manage their committed offsets. The
+actions support classic, consumer, share and streams groups.
+
+examples:
+  minikafka groups lag
+  minikafka groups describe billing
+"""
+_ACTION_HELP: Final = {
+    "list": """\
+List groups with their types and states.
+
+examples:
+  minikafka groups list
+  minikafka groups list --state Empty
+""",
+    "describe": """\
+Show a group's committed offset and lag in each partition, or its members and
+their partitions.
+
+examples:
+  minikafka groups describe billing
+  minikafka groups describe billing --members
+
+For the meaning of lag and of lost records, see
+docs/reference/cli.md#consumer-groups-and-consumer-lag.
+""",
+    "lag": """\
+Show how many records each group has yet to read, largest lag first.
+
+examples:
+  minikafka groups lag
+  minikafka groups lag billing --json
+
+The column `unknown` counts the partitions that have no leader or no committed
+offset. Without a commit, the lag depends on the consumer's auto.offset.reset,
+so the total omits those records. The JSON field recordsWithoutCommit gives
+their number, and the exit status stays 0.
+""",
+    "delete": """\
+Delete groups that have no members, together with their committed offsets.
+
+examples:
+  minikafka groups delete billing
+  minikafka groups delete --regex 'test-.*'
+
+The command continues after a group that it cannot delete, and then exits with
+status 1.
+""",
+    "reset-offsets": """\
+Move a group's committed offsets, so that it reads records again or skips them.
+Stop the group's consumers first, and give one of the --to options, --shift-by
+or --from-file. Without --execute, the command only prints the new offsets.
+
+examples:
+  minikafka groups reset-offsets billing --to-earliest
+  minikafka groups reset-offsets billing --to-datetime -2h --execute
+
+An offset outside the log is moved to the log's start or end. If any selected
+partition has no leader, no offset is changed.
+""",
+    "export-offsets": """\
+Print a group's committed offsets as CSV. To restore them, pass the file to
+`minikafka groups reset-offsets` with --from-file.
+
+examples:
+  minikafka groups export-offsets billing > saved.csv
+""",
+    "delete-offsets": """\
+Delete a group's committed offsets for a topic that it no longer reads.
+
+examples:
+  minikafka groups delete-offsets billing --topic orders
+""",
+}
+
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka groups",
-        description="List, describe and delete groups, and manage their committed offsets.",
-    )
+    found = ArgumentParser("minikafka groups")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     listing = actions.add_parser("list", help="list groups and their states")
@@ -77,12 +152,12 @@ def parser() -> ArgumentParser:
         add_regex(action, "-r")
     for action in actions.choices.values():
         add_admin_connection(action)
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
 
 
 def _add_resetting(resetting: ArgumentParser) -> None:
     resetting.add_argument("group", metavar="GROUP", help="the group id")
-    _add_topics(resetting, "(default: all partitions with committed offsets)")
+    _add_topics(resetting, "(default: only the partitions that have a committed offset)")
     target = resetting.add_mutually_exclusive_group(required=True)
     target.add_argument(
         "--to-earliest", action="store_true", help="reset the offsets to the start of the log"
@@ -122,8 +197,9 @@ def _add_resetting(resetting: ArgumentParser) -> None:
     target.add_argument(
         "--from-file",
         metavar="FILE",
-        help="read offsets from a file written by export-offsets, kafka-consumer-groups --export "
-        "or rpk",
+        help="read offsets from a CSV file written by export-offsets, kafka-consumer-groups "
+        "--export or rpk; it may have the group in its first column, and may have been saved "
+        "by a spreadsheet",
     )
     target.add_argument(
         "--to-group",
@@ -133,7 +209,8 @@ def _add_resetting(resetting: ArgumentParser) -> None:
     resetting.add_argument(
         "--type",
         choices=("consumer", "share"),
-        help="the type of the group, if the group does not exist yet",
+        help="the type of the group, if the group does not exist yet; use share to create a share "
+        "group at these offsets",
     )
     resetting.add_argument("--execute", action="store_true", help="commit the new offsets")
 

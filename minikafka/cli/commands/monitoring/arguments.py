@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from typing import Final
+
+from minikafka.cli.terminal.help_pages import with_help
+
+_HELP: Final = """\
+Write prometheus.yml and alerts.yml for Prometheus, and dashboard.json for
+Grafana. Existing files are never overwritten.
+
+examples:
+  minikafka monitoring monitoring
+  minikafka monitoring monitoring kafka1:9404 kafka2:9404 kafka3:9404
+"""
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka monitoring",
-        description="Write prometheus.yml and alerts.yml for Prometheus, and dashboard.json for "
-        "Grafana. Existing files are never overwritten.",
-    )
+    found = ArgumentParser("minikafka monitoring")
     found.add_argument(
         "directory", metavar="DIR", help="the output directory, which is created if necessary"
     )
@@ -21,4 +29,4 @@ def parser() -> ArgumentParser:
         help="the address at which each node serves its metrics, as set with --metrics-port "
         "(default: 127.0.0.1:9404)",
     )
-    return found
+    return with_help(found, _HELP)

@@ -4,15 +4,63 @@ from __future__ import annotations
 
 import re
 from argparse import ArgumentParser, ArgumentTypeError
+from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection, add_regex, add_yes
+from minikafka.cli.terminal.help_pages import with_help
+
+_HELP: Final = """\
+Reassign replicas, change replication factors and elect leaders.
+
+examples:
+  minikafka partitions reassign --all
+  minikafka partitions elect
+"""
+_ACTION_HELP: Final = {
+    "reassign": """\
+Plan to spread replicas evenly over the brokers, or to change the replication
+factor. Without --execute, the command only prints the plan.
+
+examples:
+  minikafka partitions reassign --all
+  minikafka partitions reassign orders -r 3 --throttle 10M --execute
+
+With --execute, the command runs the plan in rounds of up to 2,000 partitions,
+and then removes the throttle. The run ends with status 1 if a round is
+cancelled, or blocked by a broker that is down. After Ctrl-C, the current round
+continues and ITS THROTTLE STAYS IN PLACE. Repeat the command to finish the
+plan, or run `minikafka partitions cancel`.
+
+For the rules of the plan, see docs/reference/cli.md#reassigning-partitions.
+""",
+    "moves": """\
+Show how much of each running reassignment has been copied.
+
+examples:
+  minikafka partitions moves
+  minikafka partitions moves --wait
+""",
+    "cancel": """\
+Cancel running reassignments. This cancels only the current round of a plan, so
+also stop a command that is still executing that plan.
+
+examples:
+  minikafka partitions cancel
+  minikafka partitions cancel orders:0,1
+""",
+    "elect": """\
+Make the first replica of each partition its leader again, if that replica is
+in sync. This balances the leaders after a restart or a reassignment.
+
+examples:
+  minikafka partitions elect
+  minikafka partitions elect orders:0,1
+""",
+}
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka partitions",
-        description="Reassign replicas, change replication factors and elect leaders.",
-    )
+    found = ArgumentParser("minikafka partitions")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     reassigning = actions.add_parser(
@@ -27,7 +75,8 @@ def parser() -> ArgumentParser:
     moves.add_argument(
         "--wait",
         action="store_true",
-        help="wait until the reassignments finish, then remove their throttle",
+        help="wait until the reassignments finish, then remove the throttles of all partitions "
+        "that are not being reassigned",
     )
 
     cancelling = actions.add_parser("cancel", help="cancel running reassignments")
@@ -44,7 +93,7 @@ def parser() -> ArgumentParser:
     add_yes(electing)
     for action in actions.choices.values():
         add_admin_connection(action)
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
 
 
 def add_throttle(parser: ArgumentParser) -> None:
@@ -73,7 +122,8 @@ def _add_reassigning(parser: ArgumentParser) -> None:
         "--replication-factor",
         type=_positive,
         metavar="N",
-        help="the new replication factor (default: unchanged)",
+        help="the new replication factor (default: unchanged); with this option alone, replicas "
+        "are only added or removed, never moved",
     )
     parser.add_argument(
         "--brokers",
@@ -86,8 +136,9 @@ def _add_reassigning(parser: ArgumentParser) -> None:
         "--from-file",
         "--reassignment-json-file",
         metavar="FILE",
-        help="read the reassignment plan from a file written by --json or "
-        "kafka-reassign-partitions",
+        help="read the plan from a file written by --json. The file may also be in the JSON "
+        "format of kafka-reassign-partitions, except for log_dirs, or be the saved output of "
+        "its --generate, whose proposed assignment is then used",
     )
     parser.add_argument(
         "--execute",
@@ -97,8 +148,8 @@ def _add_reassigning(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--no-wait",
         action="store_true",
-        help="start all planned reassignments without waiting for them; to wait for them later, "
-        "run `minikafka partitions moves --wait`",
+        help="start all planned reassignments at once, without waiting for them; to wait for them "
+        "later, run `minikafka partitions moves --wait`",
     )
     add_throttle(parser)
     add_yes(parser)

@@ -4,9 +4,27 @@ from __future__ import annotations
 
 from argparse import ArgumentParser, BooleanOptionalAction
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, Final
 
 from minikafka.cli.connecting.arguments import add_connection, add_schema_registry, schema_version
+from minikafka.cli.terminal.help_pages import with_help
+
+_HELP: Final = """\
+Read records from stdin and send them to a topic. By default, each line is one
+record.
+
+examples:
+  echo hello | minikafka produce orders
+  echo 'alice:2 books' | minikafka produce orders -K:
+
+Records are partitioned as in the SDK
+(docs/reference/api/producer.md#partitioning).
+
+Delimiters and formats may contain the escape sequences that `minikafka consume
+--help` lists. If the command cannot parse or encode a record, it sends the
+records before that one and exits with status 1. It keeps a byte order mark or
+a trailing carriage return, with a warning.
+"""
 
 
 class _Parser(ArgumentParser):
@@ -19,11 +37,7 @@ class _Parser(ArgumentParser):
 
 
 def parser() -> ArgumentParser:
-    found = _Parser(
-        "minikafka produce",
-        description="Read records from stdin and send them to a topic. By default, each line is "
-        "one record.",
-    )
+    found = _Parser("minikafka produce")
     found.add_argument(
         "topic",
         nargs="?",
@@ -39,12 +53,47 @@ def parser() -> ArgumentParser:
         "- stands for all of stdin",
     )
     add_connection(found)
-    found.add_argument("-k", "--key", help="use this key for every record")
+    _add_record_parts(found)
+    found.add_argument("-p", "--partition", type=int, help="send every record to this partition")
+    found.add_argument(
+        "-z",
+        "--compression",
+        choices=("none", "gzip", "snappy", "lz4", "zstd"),
+        help="the compression codec",
+    )
+    found.add_argument(
+        "--acks",
+        choices=("all", "-1", "0", "1"),
+        help="how many replicas must acknowledge each record",
+    )
+    found.add_argument(
+        "-Z",
+        "--null",
+        action="store_true",
+        help="send empty values and keys as null, for example to write tombstones; with a schema, "
+        "the text NULL is also sent as null",
+    )
+    _add_input_format(found)
+    found.add_argument(
+        "--copy",
+        action="store_true",
+        help="send all records to TOPIC, even if an input line names another topic. Do not omit "
+        "this when you pipe `consume --json` into `produce --json`, or each record goes back "
+        "to its source topic",
+    )
+    found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")
+    _add_schemas(found)
+    return with_help(found, _HELP)
+
+
+def _add_record_parts(found: ArgumentParser) -> None:
+    found.add_argument("-k", "--key", help="use this key for every record that has none")
     found.add_argument(
         "-K",
         "--key-delimiter",
         metavar="TEXT",
-        help="the text that separates the key from the value",
+        help="the text that separates the key from the value; a line that lacks it is a value "
+        "without a key. JSON contains colons, so use '\\t' with a schema",
     )
     found.add_argument(
         "-D",
@@ -63,30 +112,6 @@ def parser() -> ArgumentParser:
         help="add this header to every record (if only NAME is given, the header's value is "
         "null); may be repeated",
     )
-    found.add_argument("-p", "--partition", type=int, help="send every record to this partition")
-    found.add_argument(
-        "-z",
-        "--compression",
-        choices=("none", "gzip", "snappy", "lz4", "zstd"),
-        help="the compression codec",
-    )
-    found.add_argument(
-        "--acks",
-        choices=("all", "-1", "0", "1"),
-        help="how many replicas must acknowledge each record",
-    )
-    found.add_argument(
-        "-Z", "--null", action="store_true", help="send empty values and keys as null"
-    )
-    _add_input_format(found)
-    found.add_argument(
-        "--copy",
-        action="store_true",
-        help="send all records to TOPIC, even if an input line names another topic",
-    )
-    found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")
-    _add_schemas(found)
-    return found
 
 
 def _add_schemas(found: ArgumentParser) -> None:
@@ -101,7 +126,9 @@ def _add_schemas(found: ArgumentParser) -> None:
         "--avro-json",
         action=BooleanOptionalAction,
         help="read Avro's standard JSON encoding, as kafka-avro-console-producer does (default: "
-        "read the plain JSON that `consume` prints, and warn if the input is ambiguous)",
+        "read the plain JSON that `consume` prints, and warn if the input is ambiguous). For "
+        "example, a decimal whose 'bytes' are '09' is 123.45 in Avro's encoding, but 9.00 in "
+        "plain JSON. --no-avro-json silences the warning",
     )
     for field in ("key", "value"):
         found.add_argument(
@@ -132,8 +159,8 @@ def _add_input_format(found: ArgumentParser) -> None:
     layout.add_argument(
         "-f",
         "--format",
-        help="the input format of a record, written with the same tokens as for `consume -f`, "
-        "such as '%%k\\t%%s\\n'",
+        help="the input format of a record, with the tokens %%s, %%k, %%h, %%p, %%T and %%t of "
+        "`consume -f`; it must end with the record delimiter, as in '%%k\\t%%s\\n'",
     )
     layout.add_argument(
         "--json",

@@ -6,8 +6,33 @@ from argparse import ArgumentParser
 from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection
+from minikafka.cli.terminal.help_pages import with_help
 
 ENTITY_TYPES: Final = ("user", "client-id", "ip")
+
+_HELP: Final = """\
+Describe and change client quotas.
+
+examples:
+  minikafka quotas alter --user alice --set producer_byte_rate=1048576
+  minikafka quotas describe
+"""
+_ACTION_HELP: Final = {
+    "describe": """\
+Show all quotas, or those of one user, client id or IP address.
+
+examples:
+  minikafka quotas describe
+  minikafka quotas describe --user alice
+""",
+    "alter": """\
+Set or delete the quotas of a user, a client id or an IP address.
+
+examples:
+  minikafka quotas alter --user alice --set producer_byte_rate=1048576
+  minikafka quotas alter --user alice --delete producer_byte_rate
+""",
+}
 
 
 def parser() -> ArgumentParser:
@@ -17,7 +42,7 @@ def parser() -> ArgumentParser:
     entity type. The stored value is None if the option was not given, and True if the default quota
     of that type was selected.
     """
-    found = ArgumentParser("minikafka quotas", description="Describe and change client quotas.")
+    found = ArgumentParser("minikafka quotas")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
     describing = actions.add_parser(
         "describe",
@@ -50,4 +75,4 @@ def parser() -> ArgumentParser:
                 "quota",
             )
         add_admin_connection(action)
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)

@@ -6,15 +6,21 @@ from argparse import ArgumentParser
 from typing import Final
 
 from minikafka.cli.connecting.arguments import add_connection
+from minikafka.cli.terminal.help_pages import with_help
 
 DEFAULT_PORT: Final = 8081
 
+_HELP: Final = """\
+Serve a schema registry that keeps its schemas in a topic of the cluster.
+
+examples:
+  minikafka registry
+  minikafka registry --port 8082 -F client.properties
+"""
+
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka registry",
-        description="Serve a schema registry that keeps its schemas in a topic of the cluster.",
-    )
+    found = ArgumentParser("minikafka registry")
     add_connection(found)
     found.add_argument(
         "--port",
@@ -52,4 +58,4 @@ def parser() -> ArgumentParser:
         help="the number of replicas if the topic has to be created (default: 3, or the number of "
         "running brokers if that is lower)",
     )
-    return found
+    return with_help(found, _HELP)

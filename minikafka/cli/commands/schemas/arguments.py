@@ -9,8 +9,10 @@ from minikafka.cli.connecting.arguments import (
     add_client_settings,
     add_schema_registry,
     add_yes,
+    connection_group,
     schema_version,
 )
+from minikafka.cli.terminal.help_pages import with_help
 
 _LEVELS: Final = (
     "NONE",
@@ -22,11 +24,63 @@ _LEVELS: Final = (
     "FULL_TRANSITIVE",
 )
 
+_HELP: Final = """\
+Manage the schemas of any Confluent-compatible registry. The command connects
+only to the registry, and needs the extra schema-registry.
+
+examples:
+  minikafka schemas register orders-value order.avsc
+  minikafka schemas list
+"""
+_ACTION_HELP: Final = {
+    "list": """\
+List the subjects, or the versions of one subject.
+
+examples:
+  minikafka schemas list
+  minikafka schemas list orders-value
+""",
+    "show": """\
+Print a version of a subject's schema, or the schema with an id.
+
+examples:
+  minikafka schemas show orders-value
+  minikafka schemas show --id 1
+""",
+    "register": """\
+Register a schema under a subject, and print its version and id. The values of
+the topic orders use the subject orders-value.
+
+examples:
+  minikafka schemas register orders-value order.avsc
+""",
+    "check": """\
+Check whether a schema is compatible with a subject, without registering it. If
+it is not, print the reasons and exit with status 1.
+
+examples:
+  minikafka schemas check orders-value order.avsc
+""",
+    "compatibility": """\
+Print or set the compatibility level of a subject or of the whole registry.
+
+examples:
+  minikafka schemas compatibility
+  minikafka schemas compatibility orders-value --set FULL
+""",
+    "delete": """\
+Delete a subject or one of its versions. Without --permanent, existing records
+can still be decoded.
+
+examples:
+  minikafka schemas delete orders-value --version 1
+  minikafka schemas delete orders-value --permanent --dry-run
+""",
+}
+
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka schemas", description="Manage the schemas of any Confluent-compatible registry."
-    )
+    found = ArgumentParser("minikafka schemas")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     listing = actions.add_parser("list", help="list the subjects, or the versions of one subject")
@@ -82,16 +136,17 @@ def parser() -> ArgumentParser:
     deleting.add_argument(
         "--permanent",
         action="store_true",
-        help="also remove the schemas, so that records written with them cannot be decoded",
+        help="also remove the schemas, so that their records can no longer be decoded unless "
+        "another version has the same schema; no soft delete is needed first",
     )
     deleting.add_argument("--dry-run", action="store_true", help="only show what would be deleted")
     add_yes(deleting)
 
     for action in (listing, showing, registering, checking, level, deleting):
         add_schema_registry(action, "the registry's URL")
-        add_client_settings(action)
+        add_client_settings(connection_group(action))
         action.add_argument("--json", action="store_true", help="print one JSON document")
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
 
 
 def _add_subject(action: ArgumentParser, text: str, count: str | None = None) -> None:

@@ -3,15 +3,77 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from typing import Final
 
+from minikafka.cli.terminal.help_pages import with_help
 from minikafka.format_options import add_format_options
 
+_NAME: Final = "minikafka storage"
+_HELP: Final = """\
+Format, inspect and repair data directories, and generate ids. The options are
+those of Kafka's storage tool.
 
-def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka storage",
-        description="Format, inspect and repair data directories, and generate ids.",
-    )
+examples:
+  minikafka storage random-uuid
+  minikafka storage info -c server.properties
+"""
+_ACTION_HELP: Final = {
+    "random-uuid": """\
+Print a random id for a cluster or a directory.
+
+examples:
+  minikafka storage random-uuid
+""",
+    "version-mapping": """\
+Print the default feature levels of a Kafka release.
+
+examples:
+  minikafka storage version-mapping --release-version 4.0-IV0
+""",
+    "feature-dependencies": """\
+Print the feature levels that a feature level requires.
+
+examples:
+  minikafka storage feature-dependencies --feature group.version=1
+""",
+    "repair": """\
+Read every record batch and report the offsets of corrupt or missing batches.
+Then skip those offsets for good, so that consumers and followers can read past
+them. The damaged bytes are kept in .cut files next to the log. Use this only
+if no replica is intact, and on one stopped node only.
+
+examples:
+  minikafka storage repair -c server.properties --dry-run
+  minikafka storage repair data/orders-0
+
+Unless you pass --dry-run, the command removes the .damaged files even if it
+finds no damage.
+""",
+    "info": """\
+Show which cluster and node the directories of a node belong to.
+
+examples:
+  minikafka storage info -c server.properties
+""",
+    "format": """\
+Format the directories of a node. A node formats empty directories at its first
+start, so you need this only to choose feature levels, to create the first
+SCRAM users, to start a dynamic quorum with several voters, or to replace one
+of several disks.
+
+examples:
+  # Use the same id, from random-uuid, on all nodes of a cluster.
+  minikafka storage format -c server.properties -t 5L6g3nShT-eMCtK--X86sw
+
+The options --standalone, --initial-controllers and --no-initial-controllers
+are for nodes that set controller.quorum.bootstrap.servers.
+""",
+}
+
+
+def parser(name: str = _NAME) -> ArgumentParser:
+    """Build the parser. `name` is the command as its help spells it, such as `kafka-storage`."""
+    found = ArgumentParser(name)
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
     actions.add_parser("random-uuid", help="print a random id for a cluster or a directory")
     mapping = actions.add_parser(
@@ -47,16 +109,11 @@ def parser() -> ArgumentParser:
         "-t", "--cluster-id", required=True, help="the id of the node's cluster"
     )
     add_format_options(formatting)
-    return found
+    pages = {action: page.replace(_NAME, name) for action, page in _ACTION_HELP.items()}
+    return with_help(found, _HELP.replace(_NAME, name), pages)
 
 
 def _add_repair(repairing: ArgumentParser) -> None:
-    repairing.description = (
-        "Read every record batch and report the offsets of corrupt or missing batches. Then skip "
-        "those offsets for good, so that consumers and followers can read past them. The damaged "
-        "bytes are kept in .cut files next to the log. Use this only if no replica is intact, and "
-        "on one node only."
-    )
     repairing.add_argument(
         "paths",
         nargs="*",

@@ -3,14 +3,92 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection, add_regex, add_yes
+from minikafka.cli.terminal.help_pages import with_help
+
+_HELP: Final = """\
+List, describe, create, delete and change topics.
+
+examples:
+  minikafka topics create orders --partitions 6
+  minikafka topics describe orders
+"""
+_ACTION_HELP: Final = {
+    "list": """\
+Print the names of topics, one per line.
+
+examples:
+  minikafka topics list
+  minikafka topics list --regex 'shop\\..*'
+""",
+    "describe": """\
+Show the leader, the replicas and the in-sync replicas of each partition, and
+the configs that the topic overrides.
+
+examples:
+  minikafka topics describe orders
+  minikafka topics describe orders --json
+""",
+    "create": """\
+Create a topic. You can add partitions later, but never remove any.
+
+examples:
+  minikafka topics create orders --partitions 6
+  minikafka topics create prices -p 3 -c cleanup.policy=compact
+""",
+    "delete": """\
+Delete topics and all their records. The command asks for confirmation only
+with --regex, or for a protected topic such as _schemas.
+
+examples:
+  minikafka topics delete orders
+  minikafka topics delete --regex 'tmp-.*'
+
+The command continues after a topic that it cannot delete, and then exits with
+status 1.
+""",
+    "alter": """\
+Add partitions to a topic. Existing records stay where they are, so new records
+with the same key may go to another partition.
+
+examples:
+  minikafka topics alter orders --partitions 12
+
+To change a config, use `minikafka configs alter`. To change the replication
+factor, use `minikafka partitions reassign`.
+""",
+    "offsets": """\
+Show each partition's latest or earliest offset, or its offset at a time.
+
+examples:
+  minikafka topics offsets orders
+  minikafka topics offsets orders --time -2h
+""",
+    "sizes": """\
+Show the disk usage of topics, largest first.
+
+examples:
+  minikafka topics sizes
+  minikafka topics sizes orders
+
+The columns `bytes` and `size` add up all replicas of a topic. The column `one
+copy` counts only the largest replica of each partition.
+""",
+    "delete-records": """\
+Delete the oldest records of a topic. Without --before or --from-file, the
+command deletes ALL records of the topic.
+
+examples:
+  minikafka topics delete-records orders --before -7d
+  minikafka topics delete-records orders --partition 0 --before 1000
+""",
+}
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka topics", description="List, describe, create, delete and change topics."
-    )
+    found = ArgumentParser("minikafka topics")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     listing = actions.add_parser("list", help="list topic names")
@@ -69,7 +147,7 @@ def parser() -> ArgumentParser:
         add_regex(action, "-r")
     for action in actions.choices.values():
         add_admin_connection(action)
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
 
 
 def _add_creating(creating: ArgumentParser) -> None:
@@ -125,9 +203,9 @@ def _add_records(records: ArgumentParser) -> None:
     records.add_argument(
         "--before",
         metavar="OFFSET|DATE",
-        help="delete the records before this point, which is an offset, a date, a relative time "
-        "such as -7d, or @ followed by a Unix timestamp; -1 deletes all records "
-        "(default: all records, after confirmation on a terminal)",
+        help="delete the records before this point, which is a date, a relative time such as -7d, "
+        "or a number. A plain number is an offset, so put @ before a Unix timestamp. -1 "
+        "deletes all records (default: all records, after confirmation on a terminal)",
     )
     records.add_argument(
         "--from-file",

@@ -3,15 +3,54 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection
+from minikafka.cli.terminal.help_pages import with_help
+
+_HELP: Final = """\
+List and describe transactions, and abort hanging ones.
+
+examples:
+  minikafka transactions list
+  minikafka transactions find-hanging
+"""
+_ACTION_HELP: Final = {
+    "list": """\
+List transactional ids with their coordinators and states.
+
+examples:
+  minikafka transactions list
+  minikafka transactions list --state Ongoing --longer-than 60000
+""",
+    "describe": """\
+Show the producer, the partitions and the duration of transactions.
+
+examples:
+  minikafka transactions describe payments-1
+""",
+    "find-hanging": """\
+Find transactions that are open in a partition, although no coordinator knows
+about them. By default, the command lists those that have been inactive for 15
+minutes.
+
+examples:
+  minikafka transactions find-hanging
+  minikafka transactions find-hanging --topic orders
+""",
+    "abort": """\
+Abort a hanging transaction in one partition. Abort only the transactions that
+find-hanging lists. A live transaction would lose its records in that
+partition, but could still commit in the others.
+
+examples:
+  minikafka transactions abort orders 0 --start-offset 4711
+""",
+}
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka transactions",
-        description="List and describe transactions, and abort hanging ones.",
-    )
+    found = ArgumentParser("minikafka transactions")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     listing = actions.add_parser("list", help="list transactional ids and their states")
@@ -72,4 +111,4 @@ def parser() -> ArgumentParser:
     )
     for action in actions.choices.values():
         add_admin_connection(action)
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)

@@ -3,12 +3,41 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, BooleanOptionalAction
+from typing import Final
+
+from minikafka.cli.terminal.help_pages import with_help
+
+_HELP: Final = """\
+Run a cluster on 127.0.0.1, with one process per broker, until you press
+Ctrl-C.
+
+examples:
+  minikafka up --dev
+  minikafka up --brokers 5 --data my-cluster --console
+
+Brokers 1 to 3 are also the controllers, or only broker 1 in a smaller cluster.
+With three or more brokers, topics have three replicas and
+min.insync.replicas=2 by default. The quorum's voters are fixed when the
+cluster is created, so a cluster of one or two brokers cannot be restarted with
+three or more, or the other way round.
+
+The data directory contains each broker's log directory broker-ID, its output
+broker-ID.log and its settings broker-ID.properties. The command overwrites the
+settings at every start, so change them with --override.
+
+The command restarts a broker that exits. If it exits again within 10 seconds,
+the delay doubles from 0.5 to 10 seconds. If a broker cannot start at all, the
+command stops the cluster and exits with status 1, or with status 2 if a
+setting is invalid.
+
+The brokers shut down gracefully after Ctrl-C or SIGTERM, and also if the
+command is killed. After a second signal or 30 seconds, it kills the remaining
+brokers, and then exits with status 0.
+"""
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka up", description="Start, supervise and stop a cluster on this machine."
-    )
+    found = ArgumentParser("minikafka up")
     found.add_argument(
         "--brokers",
         type=int,
@@ -33,7 +62,8 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--data",
         metavar="DIR",
-        help="the directory for data, settings and logs (default: ./cluster)",
+        help="the directory for data, settings and logs, which only one cluster at a time can use "
+        "(default: ./cluster)",
     )
     found.add_argument(
         "--dev",
@@ -63,7 +93,7 @@ def parser() -> ArgumentParser:
         help="stop when standard input is closed; it must be a pipe, and nothing may be written "
         "to it",
     )
-    return found
+    return with_help(found, _HELP)
 
 
 def _add_services(found: ArgumentParser) -> None:
@@ -94,7 +124,8 @@ def _add_test_cluster(found: ArgumentParser) -> None:
         "--faults",
         action="store_true",
         help="run a temporary test cluster with an HTTP API for injecting faults, controlling "
-        "time and taking snapshots, and print the cluster's addresses as one line of JSON",
+        "time and taking snapshots, and print the cluster's addresses as one line of JSON; "
+        "with --console, its key `console` holds the console's URL",
     )
     found.add_argument(
         "--security",

@@ -3,15 +3,45 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from typing import Final
 
 from minikafka.cli.connecting.arguments import add_admin_connection
+from minikafka.cli.terminal.help_pages import with_help
 from minikafka.protocol.scram import MIN_ITERATIONS, SCRAM_BY_NAME
+
+_HELP: Final = """\
+Manage SASL/SCRAM users and their passwords.
+
+examples:
+  minikafka users set alice
+  minikafka users list
+"""
+_ACTION_HELP: Final = {
+    "list": """\
+List the users, and the mechanisms for which each has a password.
+
+examples:
+  minikafka users list
+""",
+    "set": """\
+Create a user or change a password. On a terminal, the command prompts for the
+password. Otherwise it reads the first line of stdin.
+
+examples:
+  minikafka users set alice
+  minikafka users set alice --password-file alice.password
+""",
+    "delete": """\
+Delete a user's credentials. The user's ACLs and quotas remain.
+
+examples:
+  minikafka users delete alice
+""",
+}
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
-        "minikafka users", description="Manage SASL/SCRAM users and their passwords."
-    )
+    found = ArgumentParser("minikafka users")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     listing = actions.add_parser(
@@ -24,8 +54,6 @@ def parser() -> ArgumentParser:
     setting = actions.add_parser(
         "set",
         help="add a user, or change a password",
-        description="On a terminal, the command prompts for the password. Otherwise it reads the "
-        "first line of stdin.",
         allow_abbrev=False,  # Otherwise `--password SECRET` would be parsed as `--password-file`.
     )
     setting.add_argument(
@@ -52,4 +80,4 @@ def parser() -> ArgumentParser:
         )
     for action in (listing, setting, deleting):
         add_admin_connection(action)
-    return found
+    return with_help(found, _HELP, _ACTION_HELP)
