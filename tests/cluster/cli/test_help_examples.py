@@ -19,7 +19,7 @@ SETTINGS = {
 def test_the_common_examples_work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("alice.password").write_text("secret\n")
-    with RunningBroker(tmp_path, SETTINGS) as broker:
+    with RunningBroker(tmp_path, SETTINGS, node_id=1) as broker:
         cli = Commands(broker.bootstrap)
 
         def run(command: str, typed: bytes = b"") -> list[str]:
@@ -55,6 +55,8 @@ def test_the_common_examples_work(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         run("acls remove")
         run("users set", typed=b"secret\n")
         assert "alice" in run("users list")[0]
+        cli.run("topics", "create", "tmp-1")
+        cli.run("consume", "tmp-1", "-e", "--group", "test-1")
         run("groups delete")
         run("topics delete")
         assert run("topics list")[0].split() == ["prices"]
