@@ -17,9 +17,11 @@ PAGES = (
 )
 CONFIGURATION = ("conftest.py", "pyproject.toml", "pytest.ini")
 """The documented files that would affect every test of a project."""
-GUIDED = ("test_first.py", "test_failover.py", "test_retry.py", "test_time.py")
-"""The passing examples that need only pytest, and whose command and output a guide shows."""
 PLAIN = (
+    "test_first.py",
+    "test_failover.py",
+    "test_retry.py",
+    "test_time.py",
     "test_api.py",
     "test_choosing.py",
     "test_without_fixtures.py",

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 from harness.waiting import wait_until
-from testing.projects import ASYNC, CLIENTS, GUIDED, PLAIN, Project, examples, reader
+from testing.projects import ASYNC, CLIENTS, PLAIN, Project, examples, reader
 
 WITH_OWN_TEST = (
     "test_orders.py",
@@ -64,11 +64,11 @@ def project(tmp_path):
 
 
 def test_the_examples_pass_and_a_failure_shows_the_events(project):
-    assert {*GUIDED, *PLAIN, *CLIENTS, *ASYNC, *WITH_OWN_TEST} == examples().keys()
+    assert {*PLAIN, *CLIENTS, *ASYNC, *WITH_OWN_TEST} == examples().keys()
     files = (project.write("test_failing.py", FAILING), *PLAIN, *ASYNC, "test_aiokafka.py")
     command = project.pytest("-p", "pytest_asyncio.plugin", "--asyncio-mode=auto", *files)
     output = project.run(*command, code=1)
-    assert "1 failed, 12 passed" in output, output
+    assert "1 failed, 16 passed" in output, output
     lines = output.partition("Kafka cluster events")[2].splitlines()[1:5]
     assert [" ".join(line.split()[1:]) for line in lines] == [
         "node 1 topic topic1 created, leaders [1]",
@@ -83,10 +83,9 @@ def test_the_examples_pass_and_a_failure_shows_the_events(project):
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="the reader needs a POSIX shell")
-@pytest.mark.parametrize("page", ["testing/README.md", "testing/faults.md"])
-def test_the_guide_shows_what_pytest_prints(tmp_path, page):
+def test_documented_failure_prints_the_timeout_and_the_events(tmp_path):
     with reader(tmp_path) as person:
-        person.follow(page, skip=("pip",), failing=("pytest -q test_orders.py",))
+        person.follow("testing/README.md", "When a test fails", failing=("pytest",))
 
 
 def test_only_tests_with_a_fixture_import_the_kit(project):

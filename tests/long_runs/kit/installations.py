@@ -8,7 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from testing.projects import ASYNC, CLIENTS, GUIDED, PLAIN, ROOT, Project, documented_files
+from testing.projects import ASYNC, CLIENTS, PLAIN, ROOT, Project, documented_files
 
 
 def check(python: str, wheel: Path, directory: Path) -> None:
@@ -33,7 +33,7 @@ def check(python: str, wheel: Path, directory: Path) -> None:
         pip("install", f"pytest=={old}")
         pytest(project.write("test_unrelated.py", "def test_it(): pass"), "test_first.py")
     pip("install", "--upgrade", "pytest")
-    pytest("-Werror", *GUIDED, *PLAIN, "test_billing.py")
+    pytest("-Werror", *PLAIN, "test_billing.py")
     imported_first = "import minikafka_client, pytest; raise SystemExit(pytest.main())"
     project.run(project.python, "-c", imported_first, "-Werror", "test_first.py")
     pip("install", "--no-compile", "anyio", "trio")
