@@ -190,6 +190,7 @@ class Reader:
             **os.environ,
             "PATH": os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]]),
             "PYTHONUNBUFFERED": "1",
+            "PYTHONDONTWRITEBYTECODE": "",  # Compiling would take most of a short command's time.
             "MINIKAFKA_BOOTSTRAP_SERVER": bootstrap,
             **(env or {}),
         }
