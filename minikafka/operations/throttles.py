@@ -5,7 +5,8 @@ forgotten throttle can slow down a follower that needs to catch up months later.
 
 A list that would exceed the limit on a config value is replaced by the wildcard `*`. Operators also
 set that wildcard deliberately, so a *marker* among the cluster-wide broker configs records which
-wildcards are temporary. A topic could not hold it, because topics accept no unknown configs.
+wildcards are temporary. A topic could not hold the marker, because topics accept no unknown
+configs.
 """
 
 from __future__ import annotations

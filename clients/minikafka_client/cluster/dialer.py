@@ -3,8 +3,8 @@
 Some services hang up on a new version of ApiVersions instead of answering `UNSUPPORTED_VERSION`.
 After a hang-up, the SDK asks with version 0, and then connects with the version that the peer
 announces. It uses the connection of version 0 only if the peer keeps it open and hangs up again. A
-restarting broker instead announces a version in which the handshake checks its identity. Each
-connection to such a service takes three attempts. Nodes never fall back after a hang-up.
+restarting broker also hangs up, but then announces the version whose handshake checks its identity.
+Each connection to such a service takes three attempts. Nodes never fall back after a hang-up.
 """
 
 from __future__ import annotations

@@ -9,9 +9,9 @@ marker, or miss a record that only the replica which answers has removed by comp
 decodes only batches whose header allows for a record from that time on. The bound that it finds
 depends on the position, so a seek discards it.
 
-`read_committed` is not bounded at the high watermark, because the
-read would wait for every open transaction. An empty fetch never ends a read, because a lagging
-replica sends one too, but a lasting wait is logged.
+`read_committed` is not bounded at the high watermark, because the read would wait for every open
+transaction. An empty fetch never ends a read, because a lagging replica sends one too, but a
+lasting wait is logged.
 """
 
 from __future__ import annotations
