@@ -7,6 +7,7 @@ from argparse import ArgumentParser, ArgumentTypeError, _ArgumentGroup
 from typing import Final, Literal
 
 BOOTSTRAP_VARIABLE: Final = "MINIKAFKA_BOOTSTRAP_SERVER"
+CONFIG_VARIABLE: Final = "MINIKAFKA_COMMAND_CONFIG"
 REGISTRY_VARIABLE: Final = "MINIKAFKA_SCHEMA_REGISTRY"
 DEFAULT_REGISTRY: Final = "http://localhost:8081"
 _DEFAULT: Final = "localhost:9092"
@@ -39,14 +40,15 @@ def add_connection(parser: ArgumentParser) -> _ArgumentGroup:
         help=f"comma-separated broker addresses (default: {default}; set ${BOOTSTRAP_VARIABLE} to "
         "change the default)",
     )
-    add_client_settings(group)
+    add_client_settings(group, uses_environment=True)
     return group
 
 
-def add_client_settings(group: _ArgumentGroup) -> None:
+def add_client_settings(group: _ArgumentGroup, *, uses_environment: bool = False) -> None:
     """Add the options that configure a Kafka client: `-X` for a single setting and `-F` for a
-    properties file.
+    properties file. With `uses_environment`, an environment variable can name the default file.
     """
+    default = os.environ.get(CONFIG_VARIABLE) if uses_environment else None
     group.add_argument(
         "-X",
         "--config",
@@ -59,8 +61,10 @@ def add_client_settings(group: _ArgumentGroup) -> None:
     group.add_argument(
         "-F",
         "--command-config",
+        default=default or None,
         metavar="FILE",
-        help="a client properties file, for example with TLS and SASL settings",
+        help="a client properties file, for example with TLS and SASL settings"
+        + (f" (default: ${CONFIG_VARIABLE})" if uses_environment else ""),
     )
 
 

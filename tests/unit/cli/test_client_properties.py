@@ -36,6 +36,18 @@ def test_the_command_line_overrides_the_file(tmp_path: Path) -> None:
     assert arguments(tmp_path, text, "-b", "b:2", "-X", "client.id=x") == {"client_id": "x"}
 
 
+def test_the_environment_names_the_default_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    default = tmp_path / "default.properties"
+    default.write_text("client.id=default\nrequest.timeout.ms=5")
+    monkeypatch.setenv("MINIKAFKA_COMMAND_CONFIG", str(default))
+    assert configured_arguments(parser().parse_args(["list"]), ADMIN)["client_id"] == "default"
+    assert arguments(tmp_path, "client.id=file") == {"client_id": "file"}
+    monkeypatch.setenv("MINIKAFKA_COMMAND_CONFIG", "")
+    assert configured_arguments(parser().parse_args(["list"]), ADMIN) == {}
+
+
 def test_keys_of_other_tools_are_skipped(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
