@@ -184,7 +184,7 @@ def _history(settings: BrokerSettings, host: Host) -> Iterator[Finding]:
             "form a majority. If their logs are empty, they will elect a leader that does not "
             "know this node's topics.",
             "Restore the previous value of controller.quorum.voters and add voters one at a "
-            'time, as described under "From one node to three" in docs/operating/README.md.',
+            'time, as described under "From one node to three" in docs/operating/growing.md.',
             (path,),
         )
 

@@ -11,7 +11,7 @@ from minikafka.doctor.judging.wording import command, named, partition_names
 from minikafka.operations import Health
 from minikafka.operations.topics import partition_states
 
-_MANUAL: Final = 'See "Several nodes on one host" in docs/operating/README.md.'
+_MANUAL: Final = 'See "Several nodes on one host" in docs/operating/growing.md.'
 _LOOPBACK_NAMES: Final = {"localhost": "127.0.0.1", "::1": "127.0.0.1"}
 
 Locations = Mapping[int, str]

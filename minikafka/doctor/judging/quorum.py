@@ -152,7 +152,7 @@ def _other_clusters(
                 f"{probe.address} belongs to another cluster ({probe.cluster_id}).",
                 f"{ANOTHER_CLUSTER} If the other voters are new, they started with empty logs and "
                 "formed a new cluster. In that case, keep this node's data, delete theirs, and "
-                'see "From one node to three" in docs/operating/README.md.',
+                'see "From one node to three" in docs/operating/growing.md.',
                 (path,),
             )
             return

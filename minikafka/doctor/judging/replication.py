@@ -158,7 +158,7 @@ def _voters(state: ClusterState, reported: set[int]) -> Iterator[Finding]:
         removal = command("cluster", "remove-voter", lagging[0])
         if quorum is not None and is_static(quorum):
             removal += " after converting the static quorum to a dynamic one, as described under "
-            removal += '"From one node to three" in docs/operating/README.md'
+            removal += '"From one node to three" in docs/operating/growing.md'
         yield Finding(
             "voter-behind",
             f"{named('Voter', lagging)} {'is' if len(lagging) == 1 else 'are'} not keeping up with "

@@ -91,9 +91,9 @@ underscore and `___` for a hyphen. The following variables are exceptions to thi
 | `CLUSTER_ID` | The cluster id with which empty directories are formatted, if `--cluster-id` is \
 not given. |
 | `KAFKA_SSL_…_FILENAME`, `KAFKA_SSL_…_CREDENTIALS` | The files of the [key store, the trust store \
-and their passwords](../operating/security.md#key-stores-and-trust-stores). |
+and their passwords](security.md#key-stores-and-trust-stores). |
 | `KAFKA_OPTS` and the other `KAFKA_*_OPTS` | The node reads only the [security \
-options](../operating/security.md#jvm-options) from these variables. |
+options](security.md#jvm-options) from these variables. |
 | `KAFKA_CFG_*`, `KAFKA_CREATE_TOPICS` and the other variables of Kafka's container images | See \
 [The container image](image.md#variables). |
 
