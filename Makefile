@@ -142,7 +142,7 @@ soak: $(VENV)/.test  ## put twenty minutes of mixed load on the SDK and look for
 mixed: foreign  ## run Apache Kafka and minikafka in one cluster; about half an hour
 	$(LONG_PYTEST) -m mixed tests/interop/mixed $(PYTEST_ARGS)
 
-operating: foreign  ## run the steps of docs/operating/README.md and docs/operating/cluster.md, and the doctor on three nodes; a few minutes
+operating: foreign  ## run the steps of the pages in docs/operating, and the doctor on three nodes; about 20 minutes
 	$(LONG_PYTEST) tests/operating $(PYTEST_ARGS)
 
 security: foreign  ## run every client over every listener type and SASL mechanism; a few minutes

@@ -6,10 +6,16 @@ from contextlib import suppress
 
 from harness.documents import shell_blocks
 from harness.hosts import systemctl
-from harness.hosts.machines import assert_orders, machines, write_orders
+from harness.hosts.machines import (
+    UNTIL_HEALTHY,
+    assert_no_problems,
+    assert_orders,
+    machines,
+    start_cluster,
+    write_orders,
+)
 from harness.hosts.small_disk import small_disk
 from harness.hosts.terminal import Terminal
-from operating.test_cluster_guide import UNTIL_HEALTHY, assert_no_problems, start_cluster
 
 from minikafka_client import Admin, ClientError, NewTopic, Producer
 

@@ -4,15 +4,17 @@ import re
 import shutil
 
 from harness.guides import blocks
-from harness.hosts.machines import assert_orders, machines, write_orders
+from harness.hosts.machines import (
+    assert_no_problems,
+    assert_orders,
+    machines,
+    run_concurrently,
+    start_cluster,
+    write_orders,
+)
 from harness.hosts.terminal import Terminal
 from harness.tools.advice import flip_bit
 from harness.waiting import wait_until
-from operating.test_cluster_guide import (
-    assert_no_problems,
-    run_concurrently,
-    start_cluster,
-)
 
 from minikafka_client import Producer
 

@@ -1,8 +1,7 @@
-"""Runs the section "Several nodes on one host" of docs/operating/README.md."""
+"""Runs the section "Several nodes on one host" of docs/operating/growing.md."""
 
 import asyncio
 import json
-import shutil
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -11,14 +10,21 @@ from threading import Event
 
 from harness.documents import shell_blocks
 from harness.hosts import systemctl
-from harness.hosts.machines import assert_orders, block, machines, verify_unit, write_orders
+from harness.hosts.machines import (
+    UNTIL_HEALTHY,
+    assert_orders,
+    machines,
+    start_cluster,
+    verify_unit,
+    write_orders,
+)
 
 from minikafka.testing import connect
 from minikafka_client import Producer
 
-SECTION = "Several nodes on one host"
-UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done\n"
-RACK, TEMPLATE, BROKERS, SPREAD, RESTART = range(5)
+PAGE = "operating/growing.md"
+RACK, TEMPLATE, BROKERS, RESTART = shell_blocks(PAGE, "Several nodes on one host")
+SPREAD = shell_blocks(PAGE, "Adding a broker")[1]
 
 
 def hosts_of_replicas(machine, topic):
@@ -33,20 +39,6 @@ def hosts_of_replicas(machine, topic):
 def doctor_codes(machine):
     report = json.loads(machine.run("minikafka doctor --json || true"))
     return [each["code"] for each in report["findings"]]
-
-
-def start_cluster(hosts):
-    steps = shell_blocks("operating/cluster.md", "Starting a new cluster of three nodes")
-    for host in hosts:
-        host.borrow_software()
-    hosts[0].run(steps[0])
-    for host in hosts[1:]:
-        shutil.copy(hosts[0].root / "cluster.env", host.root)
-    for host in hosts:
-        host.run(steps[1] + steps[2].replace("chown -R minikafka", f"chown -R {host.user}"))
-    with ThreadPoolExecutor(len(hosts)) as pool:
-        list(pool.map(lambda host: host.run(block("Install", 2)), hosts))
-    hosts[0].run(UNTIL_HEALTHY)
 
 
 @contextmanager
@@ -77,7 +69,7 @@ async def test_single_host_spreads_its_partitions_over_three_nodes():
         host.run("minikafka topics create wide -p 6")
         await write_orders(host, b"one")
         for step in (RACK, TEMPLATE, BROKERS, SPREAD, RESTART):
-            await asyncio.to_thread(host.run, block(SECTION, step))
+            await asyncio.to_thread(host.run, step)
         verify_unit(host.unit.with_stem("minikafka@11"))
         assert hosts_of_replicas(host, "wide")[1] == {1, 11, 12}
         assert doctor_codes(host) == []
@@ -92,13 +84,13 @@ def test_three_hosts_grow_to_nine_brokers_lose_a_host_and_shrink_under_load():
         first.run("minikafka topics create load -p 18")
         with under_load(",".join(host.bootstrap for host in hosts)) as written:
             for host in hosts:
-                host.run(f"export MINIKAFKA_BOOTSTRAP_SERVER={host.bootstrap}\n{block(SECTION)}")
+                host.run(f"export MINIKAFKA_BOOTSTRAP_SERVER={host.bootstrap}\n{RACK}")
             for host in hosts:
-                host.run(block(SECTION, TEMPLATE) + block(SECTION, BROKERS))
+                host.run(TEMPLATE + BROKERS)
             first.run("minikafka topics create crowded --replica-assignment 1:11:12")
             first.run(UNTIL_HEALTHY)
             assert doctor_codes(first) == ["replicas-on-one-host"]
-            first.run(block(SECTION, SPREAD) + UNTIL_HEALTHY)
+            first.run(SPREAD + UNTIL_HEALTHY)
             spread, brokers = hosts_of_replicas(first, "load")
             assert ({len(each) for each in spread}, len(brokers)) == ({3}, 9)
             assert doctor_codes(first) == []
@@ -107,7 +99,7 @@ def test_three_hosts_grow_to_nine_brokers_lose_a_host_and_shrink_under_load():
                 systemctl.stop(unit, signal.SIGKILL)
             first.run("minikafka topics create later -r 2\nseq 3 | minikafka produce crowded")
             third.run("systemctl start minikafka minikafka@31 minikafka@32\n" + UNTIL_HEALTHY)
-            second.run(block(SECTION, RESTART))
+            second.run(RESTART)
 
             retire = "minikafka cluster retire 11 12 21 22 31 32\n"
             first.run(retire)

@@ -9,14 +9,17 @@ from pathlib import Path
 from harness.brokers.broker import PROJECT, free_port
 from harness.documents import shell_blocks
 from harness.guides import Reader
-from harness.hosts.machines import assert_orders, block, machines, write_orders
-from harness.hosts.terminal import Terminal
-from operating.test_cluster_guide import (
+from harness.hosts.machines import (
     UNTIL_HEALTHY,
     assert_no_problems,
+    assert_orders,
+    block,
+    machines,
     run_concurrently,
     start_cluster,
+    write_orders,
 )
+from harness.hosts.terminal import Terminal
 
 from minikafka_client import Admin, TopicPartition
 

@@ -1,16 +1,19 @@
-"""Runs the commands of docs/operating/README.md on fake machines.
+"""Runs the commands of the pages in docs/operating on fake machines.
 
-Each machine is a directory and a loopback address.
+Each machine is a directory and a loopback address, and its node has no authentication. The secured
+cluster needs `harness.hosts.computers`.
 """
 
 import os
 import pwd
 import re
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -19,12 +22,15 @@ import pytest
 
 from harness.brokers.broker import PROJECT, free_port
 from harness.documents import shell_blocks
+from harness.guides import blocks
 from harness.hosts import systemctl
 from minikafka_client import Admin, Producer, TopicPartition
 
 FOLDERS = ("etc/systemd/system", "var/backups", "var/lib", "usr/local/bin", "mnt/larger", "opt")
 _PATHS = re.compile(r"(?<![\w.])/(?=(?:etc|var|opt|mnt|usr/local)/)")
-_USER = re.compile(r"(?:(?<=User=)|(?<=-o ))minikafka")
+_USER = re.compile(r"(?:(?<=User=)|(?<=-o )|(?<=chown -R )|root:)minikafka")
+SERVERS = "10.0.0.1:9092,10.0.0.2:9092,10.0.0.3:9092"
+UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
 
 
 def block(heading: str, number: int = 0) -> str:
@@ -43,6 +49,7 @@ class Machine:
         for folder in FOLDERS:
             (root / folder).mkdir(parents=True)
         self.add_program("/usr/local/bin/useradd", ["true"])
+        self.add_program("/usr/local/bin/hostname", ["echo", f"host{number}"])
         stand_in = [sys.executable, "-P", systemctl.__file__, str(self.unit)]
         self.add_program("/usr/local/bin/systemctl", stand_in)
 
@@ -54,6 +61,7 @@ class Machine:
 
     def localized(self, script: str) -> str:
         script = script.replace("id=1 host=10.0.0.1", f"id={self.number} host=10.0.0.{self.number}")
+        script = re.sub(r"(?m)^id=1$", f"id={self.number}", script)
         script = re.sub(r"\b9(?:09[2-5]|404)\b", lambda port: str(self._ports[port[0]]), script)
         script = _USER.sub(self.user, script.replace("10.0.0.", "127.0.0.1"))
         return _PATHS.sub(f"{self.root}/", script)
@@ -83,6 +91,7 @@ class Machine:
     def borrow_software(self) -> None:
         """Use this checkout instead of running the page's slow `pip install` block."""
         (self.root / "borrowed").touch()
+        self.run("\n".join(re.findall(r"(?m)^install .*", block("Install", 0))))
         broker = [sys.executable, "-m", "minikafka.broker"]
         self.add_program("/opt/minikafka/bin/minikafka-broker", broker)
         self.add_program("/usr/local/bin/minikafka", [sys.executable, "-m", "minikafka"])
@@ -90,6 +99,13 @@ class Machine:
     def set_up(self) -> None:
         self.borrow_software()
         self.run(block("Install", 1) + block("Install", 2))
+
+    def write_cluster_settings(self) -> None:
+        """Write the single node's settings, with the voters and the replication of a cluster."""
+        settings = re.sub(r"(?m)^.*(replication.factor|min.isr)=1\n", "", block("Install", 1))
+        voters = SERVERS.replace("9092", "9093")
+        replication = "default.replication.factor=3\nmin.insync.replicas=2"
+        self.run(settings.replace("=10.0.0.1:9093", f"={voters}\n{replication}"))
 
 
 def _unprivileged_user() -> str:
@@ -119,6 +135,36 @@ def machines(count: int, *, as_ourselves: bool = False) -> Iterator[list[Machine
             for machine in made:
                 for unit in systemctl.running_units(machine.unit.parent):
                     systemctl.stop(unit, signal.SIGKILL)
+
+
+def run_concurrently(nodes: Sequence[Machine], script: str) -> None:
+    """Run a start command on all nodes together, because each start waits for a majority."""
+    with ThreadPoolExecutor(len(nodes)) as pool:
+        list(pool.map(lambda node: node.run(script), nodes))
+
+
+def start_cluster(all_machines: Sequence[Machine], settings: str = "") -> None:
+    """Install the software on all machines, and start a cluster on the first three.
+
+    `settings` is a script that changes each node's settings before its first start.
+    """
+    first, *others = cluster = all_machines[:3]
+    for machine in all_machines:
+        machine.borrow_software()
+    steps = blocks("operating/cluster.md", "5. Format the disks")
+    ids, formatting = (each.text.replace("@kafka", "@10.0.0.") for each in steps)
+    first.run(ids)
+    for machine in others:
+        shutil.copy(first.root / "cluster.env", machine.root)
+    for machine in cluster:
+        machine.write_cluster_settings()
+        machine.run(f"{settings}\n{formatting}")
+    run_concurrently(cluster, block("Install", 2))
+    first.run(UNTIL_HEALTHY)
+
+
+def assert_no_problems(machine: Machine) -> None:
+    machine.run(f"{UNTIL_HEALTHY}\nminikafka doctor /etc/minikafka/server.properties")
 
 
 def verify_unit(unit: Path) -> None:

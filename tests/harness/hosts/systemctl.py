@@ -103,12 +103,14 @@ def _has_exited(pid: int) -> bool:
 
 if __name__ == "__main__":
     unit_file, verb = Path(sys.argv[1]), sys.argv[2]
-    assert verb in ("daemon-reload", "enable", "start", "stop", "restart"), verb
+    assert verb in ("daemon-reload", "enable", "disable", "start", "stop", "restart"), verb
+    if "--now" in sys.argv:
+        verb = {"enable": "start", "disable": "stop"}[verb]
     for word in (each for each in sys.argv[3:] if not each.startswith("-")):
         for named in (
             running_units(unit_file.parent, word) if "*" in word else [unit_file.with_stem(word)]
         ):
             if verb in ("stop", "restart"):
                 stop(named)
-            if verb in ("start", "restart") or "--now" in sys.argv:
+            if verb in ("start", "restart"):
                 start(named)

@@ -379,7 +379,7 @@ def test_handler_must_declare_its_permissions():
 
 
 def test_docs_list_the_permissions_of_every_api():
-    text = (Path(__file__).parents[4] / "docs/operating/security.md").read_text()
+    text = (Path(__file__).parents[4] / "docs/reference/security.md").read_text()
     table = text.partition("| Permission | APIs |\n")[2].partition("\n\n")[0]
     listed = {
         (operation, resource, api)

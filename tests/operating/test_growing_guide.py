@@ -1,79 +1,45 @@
-"""Runs the commands of docs/operating/cluster.md in a shell, exactly as the page shows them."""
+"""Runs procedures of docs/operating/growing.md and security.md on clusters without authentication.
+
+test_production_cluster.py runs the others on the secured cluster.
+"""
 
 import asyncio
-import json
-import shutil
-import signal
+import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator
 
 import pytest
 from harness.documents import shell_blocks
-from harness.hosts import systemctl
-from harness.hosts.machines import Machine, assert_orders, block, machines, write_orders
+from harness.hosts.machines import (
+    SERVERS,
+    UNTIL_HEALTHY,
+    Machine,
+    assert_no_problems,
+    assert_orders,
+    block,
+    machines,
+    run_concurrently,
+    start_cluster,
+    write_orders,
+)
 
 from minikafka_client import Admin, Producer
 
-START = "Starting a new cluster of three nodes"
-NODE = "Replacing a failed node"
 MOVE = "Moving nodes to new addresses"
 SECURE = "Securing a running cluster"
-UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
+# The machines 1, 4 and 7 are on one host, 2, 5 and 8 on a second, and the rest on a third.
+SET_RACK = "id=1\necho broker.rack=host$((id % 3)) >> /etc/minikafka/server.properties"
 
 
-def run_step(machine: Machine, heading: str, number: int = 0) -> str:
-    """Run one block of the page, with the machine's user and the addresses of all three nodes."""
-    script = shell_blocks("operating/cluster.md", heading)[number]
-    script = script.replace("chown -R minikafka", f"chown -R {machine.user}")
-    # The stand-in for systemctl does not start units at boot, so it has nothing to disable.
-    script = script.replace("systemctl disable --now", "systemctl stop")
-    servers = "10.0.0.1:9092,10.0.0.2:9092,10.0.0.3:9092"
-    return machine.run(f"export MINIKAFKA_BOOTSTRAP_SERVER={servers}\n{script}")
+def run_step(machine: Machine, heading: str, number: int = 0, page: str = "growing.md") -> str:
+    """Run one block of a page, with the addresses of all three nodes."""
+    script = shell_blocks(f"operating/{page}", heading)[number]
+    return machine.run(f"export MINIKAFKA_BOOTSTRAP_SERVER={SERVERS}\n{script}")
 
 
-def run_concurrently(nodes: Sequence[Machine], script: str) -> None:
-    """Run a start command on all nodes together, because each start waits for a majority."""
-    with ThreadPoolExecutor(len(nodes)) as pool:
-        list(pool.map(lambda node: node.run(script), nodes))
-
-
-def voter_ids(machine: Machine) -> list[int]:
-    quorum = json.loads(machine.run(f"minikafka cluster quorum --json -b {machine.bootstrap}"))
-    return sorted(voter["nodeId"] for voter in quorum["voters"])
-
-
-def replica_counts(machine: Machine) -> dict[int, int]:
-    """Return the number of replicas on each broker of a cluster with one directory per broker."""
-    directories = json.loads(machine.run("minikafka cluster log-dirs --json"))
-    return {each["broker"]: len(each["replicas"]) for each in directories}
-
-
-def assert_no_problems(machine: Machine) -> None:
-    machine.run(f"{UNTIL_HEALTHY}\nminikafka doctor /etc/minikafka/server.properties")
-
-
-def set_rack(machine: Machine) -> None:
-    """Put the machines 1, 4 and 7 on one host, 2, 5 and 8 on a second, and the rest on a third."""
-    machine.run(f"echo broker.rack=host{machine.number % 3} >> /etc/minikafka/server.properties")
-
-
-def start_cluster(all_machines: list[Machine], *, racks: bool = False) -> None:
-    """Install the software on all machines, and start a cluster on the first three."""
-    first, *others = cluster = all_machines[:3]
-    for machine in all_machines:
-        machine.borrow_software()
-    run_step(first, START, 0)
-    for machine in others:
-        shutil.copy(first.root / "cluster.env", machine.root)
-    for machine in cluster:
-        run_step(machine, START, 1)
-        if racks:
-            set_rack(machine)
-        run_step(machine, START, 2)
-    run_concurrently(cluster, block("Install", 2))
-    run_step(first, START, 3)
-    assert voter_ids(first) == [1, 2, 3]
+def write_broker_settings(machine: Machine) -> None:
+    machine.write_cluster_settings()
+    run_step(machine, "Adding a broker", 0)
 
 
 @pytest.fixture
@@ -82,6 +48,30 @@ def nodes() -> Iterator[list[Machine]]:
     with machines(4) as all_machines:
         start_cluster(all_machines)
         yield all_machines
+
+
+@pytest.mark.parametrize("quorum", ["bootstrap.servers=", "voters=1@"])
+async def test_one_node_grows_to_three_that_survive_losing_the_first(quorum: str) -> None:
+    heading = "From one node to three"
+    with machines(3) as (first, *others):
+        first.borrow_software()
+        first.run(block("Install", 1).replace("bootstrap.servers=", quorum) + block("Install", 2))
+        await write_orders(first, b"alone")
+        if quorum.startswith("voters"):
+            run_step(first, heading, 3)
+        for machine in others:
+            machine.set_up()
+            run_step(machine, heading, 0)
+        for machine in (first, *others):
+            run_step(machine, heading, 1)
+        assert "No problems were found.\n" in run_step(first, heading, 2)
+        configs = first.run("minikafka configs describe topic __transaction_state")
+        assert re.search(r"^min\.insync\.replicas +2 ", configs, re.MULTILINE)
+
+        await write_orders(first, b"three")
+        first.run("systemctl stop minikafka")
+        await write_orders(others[0], b"two")
+        await assert_orders(others[0], b"alone", b"three", b"two")
 
 
 async def test_one_node_and_then_all_nodes_move_to_new_addresses(nodes: list[Machine]) -> None:
@@ -120,15 +110,15 @@ WITH_TLS = (
 
 def test_running_cluster_is_secured_without_an_outage(nodes: list[Machine]) -> None:
     first, *_, broker = nodes
-    run_step(broker, "Adding a broker", 0)
+    write_broker_settings(broker)
     broker.run(block("Install", 2))
     first.run(CERTIFICATES + "minikafka topics create orders")
     for machine in nodes:
-        machine.run(f"install -o minikafka {first.root}/*.pem /etc/minikafka")
+        machine.run(f"install -m 600 {first.root}/*.pem /etc/minikafka")
     written = []
     for step, at in enumerate((PLAINTEXT, PLAINTEXT, WITH_TLS)):
         for machine in nodes:
-            run_step(machine, SECURE, step)
+            run_step(machine, SECURE, step, "security.md")
             if machine is broker:
                 broker.run("sed -i 's|,CONTROLLER_SSL://.*||' /etc/minikafka/server.properties")
             machine.run("systemctl stop minikafka")
@@ -142,46 +132,10 @@ def test_running_cluster_is_secured_without_an_outage(nodes: list[Machine]) -> N
     assert not any("PLAINTEXT://" in machine.properties.read_text() for machine in nodes)
 
 
-async def test_failed_node_is_replaced_by_a_new_node(nodes: list[Machine]) -> None:
-    first, second, third, fourth = nodes
-    await write_orders(first, b"before")
-    systemctl.stop(third.unit, signal.SIGKILL)
-    run_step(fourth, START, 1)
-    fourth.run(block("Install", 2))
-    run_step(fourth, NODE, 0)
-    assert "Broker 3 is unregistered." in run_step(fourth, NODE, 1)
-    for machine in (first, second, fourth):
-        run_step(machine, NODE, 2)
-    assert voter_ids(fourth) == [1, 2, 4]
-    assert_no_problems(first)
-
-    first.run("systemctl stop minikafka")
-    await write_orders(fourth, b"after")
-    await assert_orders(fourth, b"before", b"after")
-
-
-async def test_broker_is_added_and_decommissioned(nodes: list[Machine]) -> None:
-    first, *_, fourth = nodes
-    await write_orders(first, b"three")
-    run_step(fourth, "Adding a broker", 0)
-    fourth.run(block("Install", 2))
-    run_step(first, "Adding a broker", 1)
-    assert replica_counts(first)[4] > 0
-    assert voter_ids(first) == [1, 2, 3]
-    await write_orders(fourth, b"four")
-
-    assert "Stop the broker" in run_step(first, "Decommissioning a broker", 0)
-    assert "Broker 4 is unregistered." in run_step(fourth, "Decommissioning a broker", 1)
-    assert sorted(replica_counts(first)) == [1, 2, 3]
-    assert_no_problems(first)
-    await assert_orders(first, b"three", b"four")
-
-
 def add_brokers(first: Machine, added: list[Machine]) -> None:
     for machine in added:
-        settings = shell_blocks("operating/cluster.md", "Adding a broker")[0]
-        machine.run(settings.replace("id=4 host=10.0.0.4", "id=1 host=10.0.0.1"))
-        set_rack(machine)
+        write_broker_settings(machine)
+        machine.run(SET_RACK)
     run_concurrently(added, block("Install", 2))
     run_step(first, "Adding a broker", 1)
 
@@ -205,7 +159,7 @@ async def replicas_per_broker(machine: Machine) -> Counter[int]:
 async def test_cluster_grows_to_nine_brokers_and_shrinks_to_three_under_load() -> None:
     with machines(9) as all_machines:
         first, added = all_machines[0], all_machines[3:]
-        start_cluster(all_machines, racks=True)
+        start_cluster(all_machines, SET_RACK)
         first.run("minikafka topics create orders -p 18")
         written: list[str] = []
 
