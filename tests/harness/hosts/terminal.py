@@ -12,9 +12,8 @@ class Terminal(Reader):
     """A reader on `machine`. Leaving the `with` block also ends the nodes that it has started."""
 
     def __init__(self, machine: Machine) -> None:
-        servers = machine.localized("10.0.0.1:9092,10.0.0.2:9092,10.0.0.3:9092")
         variables = {"PYTHONPATH": f"{PROJECT}:{PROJECT}/clients", "no_proxy": "127.0.0.11"}
-        super().__init__(machine.root, servers, env=variables)
+        super().__init__(machine.root, machine.localized("10.0.0.1:9092"), env=variables)
         self._env["PATH"] = f"{machine.root}/usr/local/bin:{self._env['PATH']}"
         self._machine = machine
 
