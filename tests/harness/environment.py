@@ -7,7 +7,7 @@ from minikafka.server.settings.environment import is_image_variable
 
 _REMOVED = re.compile(
     # These configure a node, a command or the SDK, as do the variables of Kafka's images.
-    r"MINIKAFKA_(BOOTSTRAP_SERVER|CONSOLE_TOKEN|IMAGE|SCHEMA_REGISTRY|TEST_LOG)"
+    r"MINIKAFKA_(BOOTSTRAP_SERVER|COMMAND_CONFIG|CONSOLE_TOKEN|IMAGE|SCHEMA_REGISTRY|TEST_LOG)"
     r"|NOTIFY_SOCKET|WATCHDOG_.*|JOURNAL_STREAM|OTEL_.*"
     # These change the output that the tests read from commands and from nested runs of pytest.
     r"|CI|BUILD_NUMBER|COLUMNS|LINES|(FORCE|NO|CLI)_?COLOR.*|PY(THON)?_COLORS|PYTEST_ADDOPTS"
