@@ -5,9 +5,10 @@ However, a cached epoch can also be permanently too high: it may have been commi
 topic of the same name, or the cluster may have been restored from a backup. Such a partition is
 *disputed* until one broker confirms the epoch or all brokers deny it.
 
-The client queries every broker once the reported epoch has stayed too low for one second, and warns
-if it discards its own. If a replica is missing from the list of brokers, it first waits for 30
-seconds. While a listed broker is unreachable, the client does not read the partition, and logs why.
+The client queries every broker once the reported epoch has stayed too low for one second. If all of
+them deny the cached epoch, it discards that epoch with a warning. If a replica is missing from the
+list of brokers, it first waits for 30 seconds. While a listed broker is unreachable, the client
+does not read the partition, and logs why.
 
 This module does no I/O. Times are event loop times in seconds.
 """

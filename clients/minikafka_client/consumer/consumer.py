@@ -386,7 +386,8 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
                 there is no limit.
             fill: Whether to wait for `max_records` records. The list is shorter after the timeout,
                 at the end of the read, before an error, or if `max_buffered_bytes` allows no more.
-                Records that are waiting are not committed, and do not delay a rebalance.
+                Records that are waiting are not committed and do not delay a rebalance. If their
+                partition is revoked, they are left to its next owner.
 
         Returns:
             The records, in order within each partition. The list is empty if none has arrived in

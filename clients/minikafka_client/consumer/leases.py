@@ -7,8 +7,9 @@ there is no such task, the next read by any task finishes the lease. Auto commit
 an unfinished lease.
 
 Leaving a loop does not make the next read repeat its record. An iterator cannot tell an exception
-from a `return`, so a program that reads one record at a time would never advance. A normal close
-does not finish the last record, because a loop that begins with `if stopping: break` would lose it.
+from a `return`, so with such a rule, a program that reads one record at a time would never advance.
+A normal close does not finish the last record, because a loop that begins with `if stopping: break`
+would then lose it.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@ EndTxn returns the same error for a timed-out transaction as for a fenced produc
 with the current epoch distinguishes the two, because it succeeds only after a timeout (KIP-360,
 KIP-588). If the cluster's `transaction.version` is below 2, it fails after a timeout too.
 
-An expired transactional id is not fatal. That would stop a fenced producer from returning, but a
-merely idle producer gets the same answer.
+An expired transactional id is not fatal. Treating it as fatal would stop a fenced producer from
+returning, but also a producer that was merely idle, because both get the same error.
 """
 
 from __future__ import annotations
