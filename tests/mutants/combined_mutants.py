@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any
 
 import pytest
+from mutants.cleaner_mutants import overflow_delete_horizon
 from mutants.mutant import Mutant, Plant
 
 from minikafka.operations import reassignments
@@ -203,10 +204,6 @@ def ignore_failed_directories(patch: pytest.MonkeyPatch) -> None:
 def check_ownership_only_before_sending(patch: pytest.MonkeyPatch) -> None:
     """Commit a transaction whose consumer lost a partition while the offsets were being sent."""
     patch.setattr(OffsetCommitter, "ownership_check", lambda self: lambda: None)
-
-
-def overflow_delete_horizon(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("minikafka.server.log.compaction.compaction_pass._NEVER_MS", 1 << 64)
 
 
 def never_compact_after_move(patch: pytest.MonkeyPatch) -> None:

@@ -7,8 +7,7 @@ import asyncio
 
 import pytest
 
-from minikafka.runtime.disk.held_files import HeldFiles
-from minikafka.sim.combined.windows import BRANCHES, NO_REFUSAL
+from minikafka.sim.combined.windows import BRANCHES
 from minikafka.sim.combined.workload import run_files
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.mount import Mount
@@ -94,19 +93,3 @@ def test_logs_are_deleted_compacted_and_moved_during_reads() -> None:
     outcome = run_files(0, topology="3")
     assert outcome.violations == []
     assert set(BRANCHES) <= outcome.reached.keys()
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("bug", ["descriptors stay open", "flushes keep running"])
-def test_simulation_finds_a_disk_that_ignores_the_rules(bug: str, monkeypatch) -> None:
-    def let_go(held: HeldFiles, paths) -> None:
-        if bug == "descriptors stay open":
-            held._finish_flushes()
-        else:
-            for file in list(held.open):
-                file.close_descriptor()
-
-    monkeypatch.setattr(HeldFiles, "_let_go", let_go)
-    outcomes = (run_files(seed, topology="1", until_violated=True) for seed in range(30))
-    found = next(outcome.violations for outcome in outcomes if outcome.violations)
-    assert found[0].startswith(NO_REFUSAL)

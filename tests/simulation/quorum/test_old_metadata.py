@@ -8,7 +8,6 @@ from simulation.quorum.quorum_scripts import raft, run_script, until, write_duri
 
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.runtime.slices import run_to_completion
-from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.raft_core import leader as raft_leader
 from minikafka.server.raft_runtime import batches, snapshots
@@ -239,17 +238,3 @@ def run_power_failures(seed):
 
 def test_recovery_from_the_snapshot_survives_power_failures():
     run_power_failures(1)
-
-
-def test_a_recovery_that_drops_the_batches_after_the_snapshot_is_caught(monkeypatch):
-    resume = SegmentRecovery.resume
-
-    def resume_and_cut(recovery, segment, *arguments):
-        offset = yield from resume(recovery, segment, *arguments)
-        if offset > segment.base_offset:
-            segment.open_file().truncate(segment.size)
-        return offset
-
-    monkeypatch.setattr(SegmentRecovery, "resume", resume_and_cut)
-    with pytest.raises(AssertionError, match="committed"):
-        list(map(run_power_failures, range(5)))

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from harness.waiting import eventually
+from mutants.cleaner_mutants import overflow_delete_horizon, raise_index_error_in
 from unit.log.compacting import put, texts
 from unit.replication.test_alter_log_dirs import move, until_moved
 
@@ -421,7 +422,7 @@ async def test_own_error_is_not_corruption_and_is_retried_after_a_config_change(
     broker.configure("a", "delete.retention.ms", str(LONG_MAX))
     append_sealed(cleaning, log, ("key", None))
     with monkeypatch.context() as planted:
-        planted.setattr("minikafka.server.log.compaction.compaction_pass._NEVER_MS", 1 << 64)
+        overflow_delete_horizon(planted)
         await cleaning.wake()
     await cleaning.wake()
     assert "corrupt" not in broker.replicas.uncleanable[log].lower()
@@ -445,7 +446,7 @@ async def test_own_index_error_is_not_corruption_and_is_not_retried_for_a_thrott
     log, broker = cleaning.compacted("a"), cleaning.broker
     append_sealed(cleaning, log, ("key", None))
     with monkeypatch.context() as planted:
-        planted.setattr(f"minikafka.server.log.compaction.{function}", lambda *given: given[9])
+        raise_index_error_in(function, planted)
         await cleaning.wake()
     broker.configure("a", "leader.replication.throttled.replicas", "*")
     reconfigure(cleaning, "num.replica.fetchers", "2")
