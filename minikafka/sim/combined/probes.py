@@ -4,6 +4,7 @@ from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.recovery.loaded_log import LoadedLog
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.gaps import Gaps
@@ -31,6 +32,12 @@ _PROBES: Final = (
         begins=lambda directory: any(log.damage for log in directory.logs.values()),
     ),
     Probe("gap recorded", Gaps, "add"),
+    Probe(
+        "producer snapshot written in steps",
+        ProducerSnapshots,
+        "finish",
+        begins=lambda snapshots: snapshots.has_unfinished,
+    ),
     Probe("directory move failed", ReplicaAlterLogDirsManager, "_give_up"),
     Probe(
         "implicit session reused",

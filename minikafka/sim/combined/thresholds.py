@@ -1,7 +1,8 @@
 """Parts that make a short run take the paths of a large cluster in production.
 
 Much code runs only above a size that no simulated log, request or cluster reaches. Each group in
-`LOWERED` replaces some related limits of the product with the smallest values that work.
+`LOWERED` replaces some related limits of the product with the smallest values that work. A module
+that imports a limit by its name has its own copy, and needs its own entry.
 """
 
 import logging
@@ -36,6 +37,7 @@ LOWERED: Final[dict[str, dict[str, int]]] = {
         "server.replication.storage.log_cleaner.EARLY_ROLL_BYTES": 300,
     },
     "long logs": {
+        "server.log.producers.snapshots.PRODUCERS_PER_STEP": 1,
         "server.log.producers.state.PRODUCERS_PER_STEP": 1,
         "server.log.producers.unstable_transactions._RECENT_COUNT": 1,
         "server.log.reading.aborted_transactions._ENTRIES_PER_STEP": 1,

@@ -241,7 +241,8 @@ class World(Part):
                     self._end_early()
 
     def _end_early(self) -> None:
-        self.findings.reach(ENDED_EARLY)
+        if ENDED_EARLY not in self.findings.reached:  # One fault can affect many partitions.
+            self.findings.reach(ENDED_EARLY)
         self.loop.interrupt()
 
 

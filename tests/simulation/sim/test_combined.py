@@ -128,6 +128,7 @@ def test_each_lowered_threshold_names_a_larger_constant_of_the_product() -> None
     ("topology", "names", "branch"),
     [
         ("1", "implicit sessions, reader, three partitions", "implicit session reused"),
+        ("1", "long logs, short slices", "producer snapshot written in steps"),
         ("1", "failed move", "directory move failed"),
         ("1", "torn tail", "torn log cut at the start"),
         ("1+3", "cancel reassignment, two replicas", "reassignment cancelled"),
@@ -175,6 +176,14 @@ def test_unclean_election_that_loses_records_ends_the_run(monkeypatch) -> None:
     outcome = run_only(0, "1+3", "unclean elections, two replicas, fsync")
     assert outcome.violations == []
     assert {"unclean election", ENDED_EARLY} <= outcome.reached.keys()
+
+
+def test_run_that_loses_several_partitions_counts_as_one_early_end(monkeypatch) -> None:
+    async def finish(world: World) -> None:
+        world.cluster.nodes[1].crash(power=True)
+
+    monkeypatch.setattr(World, "finish", finish)
+    assert run_only(0, "1", "three partitions").reached[ENDED_EARLY] == 1
 
 
 @pytest.mark.slow
