@@ -15,6 +15,7 @@ from minikafka.doctor.judging.connection import (
     reached_brokers,
     skipped_connection_checks,
     web_address,
+    without_stopped_brokers,
 )
 from minikafka.doctor.judging.dead_letters import judge_dead_letters
 from minikafka.doctor.judging.groups import judge_activity
@@ -88,7 +89,8 @@ async def examine_addresses(
                 _examine_controllers(brokers[:1], config.security, timeout_s),
                 _try_examine(survey, watch_s, node),
             )
-            return report + of_controllers + of_cluster + of_certificates
+            report += of_controllers + of_cluster + of_certificates
+            return without_stopped_brokers(report, connection_path)
     except ClientError as error:
         return report + _no_answer(error)
 

@@ -5,10 +5,11 @@ to the wrong node.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from ipaddress import ip_address
 from typing import Final
 
-from minikafka.doctor.findings import Finding
+from minikafka.doctor.findings import Finding, Report
 from minikafka.doctor.judging.wording import named, some
 from minikafka.doctor.observations import ANOTHER_NODE, ConnectionPath, Obstacle, Probe
 from minikafka.text.wording import with_setting_names
@@ -81,6 +82,13 @@ _OBSTACLES: Final = {
         "SCRAM password.",
     ),
 }
+#: The name of a stopped container no longer resolves, and a proxy closes its connections.
+_OF_STOPPED_BROKERS: Final = (
+    Obstacle.REFUSED,
+    Obstacle.UNREACHABLE,
+    Obstacle.UNKNOWN_NAME,
+    Obstacle.CLOSED,
+)
 _ADVERTISE: Final = (
     "Set advertised.listeners of broker {} to the host and port at which clients can reach that "
     "specific broker, such as a container's published port, and restart the broker. Clients "
@@ -193,7 +201,9 @@ def _judge_advertised(
     entry_probes = responding_bootstrap_brokers(connection_path)
     advertisement = f"Broker {broker_id} advertises {probe.address}"
     remedy, at = _ADVERTISE.format(broker_id), (str(probe.address),)
-    if probe.obstacle is not None:
+    if may_have_stopped(connection_path, broker_id):
+        yield stopped_or_unreachable(broker_id, probe, remedy)
+    elif probe.obstacle is not None:
         alive_at = [each.address for each in entry_probes if each.node_id == broker_id]
         if alive_at or len(connection_path.advertised) == 1:
             remedy += f" The broker responds at {(alive_at or [entry_probes[0].address])[0]}."
@@ -201,11 +211,6 @@ def _judge_advertised(
             remedy = (
                 f"{_OBSTACLES[Obstacle.SILENT][1]} If the broker is healthy, its advertised "
                 f"address is wrong. {remedy}"
-            )
-        else:
-            remedy = (
-                f"{remedy} If the address is correct, the broker has just stopped, is frozen or "
-                "has a stalled disk. Run `minikafka doctor server.properties` on its machine."
             )
         effect = "Clients can list topics, but producing and consuming hang"
         problem = f"{advertisement}, where {obstacle_text(probe)}. {effect}."
@@ -217,6 +222,51 @@ def _judge_advertised(
             f"{advertisement}, so clients on other machines try to connect to their own machine."
         )
         yield Finding("advertised-loopback", problem, remedy, at)
+
+
+def may_have_stopped(connection_path: ConnectionPath, broker_id: int) -> bool:
+    """Return whether a stop is the most likely reason why a broker's advertised address fails.
+
+    The cluster lists a broker for some seconds after it has stopped. A wrong address is more likely
+    if the broker responds at another address, or if no advertised address works.
+    """
+    return (
+        connection_path.advertised[broker_id].obstacle in _OF_STOPPED_BROKERS
+        and all(each.node_id != broker_id for each in responding_bootstrap_brokers(connection_path))
+        and bool(reached_brokers(connection_path))
+    )
+
+
+def stopped_or_unreachable(broker_id: int, probe: Probe, address_remedy: str) -> Finding:
+    """Return the diagnosis for a broker that `may_have_stopped`."""
+    return Finding(
+        "advertised-unreachable",
+        f"Broker {broker_id} is down or cannot be reached. It advertises {probe.address}, where "
+        f"{obstacle_text(probe)}.",
+        "Run `minikafka doctor server.properties` on the broker's machine, because it may have "
+        "just stopped, be frozen or have a stalled disk. If it is healthy, a firewall blocks the "
+        f"address or the address is wrong. {address_remedy}",
+        (str(probe.address),),
+    )
+
+
+def without_stopped_brokers(report: Report, connection_path: ConnectionPath) -> Report:
+    """Remove the findings about the addresses of those brokers that the report lists as down.
+
+    The cluster can notice that a broker has stopped after the doctor has tried its address.
+    """
+    down = {id_ for each in report.findings if each.code == "broker-down" for id_ in each.subjects}
+    addresses = {
+        str(probe.address)
+        for broker_id, probe in connection_path.advertised.items()
+        if str(broker_id) in down
+    }
+    kept = (
+        each
+        for each in report.findings
+        if each.code != "advertised-unreachable" or addresses.isdisjoint(each.subjects)
+    )
+    return replace(report, findings=tuple(kept))
 
 
 def describe_other_node(

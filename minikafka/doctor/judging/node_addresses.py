@@ -8,8 +8,10 @@ from typing import Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.connection import (
     describe_other_node,
+    may_have_stopped,
     obstacle_text,
     responding_bootstrap_brokers,
+    stopped_or_unreachable,
 )
 from minikafka.doctor.observations import (
     ANOTHER_NODE,
@@ -92,6 +94,10 @@ def judge_inter_broker_addresses(path: ConnectionPath, listener: str) -> Iterato
     if not responding_bootstrap_brokers(path):
         return
     for broker_id, probe in path.advertised.items():
+        remedy = _REMEDY.format(listener=listener, node_id=broker_id)
+        if may_have_stopped(path, broker_id):
+            yield stopped_or_unreachable(broker_id, probe, remedy)
+            continue
         if probe.obstacle is not None:
             code, evidence = "advertised-unreachable", f"where {obstacle_text(probe)}"
         elif other := describe_other_node(path, broker_id, probe):
@@ -102,6 +108,6 @@ def judge_inter_broker_addresses(path: ConnectionPath, listener: str) -> Iterato
             code,
             f"Broker {broker_id} advertises {probe.address} to the other brokers, {evidence}. "
             "They cannot replicate the partitions that it leads.",
-            _REMEDY.format(listener=listener, node_id=broker_id),
+            remedy,
             (str(probe.address),),
         )

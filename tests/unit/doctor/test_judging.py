@@ -6,10 +6,15 @@ from types import SimpleNamespace
 import pytest
 from harness.brokers.broker import PROJECT
 
-from minikafka.doctor import Report
-from minikafka.doctor.judging.connection import judge_connection, skipped_connection_checks
+from minikafka.doctor import Finding, Report
+from minikafka.doctor.judging.connection import (
+    judge_connection,
+    skipped_connection_checks,
+    without_stopped_brokers,
+)
 from minikafka.doctor.judging.damage import judge_known_damage
 from minikafka.doctor.judging.groups import is_worth_watching, judge_activity
+from minikafka.doctor.judging.node_addresses import judge_inter_broker_addresses
 from minikafka.doctor.observations import (
     Activity,
     Address,
@@ -114,6 +119,39 @@ def test_without_permission_brokers_are_identified_by_address() -> None:
     assert {each.code for each in judge_connection(ConnectionPath([one], {1: one, 2: one}))} == {
         "advertised-elsewhere"
     }
+
+
+ONE = broker_at("a", Node(1, "a", 9092), Node(2, "b", 9092))._replace(node_id=1)
+REFUSED = Probe(Address("b", 9092), Obstacle.REFUSED)
+
+
+def test_broker_that_has_just_stopped_is_not_blamed_on_its_address() -> None:
+    path = ConnectionPath([ONE], {1: ONE, 2: REFUSED})
+    for judging in (judge_connection(path), judge_inter_broker_addresses(path, "INTERNAL")):
+        (finding,) = judging
+        assert finding.problem.startswith("Broker 2 is down or cannot be reached.")
+        assert finding.remedy.index("just stopped") < finding.remedy.index("advertised.listeners")
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        ConnectionPath([ONE._replace(node_id=2)], {1: ONE, 2: REFUSED}),
+        ConnectionPath([ONE._replace(node_id=None)], {1: REFUSED, 2: REFUSED}),
+    ],
+    ids=["it responds elsewhere", "no address works"],
+)
+def test_address_is_blamed_if_a_stop_cannot_explain_the_failure(path: ConnectionPath) -> None:
+    assert {each.remedy[:24] for each in judge_connection(path)} == {"Set advertised.listeners"}
+
+
+@pytest.mark.parametrize(
+    ("down", "codes"), [("2", ["broker-down"]), ("3", ["advertised-unreachable", "broker-down"])]
+)
+def test_address_of_a_broker_that_is_down_is_not_reported(down: str, codes: list[str]) -> None:
+    path = ConnectionPath([ONE], {1: ONE, 2: REFUSED})
+    report = Report.of([*judge_connection(path), Finding("broker-down", "", "", (down,))])
+    assert [each.code for each in without_stopped_brokers(report, path).findings] == codes
 
 
 def test_every_finding_code_is_documented() -> None:
