@@ -64,6 +64,7 @@ def test_the_variables_of_a_user_do_not_reach_the_tests():
     kept = {"PATH": "/bin", "KAFKA_HOME": "/kafka", "http_proxy": "http://proxy.example"}
     removed = {"KAFKA_NODE_ID": "9", "CI": "1", "LC_ALL": "de_DE", "FORCE_COLOR": "1"}
     removed |= {"JMX_PORT": "9999", "MINIKAFKA_IMAGE": "1", "TZ": "Asia/Tokyo"}
+    removed |= {"MINIKAFKA_COMMAND_CONFIG": "production.properties"}
     assert normalized(kept | removed) == normalized(kept)
     assert normalized(kept).items() >= kept.items()
     assert normalized({"NO_PROXY": ".example"})["no_proxy"] == ".example,localhost,127.0.0.1,::1"

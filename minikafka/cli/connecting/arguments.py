@@ -21,6 +21,14 @@ class DefaultBootstrap(str):
     __slots__ = ()
 
 
+class DefaultConfigFile(str):
+    """Marks a path as the default value of `-F`. The user has not named that file in this command,
+    so its credentials must not go to other servers than those that the file names.
+    """
+
+    __slots__ = ()
+
+
 def connection_group(parser: ArgumentParser) -> _ArgumentGroup:
     """Add the section of the help for `-b`, `-X` and `-F`. Add it after any other section."""
     return parser.add_argument_group("connection options")
@@ -61,7 +69,7 @@ def add_client_settings(group: _ArgumentGroup, *, uses_environment: bool = False
     group.add_argument(
         "-F",
         "--command-config",
-        default=default or None,
+        default=DefaultConfigFile(default) if default else None,
         metavar="FILE",
         help="a client properties file, for example with TLS and SASL settings"
         + (f" (default: ${CONFIG_VARIABLE})" if uses_environment else ""),

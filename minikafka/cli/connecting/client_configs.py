@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any, Final
 
-from minikafka.cli.connecting.arguments import DefaultBootstrap
+from minikafka.cli.connecting.arguments import CONFIG_VARIABLE, DefaultBootstrap, DefaultConfigFile
 from minikafka.cli.connecting.client_security import (
     SECURITY_ARGUMENTS,
     is_security_key,
@@ -42,21 +42,42 @@ def configured_arguments(
     The settings come from the properties file given with `-F`, and those given with `-X` override
     them. The file's bootstrap servers are ignored if the user gave `-b`. If the file names another
     schema registry than the URL `registry`, its registry settings are ignored, so that its
-    credentials do not go there. Raises UsageError if the file or a setting is invalid.
+    credentials do not go there. The file that the environment names is also ignored if the command
+    names other brokers or another registry than it does. Raises UsageError if the file or a setting
+    is invalid.
     """
     path = options.command_config
     found, of_file = ({}, {}) if path is None else _from_file(path, table)
+    given, of_words = _parse_words(options.configs, table)
+    if isinstance(path, DefaultConfigFile):
+        registry = getattr(options, "schema_registry", None) or given.get("registry.url")
+        if "bootstrap" in found and not _named_brokers(options, given) <= _urls(found["bootstrap"]):
+            found, of_file = {}, {}
+            sys.stderr.write(
+                f"minikafka: ${CONFIG_VARIABLE} is ignored, because {path} names other brokers; "
+                "to use that file, pass it with -F\n"
+            )
     if "bootstrap" in found and not isinstance(options.bootstrap_server, DefaultBootstrap):
         found.pop("bootstrap", None)
     if registry and not _urls(registry) <= _urls(found.get("registry.url", registry)):
         pop_registry_arguments(found)
         sys.stderr.write(f"minikafka: {path}: the settings of another registry are ignored\n")
-    given, of_words = _parse_words(options.configs, table)
     try:
         # A store and its password may come from different sources.
         return found | given | security_arguments(of_file, of_words)
     except UsageError as error:
         raise UsageError(f"{path}: {error}" if of_file and not of_words else str(error)) from None
+
+
+def _named_brokers(options: Namespace, given: Arguments) -> set[str]:
+    """Return the addresses of the nodes that the command line names."""
+    texts = (
+        options.bootstrap_server,
+        getattr(options, "bootstrap_controller", None),
+        given.get("bootstrap"),
+    )
+    named = (each for each in texts if each and not isinstance(each, DefaultBootstrap))
+    return {address for text in named for address in _urls(text)}
 
 
 def _urls(text: str) -> set[str]:

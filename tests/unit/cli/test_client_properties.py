@@ -9,6 +9,8 @@ from typing import Any
 import pytest
 from harness.security.certificates import Identity, jks, pkcs12_trust_store
 
+from minikafka.cli.commands.configs import arguments as configs_arguments
+from minikafka.cli.commands.schemas import arguments as schemas_arguments
 from minikafka.cli.commands.topics.arguments import parser
 from minikafka.cli.connecting.client_configs import (
     ADMIN,
@@ -46,6 +48,54 @@ def test_the_environment_names_the_default_file(
     assert arguments(tmp_path, "client.id=file") == {"client_id": "file"}
     monkeypatch.setenv("MINIKAFKA_COMMAND_CONFIG", "")
     assert configured_arguments(parser().parse_args(["list"]), ADMIN) == {}
+
+
+@pytest.fixture
+def default_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    path = tmp_path / "production.properties"
+    path.write_text(
+        "bootstrap.servers=a:1, b:1\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"
+        "sasl.username=alice\nsasl.password=hush\n"
+        "schema.registry.url=http://registry\nbasic.auth.user.info=alice:hush"
+    )
+    monkeypatch.setenv("MINIKAFKA_COMMAND_CONFIG", str(path))
+    return path
+
+
+@pytest.mark.parametrize(
+    ("words", "is_used"),
+    [
+        ("", True),
+        ("-b b:1", True),
+        ("-b other:1 -F {}", True),
+        ("-b other:1", False),
+        ("-b a:1,a:2", False),
+        ("-X bootstrap.servers=other:1", False),
+        ("--bootstrap-controller other:1", False),
+    ],
+)
+def test_the_default_file_is_not_used_for_other_brokers(
+    default_file: Path, capsys: pytest.CaptureFixture[str], words: str, *, is_used: bool
+) -> None:
+    given = [word.format(default_file) for word in words.split()]
+    options = configs_arguments.parser().parse_args(["describe", "broker", "1", *given])
+    assert ("sasl_password" in configured_arguments(options, ADMIN)) == is_used
+    assert ("is ignored" not in capsys.readouterr().err) == is_used
+
+
+@pytest.mark.usefixtures("default_file")
+@pytest.mark.parametrize(
+    ("words", "is_used"),
+    [
+        ("", True),
+        ("--schema-registry http://registry/", True),
+        ("--schema-registry http://other", False),
+        ("-X schema.registry.url=http://other", False),
+    ],
+)
+def test_the_default_file_is_not_used_for_another_registry(words: str, *, is_used: bool) -> None:
+    options = schemas_arguments.parser().parse_args(["list", *words.split()])
+    assert ("registry.basic_auth" in configured_arguments(options, REGISTRY)) == is_used
 
 
 def test_keys_of_other_tools_are_skipped(

@@ -144,7 +144,7 @@ def parser() -> ArgumentParser:
 
     for action in (listing, showing, registering, checking, level, deleting):
         add_schema_registry(action, "the registry's URL")
-        add_client_settings(connection_group(action))
+        add_client_settings(connection_group(action), uses_environment=True)
         action.add_argument("--json", action="store_true", help="print one JSON document")
     return with_help(found, _HELP, _ACTION_HELP)
 
