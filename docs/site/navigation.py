@@ -10,6 +10,7 @@ import shutil
 from collections import defaultdict
 from functools import cache
 from html import escape
+from itertools import starmap
 from pathlib import Path
 from typing import Any
 
@@ -60,10 +61,16 @@ def add_sidebar(app: Sphinx, page: str, template: str, context: dict[str, Any], 
     sections: dict[str, str] = defaultdict(str)
     for target, (section, title) in listed_pages(app.srcdir).items():
         sections[section] += item(target, title, 1)
-    context["furo_navigation_tree"] = "".join(
-        f'<p class="caption">{escape(section)}</p><ul>{items}</ul>'
-        for section, items in sections.items()
-    )
+    context["furo_navigation_tree"] = "".join(starmap(collapsible, sections.items()))
+
+
+def collapsible(section: str, items: str) -> str:
+    """Return a section of the sidebar, which is open only if it has the current page."""
+    if not section:
+        return f"<ul>{items}</ul>"
+    state = " open" if ' current-page"' in items else ""
+    caption = f'<summary class="caption">{escape(section)}</summary>'
+    return f"<details{state}>{caption}<ul>{items}</ul></details>"
 
 
 def prefer_github_anchors(app: Sphinx, tree: nodes.document) -> None:
