@@ -53,6 +53,6 @@ html_css_files = ["site.css"]
 html_copy_source = html_show_copyright = html_use_index = html_domain_indices = False
 # Sphinx fetches each result's page for the summary, which browsers forbid on file://.
 html_show_search_summary = False
-html_search_scorer = "ranking.js"
+html_search_scorer = str(Path(__file__).with_name("ranking.js"))
 # The button of a `console` block copies the commands, without their prompts and their output.
 copybutton_exclude = ".linenos, .gp, .go"
