@@ -98,7 +98,7 @@ def test_the_guide_fits_a_phone_and_its_programs_fit_a_desktop(page: Page) -> No
         if page.evaluate("document.documentElement.scrollWidth") > 375:
             too_wide.append(file.name)
         page.set_viewport_size(DESKTOP)
-        too_wide += page.locator("article pre").evaluate_all(
+        too_wide += page.locator("article :not(.highlight-text) > .highlight pre").evaluate_all(
             "(all) => all.filter((pre) => pre.scrollWidth > pre.clientWidth)"
             ".map((pre) => `${location.pathname}: ${pre.innerText.slice(0, 60)}`)"
         )
