@@ -76,7 +76,8 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as directory:
         for name, source in (_programs(docs) | client_examples()).items():
             Path(directory, name).write_text(source)
-        for page in docs.glob("reference/api/*.md"):
+        # The test kit's example is a pytest test, and tests have no annotations.
+        for page in set(docs.glob("reference/api/*.md")) - {docs / "reference/api/testing.md"}:
             source = examples(str(page.relative_to(docs)))
             Path(directory, f"{page.stem}_examples.py").write_text(source)
         Path(directory, "inference.py").write_text(INFERENCE)
