@@ -185,11 +185,11 @@ def _charts(cost: Table, failover: Table, consumers: Table) -> list[Bars | Lines
 
 
 _CONTROLLER_CEILING: Final = """The controller sets the ceiling for a whole cluster. In the recorded
-    run of `minikafka bench run controller --full`, 100,000 partitions cost a controller 216 MB of
-    memory, 6.8 s of CPU time to create and 2.11 s to restart. A million cost 1,497 MB, 90.7 s and
-    33.8 s. While it collects a snapshot or fences a broker, a controller answers nothing. That
-    pause reached 0.27 s and 3.63 s. After two seconds, the other voters replace the controller, so
-    that busy machine's ceiling was about 550,000 partitions."""
+    run of `minikafka bench run controller --full`, 100,000 partitions cost a controller 198 MB of
+    memory, 11.3 s of CPU time to create and 3.94 s to restart. A million cost 1,557 MB, 97.8 s and
+    23.5 s. While it collects a snapshot or fences a broker, a controller answers nothing. That
+    pause reached 0.36 s and 2.42 s. After two seconds, the other voters replace the controller, so
+    that machine's ceiling was about 830,000 partitions."""
 
 
 def explain(cost: Table, failover: Table, consumers: Table) -> Answer:
