@@ -838,9 +838,12 @@ class PartitionLog:
         """Delete at most `max_count` old segments according to the retention rules.
 
         Return a dict that maps each reason for deletion to the number of segments that were deleted
-        for that reason. This needs no free space.
+        for that reason. This needs no free space. While it has space, a follower keeps a segment
+        whose `damage` may hide the end of a transaction, so that the replica is copied again.
         """
         segments = self.segments
+        if not (is_leader or is_space_low) and (kept := self._damage_in_open_transaction()):
+            max_count = min(max_count, segments.all.index(kept))
         counts = deletable_counts(
             segments.all,
             disk=self._disk,
@@ -977,11 +980,20 @@ class PartitionLog:
 
     @property
     def damage(self) -> str:
-        """The path and the fault of the first damaged segment that is not deleted, or ""."""
-        for segment in self.segments.from_offset(self.log_start_offset):
-            if segment.damage:
-                return f"{segment.files.path(LOG_SUFFIX)}: {segment.damage}"
-        return ""
+        """The path and the fault of the first damaged segment that still matters, or "".
+
+        One below the log start offset matters if it may have the marker of an open transaction.
+        """
+        found = self._damaged_from(self.log_start_offset) or self._damage_in_open_transaction()
+        return f"{found.files.path(LOG_SUFFIX)}: {found.damage}" if found else ""
+
+    def _damage_in_open_transaction(self) -> Segment | None:
+        """Return the first damaged segment in which a replay may have missed a marker."""
+        first_offset = next(iter(self.producers.transactions.open), None)
+        return None if first_offset is None else self._damaged_from(first_offset)
+
+    def _damaged_from(self, offset: int) -> Segment | None:
+        return next((each for each in self.segments.from_offset(offset) if each.damage), None)
 
     def mark_unreadable(self, offset: int, error: OSError) -> CorruptLogError:
         """Mark the segment that holds an offset as damaged, and return the error to raise."""

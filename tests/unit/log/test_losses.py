@@ -110,6 +110,28 @@ async def test_aborted_records_stay_aborted_if_recovery_cannot_read_their_marker
     assert [(each.first_offset, each.last_offset) for each in aborted] == [(0, 1)]
 
 
+@pytest.mark.parametrize("then", ["nothing", "marker", "leading", "low space"])
+async def test_follower_stays_damaged_while_a_deleted_marker_may_be_missing(node, then):
+    """Without a new copy, the transaction would block consumers once this replica leads."""
+    append(node.log, batch(producer=(2, 0, 0), transactional=True))
+    position = node.log.segments.active.size
+    append(node.log, marker(2, 0, committed=True))
+    append(node.log, batch())
+    await node.checkpoint()
+    await node.stop(clean=False)
+    node.device.flip(segment(0), position + 70)
+    node.start()
+    log = node.log
+    log.roll(NOW_MS)
+    append(log, marker(2, 0, committed=True) if then == "marker" else batch())
+    log.advance_log_start(3)
+    options = {"is_leader": then == "leading", "is_space_low": then == "low space"}
+    log.apply_retention(NOW_MS, log.log_end_offset, 10, **options)
+    assert (log.first_stored_offset, bool(log.damage)) == (
+        (0, True) if then == "nothing" else (3, False)
+    )
+
+
 async def test_garbage_after_the_flushed_records_is_cut(node):
     node.replicate(0, 1)
     await node.stop(clean=True)
