@@ -13,7 +13,7 @@ from unit.log.stored_node import SIZE, Node, segment
 from minikafka.records.batch import read_header
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.compaction.batch_filter import empty_batch
-from minikafka.server.log.damage.background_check import check_segment
+from minikafka.server.log.damage.background_check import SegmentCheck, check_segment
 from minikafka.server.log.directories.partition_directories import (
     finish_replacements,
     renamed_directory_name,
@@ -130,6 +130,29 @@ async def test_follower_stays_damaged_while_a_deleted_marker_may_be_missing(node
     assert (log.first_stored_offset, bool(log.damage)) == (
         (0, True) if then == "nothing" else (3, False)
     )
+
+
+async def test_check_that_starts_after_a_skipped_marker_does_not_clear_the_damage(node):
+    async def check() -> None:
+        segment_check = SegmentCheck(node.log, 2)
+        assert [block async for block in segment_check.blocks()]
+        segment_check.clear_damage()
+
+    append(node.log, batch(producer=(2, 0, 0), transactional=True))
+    position = node.log.segments.active.size
+    append(node.log, marker(2, 0, committed=True))
+    append(node.log, batch())
+    await node.checkpoint()
+    await node.stop(clean=False)
+    node.device.flip(segment(0), position + 70)
+    node.start()
+    node.log.advance_log_start(2)
+    await check()
+    assert node.log.last_stable_offset(3) < 3
+    assert node.log.damage
+    append(node.log, marker(2, 0, committed=True))
+    await check()
+    assert not node.log.damage
 
 
 async def test_garbage_after_the_flushed_records_is_cut(node):

@@ -29,6 +29,10 @@ class SegmentCheck:
         # Only a check of all readable records can show that earlier damage is gone.
         first_readable = max(segment.base_offset, log.log_start_offset)
         self._may_clear = bool(segment.damage) and offset <= first_readable
+        # The deleted records are not checked, and may hide the marker of an open transaction.
+        first_open = next(iter(log.producers.transactions.open), offset)
+        if offset > max(segment.base_offset, first_open):
+            self._may_clear = False
 
     @property
     def is_outdated(self) -> bool:
