@@ -336,9 +336,11 @@ class PartitionChecker:
                 f"{'flushed' if durable else 'stored'} the last batch"
             )
             self._findings.violate("every ISR member has all committed records", message)
-        # A higher minimum binds the leader only once the leader has learned of it.
+        # A higher minimum or an added replica binds the leader only once it has learned of it.
         images = (self._metadata.image, self.applied_metadata.get(node_id, self._metadata.image))
-        least = min(len(image.replicas), *(self.min_isr(each, topic.name) for each in images))
+        known = partition_image(images[1], key) or image
+        minimums = (self.min_isr(each, topic.name) for each in images)
+        least = min(len(image.replicas), len(known.replicas), *minimums)
         if 1 < least > len(image.isr) and not self.log(key).was_at_risk:
             self._require_second_copy(name, batch, image)
 

@@ -29,7 +29,7 @@ from minikafka.sim.combined.writers import EXPIRY_MS
 from minikafka.sim.loop import simulation
 from minikafka.sim.runner import Options, Plan
 from minikafka.sim.transactions.client import Call, ProtocolClient
-from minikafka_client import ResourceType, TopicPartition
+from minikafka_client import Admin, ResourceType, TopicPartition
 
 
 def plan(seed: int, **options) -> Plan:
@@ -201,6 +201,25 @@ def test_failed_read_excuses_the_damage_of_only_that_segment(monkeypatch) -> Non
     alarm = run_only(0, "1", "three partitions").violations[0]
     assert alarm.startswith(f"{NO_FALSE_ALARM}: b1 takes")
     assert alarm.endswith("invented")
+
+
+def test_only_replica_may_commit_alone_until_it_learns_of_another(monkeypatch) -> None:
+    async def finish(world: World) -> None:
+        leader = world.image.partition("a", 0).leader
+        other = next(each for each in world.brokers if each != leader)
+        world.loop.network.cut(f"b{leader}", "c1")
+        async with Admin(f"b{other}:9092") as admin:
+            await admin.alter_partition_reassignments({TopicPartition("a", 0): [leader, other]})
+        record = (world.loop.outside.machine.wall_ms(), b"key", b"", [(ID_HEADER, b"alone.1")])
+        data = [produce.PartitionProduceData(index=0, records=build_batch([record]))]
+        topic = produce.TopicProduceData(name="a", partition_data=data)
+        request = produce.ProduceRequest(acks=-1, timeout_ms=500, topic_data=[topic])
+        client = ProtocolClient(world.cluster, "late")
+        await client.call_at(leader, Call(None, request, 9, lambda _: 0))
+        world.findings.violate("copies", str(len(world.ledger.committed(b"alone.1"))))
+
+    monkeypatch.setattr(World, "finish", finish)
+    assert run_only(0, "1+3", "one replica, long sessions").violations == ["copies: 1"]
 
 
 def test_all_faults_can_be_forced_and_have_different_numbers() -> None:
