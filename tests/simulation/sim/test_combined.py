@@ -203,6 +203,7 @@ def test_failed_read_excuses_the_damage_of_only_that_segment(monkeypatch) -> Non
     assert alarm.endswith("invented")
 
 
+@pytest.mark.slow
 def test_only_replica_may_commit_alone_until_it_learns_of_another(monkeypatch) -> None:
     async def finish(world: World) -> None:
         leader = world.image.partition("a", 0).leader
