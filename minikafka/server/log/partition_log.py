@@ -979,17 +979,24 @@ class PartitionLog:
     # -- damage -----------------------------------------------------------------------------------
 
     @property
-    def damage(self) -> str:
-        """The path and the fault of the first damaged segment that still matters, or "".
+    def damage_matters_from(self) -> int:
+        """The lowest offset at which damage can do harm.
 
-        One below the log start offset matters if it may have the marker of an open transaction.
+        Deleted records still matter if they may hide the marker of an open transaction.
         """
-        found = self._damaged_from(self.log_start_offset) or self._damage_in_open_transaction()
+        oldest_open = self.producers.transactions.oldest_open
+        start = self.log_start_offset
+        return start if oldest_open is None else min(start, oldest_open)
+
+    @property
+    def damage(self) -> str:
+        """The path and the fault of the first damaged segment that still matters, if any."""
+        found = self._damaged_from(self.damage_matters_from)
         return f"{found.files.path(LOG_SUFFIX)}: {found.damage}" if found else ""
 
     def _damage_in_open_transaction(self) -> Segment | None:
         """Return the first damaged segment in which a replay may have missed a marker."""
-        first_offset = next(iter(self.producers.transactions.open), None)
+        first_offset = self.producers.transactions.oldest_open
         return None if first_offset is None else self._damaged_from(first_offset)
 
     def _damaged_from(self, offset: int) -> Segment | None:

@@ -26,13 +26,9 @@ class SegmentCheck:
         self._version = log.segments.version
         segment = self._segment = log.segments.from_offset(offset)[0]
         self.end_offset = log.segments.end_offset(segment, log.log_end_offset)
-        # Only a check of all readable records can show that earlier damage is gone.
-        first_readable = max(segment.base_offset, log.log_start_offset)
-        self._may_clear = bool(segment.damage) and offset <= first_readable
-        # The deleted records are not checked, and may hide the marker of an open transaction.
-        first_open = next(iter(log.producers.transactions.open), offset)
-        if offset > max(segment.base_offset, first_open):
-            self._may_clear = False
+        # Only a check of all records that matter can show that earlier damage is gone.
+        first_needed = max(segment.base_offset, log.damage_matters_from)
+        self._may_clear = bool(segment.damage) and offset <= first_needed
 
     @property
     def is_outdated(self) -> bool:

@@ -37,6 +37,11 @@ class UnstableTransactions:
         # the marker. Both offsets are in ascending order.
         self.ended: list[tuple[int, int]] = []
 
+    @property
+    def oldest_open(self) -> int | None:
+        """The first offset of the oldest open transaction, or None if none is open."""
+        return next(iter(self.open), None)
+
     def begin(self, first_offset: int, producer_id: int) -> None:
         self.open[first_offset] = producer_id
 
@@ -56,7 +61,7 @@ class UnstableTransactions:
         Return None if there is no such transaction.
         """
         self.forget_ended_below(high_watermark)
-        firsts = [next(iter(self.open))] if self.open else []
+        firsts = [] if (oldest := self.oldest_open) is None else [oldest]
         if self.ended:
             firsts.append(self.ended[0][1])
         return min(firsts, default=None)
@@ -67,7 +72,7 @@ class UnstableTransactions:
         The entry's last stable offset is the first offset of the oldest open transaction, or else
         the offset after the marker.
         """
-        stable = next(iter(self.open)) if self.open else transaction.last_offset + 1
+        stable = transaction.last_offset + 1 if (oldest := self.oldest_open) is None else oldest
         return AbortedTransaction(
             transaction.producer_id, transaction.first_offset, transaction.last_offset, stable
         )

@@ -188,12 +188,11 @@ class TransactionIndex:
         """
         if self._recent is not None and start >= self._recent_from:
             return _overlap(self._recent, start, end)
-        while True:
-            outline = yield from self._load_outline()
-            if self.needs_rebuild:
-                return None
-            if found := (yield from self._search(outline, start, end)):
+        while not self.needs_rebuild:
+            outline = yield from self._load_outline()  # This can find a wrong checksum.
+            if not self.needs_rebuild and (found := (yield from self._search(outline, start, end))):
                 return found
+        return None
 
     def _search(self, outline: _Outline, start: int, end: int) -> Steps[Overlap | None]:
         found: list[AbortedTransaction] = []
