@@ -308,6 +308,10 @@ def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, A
         own, left_open = (pool.cluster_of(item), pool.left_open_by) if pool else (None, {})
         error, began_s = call.excinfo and call.excinfo.value, _stash(item).get(_BEGAN_S, 0.0)
         report.sections += sections(error, own, began_s, left_open)
+        if pool and report.when == "call":
+            from minikafka.testing.pytest_run.choice import two_clusters_sections
+
+            report.sections += two_clusters_sections(pool, item)
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:

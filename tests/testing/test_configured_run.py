@@ -65,6 +65,16 @@ def test_it(kafka, at_import, worker_id):
     socket.create_connection(("127.0.0.1", int(os.environ["FIXED"]))).close()
     pathlib.Path(f"{worker_id}.address").write_text(at_import)
 """
+APART = """
+import pytest
+
+@pytest.mark.parametrize("is_expected", [True, False])
+def test_it(kafka_cluster, at_import, is_expected):
+    assert is_expected or kafka_cluster.bootstrap == at_import
+
+def test_fails_on_the_cluster_of_the_run(kafka):
+    assert False
+"""
 WIDER = """
 import pytest
 
@@ -183,6 +193,15 @@ def test_marker_does_not_apply_to_wider_scoped_fixtures(project):
     assert "service uses kafka_session, which is shared by the whole run" in output
     assert "the kafka marker of TestMarked" in output
     assert output.count("Two Kafka clusters") == 1
+
+
+def test_failure_on_a_separate_cluster_says_which_one_the_application_reaches(project):
+    project.write("conftest.py", CONFTEST)
+    flag = "--minikafka-env=KAFKA_BOOTSTRAP_SERVERS"
+    output = project.run(*project.pytest(flag, project.write("test_it.py", APART)), code=1)
+    assert "2 failed, 1 passed" in output, output
+    assert output.count("Code that read Kafka's address before this test") == 1
+    assert "minikafka_brokers" in output
 
 
 def test_project_can_override_fixture_marker_and_flag_names(project):

@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 import pytest
@@ -139,18 +139,22 @@ class SessionCheck:
                     pytrace=False,
                 )
 
-    @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
-        """Add a note to the report of a failed test that used two different clusters.
 
-        A test that passes gets no note, because it may use two clusters on purpose.
-        """
-        report = (yield).get_result()
-        is_apart = self._pool.leased not in (None, self._pool.shared)
-        has_failed = report.failed and report.when == "call"
-        if has_failed and is_apart and "kafka_session" in getattr(item, "fixturenames", ()):
-            text = (
-                "kafka_session is a different cluster from the one that its kafka marker or "
-                "kafka_cluster selected"
-            )
-            report.sections.append(("Two Kafka clusters", f"This test's {text}. {_ADVICE}"))
+def two_clusters_sections(pool: ClusterPool, item: pytest.Item) -> Iterator[tuple[str, str]]:
+    """Yield a report section if a failed test may have used the run's cluster beside its own.
+
+    A test that passes gets no note, because it may use two clusters on purpose.
+    """
+    if pool.leased in (None, pool.shared):
+        return
+    chosen = "the one that its kafka marker or kafka_cluster selected"
+    if "kafka_session" in getattr(item, "fixturenames", ()):
+        text = f"This test's kafka_session is a different cluster from {chosen}."
+    elif pool.run.needs_no_fixture:
+        text = (
+            "Code that read Kafka's address before this test, or that uses a fixed port, reaches "
+            f"the run's cluster and not {chosen}."
+        )
+    else:
+        return
+    yield "Two Kafka clusters", f"{text} {_ADVICE}"
