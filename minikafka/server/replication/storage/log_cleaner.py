@@ -311,7 +311,7 @@ class LogCleaner:
         if isinstance(error, LogChangedError):
             logger.info("%s: compaction stopped because %s", name, error)
         elif isinstance(error, DamagedSegmentError):
-            # `log.damage` omits a segment below the log start offset, which awaits its deletion.
+            # `log.damage` omits a segment below `damage_matters_from`, which awaits its deletion.
             self._retry_ms[log] = retry_ms
             logger.info("%s: compaction waits until this damage is gone: %s", name, error)
         elif isinstance(error, OSError):
