@@ -189,12 +189,15 @@ class TransactionIndex:
         if self._recent is not None and start >= self._recent_from:
             return _overlap(self._recent, start, end)
         while not self.needs_rebuild:
-            outline = yield from self._load_outline()  # This can find a wrong checksum.
-            if not self.needs_rebuild and (found := (yield from self._search(outline, start, end))):
+            if found := (yield from self._search(start, end)):
                 return found
         return None
 
-    def _search(self, outline: _Outline, start: int, end: int) -> Steps[Overlap | None]:
+    def _search(self, start: int, end: int) -> Steps[Overlap | None]:
+        """Return None if the file turns out to differ from its checksum or its outline."""
+        outline = yield from self._load_outline()
+        if self.needs_rebuild:
+            return None
         found: list[AbortedTransaction] = []
         number = outline.block_reaching(start)
         while (block := (yield from self._block(outline, number))) is not None:
