@@ -127,7 +127,7 @@ class SessionCheck:
         Users would expect the marker to apply to that fixture. However, `kafka_session` always
         provides the cluster of the whole pytest run, which markers do not affect.
         """
-        if self._pool.leased in (None, self._pool.shared):
+        if not self._pool.is_lending_separate_cluster:
             return
         run = self._pool.run.cluster
         for node in item.listchain()[:-1]:
@@ -145,7 +145,7 @@ def two_clusters_sections(pool: ClusterPool, item: pytest.Item) -> Iterator[tupl
 
     A test that passes gets no note, because it may use two clusters on purpose.
     """
-    if pool.leased in (None, pool.shared):
+    if not pool.is_lending_separate_cluster:
         return
     chosen = "the one that its kafka marker or kafka_cluster selected"
     if "kafka_session" in getattr(item, "fixturenames", ()):

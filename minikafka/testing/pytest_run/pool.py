@@ -35,6 +35,11 @@ class ClusterPool:
         self.shared: Cluster | None = None
         self._baseline: tuple[Snapshot, list[str]] | None = None
 
+    @property
+    def is_lending_separate_cluster(self) -> bool:
+        """Whether the running test has a cluster other than that of the whole pytest run."""
+        return self.leased not in (None, self.shared)
+
     def share(self) -> Cluster:
         """Return the cluster that is configured for the whole pytest run, starting it if necessary.
         The cluster keeps running until the pytest session ends.
