@@ -112,6 +112,24 @@ async def test_no_broker_is_the_coordinator_without_the_offsets_topic(cluster: A
     assert response.error_code == ErrorCode.NOT_COORDINATOR
 
 
+@pytest.mark.parametrize(
+    ("request_class", "code"),
+    [
+        (HeartbeatRequest, ErrorCode.NONE),
+        (SyncGroupRequest, ErrorCode.REBALANCE_IN_PROGRESS),
+        (JoinGroupRequest, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS),
+        (LeaveGroupRequest, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS),
+    ],
+)
+async def test_loading_coordinator_sends_only_codes_that_members_expect(
+    ready: Any, request_class: Any, code: ErrorCode
+) -> None:
+    for context in ready.services.groups.contexts():
+        context.unavailable = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    response = await ready.ask(request_class(group_id="g", member_id="m"), 0)
+    assert response.error_code == code
+
+
 async def test_request_to_the_wrong_broker_gets_not_coordinator(cluster: Any) -> None:
     cluster.add_topic(OFFSETS, 1, replicas=(2,))
     response = await cluster.ask(HeartbeatRequest(group_id="g", member_id="m"), 4)

@@ -8,13 +8,13 @@ rebalance. The logic behind them is in `coordinators.group`.
 from __future__ import annotations
 
 from minikafka.protocol.apis import ApiKey
-from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.hosts import java_address
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from minikafka.protocol.messages.leave_group import LeaveGroupRequest
 from minikafka.protocol.messages.sync_group import SyncGroupRequest
-from minikafka.protocol.types import Struct
+from minikafka.protocol.types import Message, Struct
 from minikafka.server.api.groups.group_ids import require_group_id
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.dispatch.context import RequestContext
@@ -23,6 +23,10 @@ from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
 from minikafka.server.security.authorizer.permissions import Permission
 
 _NULL_PROTOCOL_SINCE = 7
+_INSTEAD_OF_LOADING = {
+    ApiKey.HEARTBEAT: ErrorCode.NONE,  # Every session starts anew once the group is loaded.
+    ApiKey.SYNC_GROUP: ErrorCode.REBALANCE_IN_PROGRESS,  # The member must join again.
+}
 
 
 def refuse_join(
@@ -34,6 +38,17 @@ def refuse_join(
         protocol_name=None if context.version >= _NULL_PROTOCOL_SINCE else "",
         member_id=request.member_id,
     )
+
+
+def refuse_member(context: RequestContext, request: Message, error: KafkaError) -> Message:
+    """Build the response to a Heartbeat or SyncGroup request that the coordinator has failed.
+
+    Clients do not expect COORDINATOR_LOAD_IN_PROGRESS in these responses, and it ends a consumer of
+    aiokafka, so it is replaced.
+    """
+    if error.code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+        error = KafkaError(_INSTEAD_OF_LOADING[ApiKey(context.api_key)])
+    return refuse_with_error_code(context, request, error)
 
 
 class PendingJoin(PendingResponse):
@@ -72,7 +87,7 @@ def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
     until the group leader has sent the assignments of all members.
     """
     require_group_id(request.group_id)
-    pending = PendingResponse(context, request, refuse_with_error_code)
+    pending = PendingResponse(context, request, refuse_member)
     version = context.version
     context.services.groups.write(
         request.group_id,
@@ -87,7 +102,7 @@ def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
     report whether a rebalance is in progress.
     """
     require_group_id(request.group_id)
-    pending = PendingResponse(context, request, refuse_with_error_code)
+    pending = PendingResponse(context, request, refuse_member)
     context.services.groups.write(
         request.group_id,
         pending,
