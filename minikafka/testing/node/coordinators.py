@@ -202,7 +202,7 @@ class Groups:
         try:
             text = self._shard(group).summary(group)
         except NotReadyError:
-            return  # The client receives an error for the same reason, and that error is logged.
+            return  # The coordinator is loading or has moved, so a later request logs the state.
         if self._logged.get(group) != text:
             self._logged[group] = text
             self._events.add("group", text)
