@@ -12,10 +12,12 @@ from mutants.cleaner_mutants import overflow_delete_horizon
 from mutants.mutant import Mutant, Plant
 
 from minikafka.operations import reassignments
+from minikafka.server.api.groups import membership
 from minikafka.server.controller_core.nodes.unreachable import UnreachableBrokers
 from minikafka.server.controller_core.replicas import alter_partition
 from minikafka.server.coordinators.group.consumer import migration
 from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
+from minikafka.server.dispatch.handlers import refuse_with_error_code
 from minikafka.server.log.compaction.compaction_pass import Compaction
 from minikafka.server.log.directories import offset_checkpoint
 from minikafka.server.log.directories.directory import LogDirectory
@@ -35,6 +37,7 @@ from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka.server.replication.repair.log_checker import LogChecker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
+from minikafka.sim.cluster.coordinator_checker import EXPECTED_CODES
 from minikafka.sim.cluster.downgrade_checker import ALL_OWNED
 from minikafka.sim.cluster.metadata_changes import ONLINE
 from minikafka.sim.combined.audit import (
@@ -328,7 +331,14 @@ def repeat_quiet_responses(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ImplicitSession, "changed", lambda *_: None)
 
 
+def tell_members_of_the_loading(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(membership, "refuse_member", refuse_with_error_code)
+
+
 MUTANTS: dict[str, Mutant] = {
+    "heartbeat gets the loading code": mutant(
+        tell_members_of_the_loading, "member, short sessions, kill", EXPECTED_CODES
+    ),
     "implicit session misses an append": mutant(
         repeat_quiet_responses, "reader, implicit sessions, three partitions", "did not get"
     ),

@@ -20,7 +20,7 @@ from minikafka.sim.cluster.branch_probes import (
     frequent_snapshots,
     loading_in_chunks,
 )
-from minikafka.sim.cluster.coordinator_checker import watch_refused_writes
+from minikafka.sim.cluster.coordinator_checker import watch_member_errors, watch_refused_writes
 from minikafka.sim.cluster.downgrade_checker import watch_downgrades
 from minikafka.sim.cluster.fault_injector import FaultInjector
 from minikafka.sim.cluster.findings import BRANCHES, Findings
@@ -176,6 +176,7 @@ class SimCluster:
                 frequent_snapshots() if self.parameters.frequent_snapshots else nullcontext(),
                 watch_producer_state(findings, self.has_producer_expired),
                 watch_refused_writes(findings),
+                watch_member_errors(findings),
                 watch_downgrades(findings),
                 report_logged_exceptions(partial(findings.violate, NO_EXCEPTION)),
             ):
