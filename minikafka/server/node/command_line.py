@@ -11,6 +11,11 @@ file, the broker runs as a single-node cluster on port 9092 and stores its data 
 For a cluster, give each node its own node.id, listeners and log.dirs, and give all nodes the same
 controller.quorum.voters. See docs/getting-started/README.md#starting-three-brokers-by-hand.
 
+examples:
+  minikafka-broker --dev
+  minikafka-broker server.properties --override num.partitions=3
+
+options:
   --override KEY=VALUE   override a setting from the file or the environment; can be repeated
   --cluster-id ID        the cluster id with which to format an empty data directory
   --dev                  development mode: listen on 127.0.0.1:9092, use a temporary directory,

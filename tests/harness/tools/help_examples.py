@@ -31,6 +31,8 @@ def examples_in(text: str) -> list[Example]:
                 found.append(Example(words, f"{record}\n".encode()))
             case ["minikafka", *words]:
                 found.append(Example(words, b""))
+            case ["minikafka-broker", *words]:
+                found.append(Example(["broker", *words], b""))
             case other:
                 assert not other, f"this is not a command: {line}"
     return found

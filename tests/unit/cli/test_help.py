@@ -11,6 +11,7 @@ from minikafka.cli.compatibility import normalize_arguments
 from minikafka.cli.main import _TOOLS, _parser
 from minikafka.cli.terminal.help_pages import actions_of
 from minikafka.scripts import storage
+from minikafka.server.node.command_line import HELP, parse_command_line
 
 parser_of = cache(_parser)
 
@@ -30,6 +31,12 @@ def test_help_opens_with_a_description_and_examples_that_parse(tool: str) -> Non
         for words, _ in examples:
             assert words[: len(name.split())] == name.split()
             parser_of(tool).parse_args(normalize_arguments(tool, words[1:]))
+
+
+def test_the_help_of_the_broker_has_examples_that_parse() -> None:
+    for_development, from_a_file = (parse_command_line(words[1:]) for words, _ in examples_in(HELP))
+    assert for_development.dev
+    assert (from_a_file.file, from_a_file.overrides) == ("server.properties", ["num.partitions=3"])
 
 
 @pytest.mark.parametrize("tool", _TOOLS)
