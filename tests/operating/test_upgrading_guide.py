@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import subprocess
 from contextlib import ExitStack
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 from harness.brokers.broker import PROJECT, free_port
 from harness.documents import shell_blocks
 from harness.guides import Reader
+from harness.hosts import systemctl
 from harness.hosts.machines import (
     UNTIL_HEALTHY,
     assert_no_problems,
@@ -25,6 +27,7 @@ from minikafka_client import Admin, TopicPartition
 
 PAGE = "operating/upgrading.md"
 EARLIER_RELEASE = "be63304"
+STRICT_UMASK = "umask 077\n"
 UNSAFE_RECIPE = "152faf0a:docs/operating/security.md"
 
 
@@ -61,11 +64,35 @@ async def test_one_node_and_then_the_whole_cluster_is_backed_up_and_restored() -
             for machine in nodes:
                 machine.run(stop)
             for machine in nodes:
-                machine.run("\n".join(copying))
+                machine.run("\n".join(copying).removesuffix("&&"))
             run_concurrently(nodes, start)
             first.run(UNTIL_HEALTHY)
             await assert_orders(first, b"saved")
             await write_orders(first, b"later")
+
+
+async def test_a_failed_backup_or_restore_loses_nothing() -> None:
+    saving, restoring = shell_blocks(PAGE, "Back up and restore")
+    with machines(1) as (machine,):
+        archive = machine.root / "var/backups/minikafka.tar.gz"
+        machine.set_up()
+        await write_orders(machine, b"saved")
+        machine.run(saving)
+        saved = archive.read_bytes()
+        # A terminal continues after a command that has failed.
+        machine.run('set +e\ntar() { (ulimit -f 1; command tar "$@"); }\n' + saving)
+        assert archive.read_bytes() == saved
+
+        archive.write_bytes(saved[: len(saved) // 2])
+        machine.run(f"set +e\n{restoring}true")
+        assert list(systemctl.running_units(machine.unit.parent)) == []
+
+        archive.write_bytes(saved)
+        for lost in (machine.properties.parent, *machine.root.glob("var/lib/minikafka/*")):
+            shutil.rmtree(lost)
+        (settings,) = re.findall(r"`(tar .+?)`", (PROJECT / "docs" / PAGE).read_text())
+        machine.run(f"{settings}\n{restoring}")
+        await assert_orders(machine, b"saved")
 
 
 def installing(revision: str, script: str) -> str:
@@ -77,12 +104,13 @@ async def test_an_earlier_release_is_installed_and_upgraded() -> None:
     upgrading, enabling_features = shell_blocks(PAGE, "Upgrade")
     with machines(1) as (machine,):
         (machine.root / "minikafka").symlink_to(PROJECT)
-        machine.run(installing(EARLIER_RELEASE, block("Install", 0)) + block("Install", 1))
+        installation = installing(EARLIER_RELEASE, block("Install", 0)) + block("Install", 1)
+        machine.run(STRICT_UMASK + installation)
         machine.run(block("Install", 2).replace("Type=notify", "Type=exec"))
         machine.run("seq 2 | minikafka produce orders")
         async with Admin(machine.bootstrap) as admin:
             await admin.alter_group_offsets("billing", {TopicPartition("orders", 0): 1})
-        machine.run(installing("HEAD", upgrading))
+        machine.run(STRICT_UMASK + installing("HEAD", upgrading))
         machine.run(block("Install", 2).replace("enable --now", "restart"))
         assert "disabled" in machine.run("minikafka doctor")
         machine.run(enabling_features)
