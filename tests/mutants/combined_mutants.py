@@ -331,13 +331,13 @@ def repeat_quiet_responses(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ImplicitSession, "changed", lambda *_: None)
 
 
-def tell_members_of_the_loading(patch: pytest.MonkeyPatch) -> None:
+def send_loading_error_to_members(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(membership, "refuse_member", refuse_with_error_code)
 
 
 MUTANTS: dict[str, Mutant] = {
     "heartbeat gets the loading code": mutant(
-        tell_members_of_the_loading, "member, short sessions, kill", EXPECTED_CODES
+        send_loading_error_to_members, "member, short sessions, kill", EXPECTED_CODES
     ),
     "implicit session misses an append": mutant(
         repeat_quiet_responses, "reader, implicit sessions, three partitions", "did not get"

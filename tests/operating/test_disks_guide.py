@@ -48,6 +48,24 @@ async def test_a_disk_is_added_and_a_working_disk_is_replaced() -> None:
         await assert_orders(machine, b"first")
 
 
+async def test_a_failed_or_repeated_replacement_loses_nothing() -> None:
+    _, replacing = shell_blocks(PAGE, "Add or replace a disk")
+    with machines(1) as (machine,):
+        machine.set_up()
+        await write_orders(machine, b"first")
+        # A terminal continues after a command that has failed.
+        machine.run(f"set +e\ncp() {{ false; }}\n{replacing}true")
+        assert systemctl.running_units(machine.unit.parent) == []
+        assert "mnt/larger" not in machine.properties.read_text()
+
+        shutil.rmtree(machine.root / "mnt/larger/minikafka")
+        machine.run(replacing)
+        assert "mnt/larger/minikafka" in machine.run("minikafka cluster log-dirs")
+        await write_orders(machine, b"second")
+        machine.run(f"set +e\n{replacing}true")
+        await assert_orders(machine, b"first", b"second")
+
+
 async def test_node_votes_again_after_its_only_disk_is_replaced() -> None:
     with machines(3) as nodes, Terminal(nodes[2]) as terminal:
         first, _, third = nodes

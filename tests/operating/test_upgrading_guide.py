@@ -111,6 +111,8 @@ async def test_an_earlier_release_is_installed_and_upgraded() -> None:
         async with Admin(machine.bootstrap) as admin:
             await admin.alter_group_offsets("billing", {TopicPartition("orders", 0): 1})
         machine.run(STRICT_UMASK + installing("HEAD", upgrading))
+        installed = list((machine.root / "opt/minikafka/lib").rglob("*.py"))
+        assert {each.stat().st_mode & 0o777 for each in installed} <= {0o644, 0o755}
         machine.run(block("Install", 2).replace("enable --now", "restart"))
         assert "disabled" in machine.run("minikafka doctor")
         machine.run(enabling_features)

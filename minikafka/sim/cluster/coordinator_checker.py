@@ -1,4 +1,4 @@
-"""Checks that a coordinator's own trouble does not harm its clients.
+"""Checks that a coordinator's failures do not harm its clients.
 
 When it cannot write a request's records, no other request is affected. When it loads, moves or
 fails, members of classic groups get only the error codes that Kafka sends them.
@@ -16,7 +16,8 @@ from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.findings import Findings
 
 EXPECTED_CODES: Final = "a classic member gets only the error codes that Kafka sends it"
-# The SDK retries after other codes too, so it would hide them. They end a consumer of aiokafka.
+# The SDK retries after other codes too, so it would hide them, but they stop an aiokafka consumer.
+# The codes for an invalid request or a full group are missing, because no workload causes them.
 _MEMBER_CODES: Final = frozenset(
     (
         ErrorCode.NONE,
