@@ -355,7 +355,7 @@ def aborted(log: PartitionLog, start: int, end: int) -> list[int]:
 
 
 @pytest.mark.parametrize("limit_bytes", [0, SMALL_BYTES, 2 << 20])
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [*range(3), 2316792143])
 async def test_aborted_transactions_do_not_depend_on_the_limit(
     seed: int, limit_bytes: int, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -364,7 +364,9 @@ async def test_aborted_transactions_do_not_depend_on_the_limit(
         abort(node.log, random.randrange(20))
         action = random.choice(["truncate", "truncate", "snapshot", "clean", "kill", "read"])
         if action == "truncate":
-            node.log.truncate_to(max(0, node.log.log_end_offset - 2 * random.randrange(12)))
+            # The directory lowers the recovery point first. Otherwise, a crash looks like a loss.
+            offset = max(0, node.log.log_end_offset - 2 * random.randrange(12))
+            await node.directory.truncate_log("t", 0, offset)
         elif action == "snapshot":
             await node.snapshot()
         elif action != "read":
