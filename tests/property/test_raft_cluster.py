@@ -26,6 +26,16 @@ def test_random_faults_while_voters_change(seed: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seed", [3883217902, 3201033733, 1558710190])
+def test_an_election_at_the_end_of_a_storm_leaves_the_network_healed(seed: int) -> None:
+    """In these runs, the only voter restarts last, and its election schedules a partition."""
+    cluster = storm_with_changes(seed)
+    cluster.run(cluster.now_ms + 100)
+    assert not cluster.cut_links
+    settle(cluster)
+
+
+@pytest.mark.slow
 def test_random_faults_during_an_upgrade_to_a_dynamic_quorum() -> None:
     upgraded = 0
     for seed in range(30):

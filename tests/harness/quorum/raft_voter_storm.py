@@ -18,13 +18,20 @@ def storm_with_changes(seed: int) -> RaftCluster:
     for member in cluster.members:
         member.start()
     draw = cluster.random.random
+    is_over = False
+
+    def split_unless_over() -> None:
+        # A sole voter elects itself as it starts, so the last restart can schedule a partition for
+        # after the storm. Nothing would heal that one.
+        if not is_over:
+            split(cluster)
 
     def elected(member: Member) -> None:
         if draw() < 0.5:
             after_ms = cluster.draw(1, 40)
             cluster.at(cluster.now_ms + after_ms, member, lambda: change_voters(cluster, member))
         if draw() < 0.2:
-            cluster.at(cluster.now_ms + cluster.draw(0, 10), member, lambda: split(cluster))
+            cluster.at(cluster.now_ms + cluster.draw(0, 10), member, split_unless_over)
 
     cluster.when_elected = elected
     for number in range(ROUNDS):
@@ -39,6 +46,7 @@ def storm_with_changes(seed: int) -> RaftCluster:
                 change_voters(cluster, leading[int(draw() * len(leading))])
             cluster.run(cluster.now_ms + cluster.draw(1, 40))
         start_all(cluster)
+    is_over = True
     cluster.when_elected = lambda member: None
     cluster.heal()
     return cluster
