@@ -46,5 +46,8 @@ def test_own_memory_counts_but_mapped_files_do_not(tmp_path):
         with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as mapped:
             assert mapped.find(b"x") < 0
             assert private_memory_bytes() < before + 32 * MIB
-    held = b"x" * (64 * MIB)
-    assert private_memory_bytes() > before + len(held) / 2
+    # A `bytes` object could reuse resident memory that earlier tests have freed.
+    with mmap.mmap(-1, 64 * MIB, access=mmap.ACCESS_COPY) as held:
+        for _ in range(64):
+            held.write(b"x" * MIB)
+        assert private_memory_bytes() > before + len(held) / 2
