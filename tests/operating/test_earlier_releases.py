@@ -24,6 +24,7 @@ RELEASES = (
     "5cb98d4d",
     "2569cba1",
     "152faf0a",
+    "58778690",
 )
 """The commits of the releases, oldest first. `test_docs.py` compares them with the changelog."""
 
@@ -56,7 +57,14 @@ def test_directory_of_an_earlier_release_opens(release: str, tmp_path: Path) -> 
 
 @pytest.mark.parametrize(
     ("release", "level"),
-    [("cba1dfb", 30), ("d23e514", 33), ("5cb98d4d", 33), ("2569cba1", 33), ("152faf0a", 33)],
+    [
+        ("cba1dfb", 30),
+        ("d23e514", 33),
+        ("5cb98d4d", 33),
+        ("2569cba1", 33),
+        ("152faf0a", 33),
+        ("58778690", 33),
+    ],
 )
 async def test_rolling_upgrade_under_load_loses_nothing(
     release: str, level: int, tmp_path: Path
