@@ -16,10 +16,11 @@ class ConsoleOptions:
     """The configuration of the web console.
 
     `client` holds the SDK's connection options, such as those for TLS and SASL. Port 0 selects a
-    free port. If `host` is not a loopback address and no `token` is given, the console generates an
-    access token. After `idle_s` seconds without an HTTP request, the console assumes that no
-    browser has it open and disconnects from the cluster. `registry_client` holds the options of
-    the `SchemaRegistry` client for the URL `schema_registry`, such as its credentials.
+    free port. If no `token` is given, the console generates one if `requires_token` is true or
+    `host` is not a loopback address. After `idle_s` seconds without an HTTP request, the console
+    assumes that no browser has it open and disconnects from the cluster. `registry_client` holds
+    the options of the `SchemaRegistry` client for the URL `schema_registry`, such as its
+    credentials.
     """
 
     bootstrap: str
@@ -31,6 +32,7 @@ class ConsoleOptions:
     schema_registry: str | None = field(default=None, repr=False)
     idle_s: float = 10.0
     registry_client: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    requires_token: bool = False
 
     def new_registry(self) -> SchemaRegistry | None:
         """Return a client for the schema registry, if there is one. Raises ConfigError."""

@@ -1,0 +1,112 @@
+"""Decides what a command does if its environment names two clusters.
+
+A shell's profile often names a client properties file for production, while a script sets a
+variable for a test cluster. The file takes precedence, so the script's commands would reach
+production. A command that deletes or resets something therefore refuses, and the others warn.
+
+`bench` and Kafka's scripts read neither variable, so the rule does not concern them.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from argparse import Namespace
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Final
+
+from minikafka.cli.connecting.arguments import CONFIG_VARIABLE
+from minikafka.cli.exits import UsageError
+from minikafka.protocol.hosts import java_address
+from minikafka.runtime.printable import printable
+from minikafka_client import ConfigError
+from minikafka_client.config import parse_bootstrap
+
+_LOCALHOST: Final = ("127.0.0.1", "0:0:0:0:0:0:0:1")
+_REMOVES_RECORDS: Final = re.compile(r"[^=]*(retention\.|cleanup\.policy|compaction\.lag)")
+
+
+def _always(_: Namespace) -> bool:
+    return True
+
+
+def _alters_destructively(options: Namespace) -> bool:
+    """Return whether `configs alter` removes a value, or changes which records are removed."""
+    removes_records = any(map(_REMOVES_RECORDS.match, [*options.set, *options.append]))
+    return not options.validate_only and bool(options.delete or options.subtract or removes_records)
+
+
+DESTRUCTIVE: Final[Mapping[str, Callable[[Namespace], bool]]] = {
+    "acls remove": _always,
+    "cluster features": lambda options: bool(options.downgrade),
+    "cluster remove-voter": _always,
+    "cluster retire": lambda options: not options.dry_run,
+    "cluster unregister-controller": _always,
+    "configs alter": _alters_destructively,
+    "groups delete": _always,
+    "groups delete-offsets": _always,
+    "groups reset-offsets": lambda options: options.execute,
+    "partitions cancel": _always,  # It deletes the new replicas.
+    "partitions elect": lambda options: options.unclean,
+    "partitions reassign": lambda options: options.execute,  # It deletes the old replicas.
+    "quotas alter": lambda options: bool(options.delete) and not options.validate_only,
+    "schemas delete": lambda options: not options.dry_run,
+    "topics delete": _always,
+    "topics delete-records": _always,
+    "transactions abort": _always,
+    "users delete": _always,
+    "users set": _always,  # It resets the password of an existing user.
+}
+"""For each command that can delete or reset something, whether it does so with these options."""
+
+
+def broker_addresses(text: str) -> set[str]:
+    """Return the addresses in a list of brokers, in a spelling that makes them comparable.
+
+    Names are not resolved, because a command must not wait for DNS to decide where it may connect.
+    """
+    return {_normalized(each.strip().rstrip("/")) for each in text.split(",") if each.strip()}
+
+
+def _normalized(address: str) -> str:
+    with suppress(ConfigError, ValueError):  # The client reports a malformed address.
+        ((host, port),) = parse_bootstrap(address)
+        host = java_address(host.lower().removesuffix("."))
+        return f"{'localhost' if host in _LOCALHOST else host}:{port}"
+    return address
+
+
+def registry_urls(text: str) -> set[str]:
+    """Return the URLs in a list of schema registries, without their credentials."""
+    urls = (re.sub(r"//.*@", "//", each.strip().rstrip("/")) for each in text.split(","))
+    return set(filter(None, urls))
+
+
+def check_variable(
+    options: Namespace, variable: str, in_file: str, parse: Callable[[str], set[str]]
+) -> None:
+    """Warn if `variable` names a server that the default properties file does not list in
+    `in_file`. Raises UsageError instead if the command deletes or resets something.
+    """
+    wanted, used = parse(os.environ.get(variable, "")), parse(in_file)
+    if wanted <= used:
+        return
+    conflict = (
+        f"${variable} names {','.join(sorted(wanted))}, but the file {options.command_config} in "
+        f"${CONFIG_VARIABLE} names {','.join(sorted(used))}"
+    )
+    advice = "unset one of the variables, or choose with a command-line option"
+    is_destructive = DESTRUCTIVE.get(options.command_name)
+    if is_destructive is not None and is_destructive(options):
+        raise UsageError(f"nothing was changed, because {conflict}; {advice}")
+    warn_once(options, f"{conflict}, which this command uses; {advice}")
+
+
+def warn_once(options: Namespace, text: str) -> None:
+    """Print a warning unless this command has printed it, as it may create several clients."""
+    shown = vars(options).setdefault("shown_warnings", set())
+    if text not in shown:
+        shown.add(text)
+        sys.stderr.write(f"minikafka: {printable(text)}\n")
