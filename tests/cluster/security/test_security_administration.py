@@ -12,6 +12,7 @@ from harness.brokers.broker import PROJECT, Listener, RunningBroker, free_port, 
 from harness.documents import load_examples
 from harness.waiting import TIMEOUT_S, eventually, wait_until
 
+from minikafka.cli.main import main
 from minikafka_client import (
     Acl,
     AclFilter,
@@ -184,6 +185,17 @@ def test_the_acls_command(secured: Secured) -> None:
     )
     assert secured.run(f"acls remove {roles}") == added
     assert secured.run("acls remove --topic cli- --resource-pattern-type any") == denied
+
+
+def test_acls_remove_says_when_nothing_matched(
+    secured: Secured, capsys: pytest.CaptureFixture[str]
+) -> None:
+    acl = ["--allow-principal", "User:gil", "--topic", "cli-gil", "-b", secured.open]
+    assert main(["acls", "add", *acl, "--operation", "Read"]) == 0
+    assert main(["acls", "remove", *acl, "--yes"]) == 0
+    assert "no ACL matched" in capsys.readouterr().err
+    assert main(["acls", "remove", *acl, "--yes", "--operation", "Read"]) == 0
+    assert not capsys.readouterr().err
 
 
 @pytest.mark.slow
