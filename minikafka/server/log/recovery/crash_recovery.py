@@ -12,6 +12,7 @@ point is not a torn write, so recovery leaves it in place and continues after it
 """
 
 import logging
+from contextlib import closing
 
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.slices import Steps
@@ -22,6 +23,7 @@ from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.recovery.cut_files import CutBytes, CutFiles, examine_cut
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
+from minikafka.server.log.recovery.restore_hazards import seek
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.log_segments import index_of_segment
@@ -73,6 +75,7 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
                 cut_files, segments, at + 1, "the log was truncated before this segment"
             )
             yield from _cut_segment(cut_files, segment, end, fault, cut)
+            loaded.written_paths.append(segment.files.path(LOG_SUFFIX))
             break
     loaded.log_end_offset = end
     loaded.has_lost_end = loaded.gaps.is_loss(end, options.flushed_end)
@@ -80,6 +83,25 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
         yield from seal(loaded, segments[-1], end)
     if recovery.has_lost_tail:
         loaded.continue_at(end, options.wall_ms)
+
+
+def finish_roll(sealed: Segment, end_offset: int, cut_files: CutFiles) -> Steps[None]:
+    """Remove what follows the intact batch with which a sealed segment reaches `end_offset`.
+
+    If the recovery point is exactly the end of a segment, recovery begins in the next one. However,
+    the roll may not have been flushed, so the preallocated zeros or a truncated tail can be back.
+    """
+    start, _ = yield from seek(sealed, end_offset - 1)
+    with closing(sealed):
+        file = sealed.open_file()
+        try:
+            last = next(scan_batches(file, file.path, sealed.size, start), None)
+        except NoBatchError:
+            return  # This is damage, which a read or the background check reports.
+        if last and last[1].next_offset == end_offset and start + len(last[2]) < sealed.size:
+            sealed.size = start + len(last[2])
+            cut = yield from examine_cut(file, sealed.size, sealed.base_offset)
+            yield from _cut_segment(cut_files, sealed, end_offset, "the segment ends here", cut)
 
 
 def _start_in(

@@ -29,6 +29,7 @@ class LoadOptions(NamedTuple):
     keep_below: int
     expected: Expectations | None
     index_memory: IndexMemory
+    has_retention: bool
 
     @property
     def flushed_end(self) -> int:

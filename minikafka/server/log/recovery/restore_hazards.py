@@ -18,7 +18,9 @@ from typing import NamedTuple
 from minikafka.records.batch import NO_TIMESTAMP, BatchHeader, walk
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
+from minikafka.server.log.formats.indexes import OffsetIndex
 from minikafka.server.log.formats.markers import read_marker
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.segments.scan_past_damage import Damage, WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.segment import Segment
@@ -251,6 +253,27 @@ def readable_headers(segment: Segment, position: int) -> Iterator[tuple[int, Bat
         if found is None:
             return
         yield found
+
+
+def seek(segment: Segment, offset: int) -> Steps[tuple[int, int]]:
+    """Return the position and the offset at which the readable batches below `offset` end.
+
+    The index may belong to the file that a restored one has replaced, so it is only a hint.
+    """
+    start, end_offset, base = 0, segment.base_offset, segment.base_offset
+    with closing(segment):
+        with suppress(FileNotFoundError):
+            index = OffsetIndex.decode(segment.files.read(INDEX_SUFFIX))
+            relative, position = index.lookup(offset - 1 - base)
+            if 0 < position < segment.size:
+                found = next(readable_headers(segment, position), None)
+                start = position if found and found[1].last_offset == base + relative else 0
+        for position, header in readable_headers(segment, start):
+            if header.last_offset >= offset:
+                break
+            start, end_offset = position + header.size_bytes, header.next_offset
+            yield
+    return start, end_offset
 
 
 def close_all(segments: Sequence[Segment]) -> None:

@@ -12,17 +12,15 @@ See docs/design/replication.md#files-that-come-back.
 
 import logging
 from collections.abc import Callable, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import NamedTuple
 
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import tolerating_shortage
-from minikafka.server.log.formats.indexes import OffsetIndex
 from minikafka.server.log.formats.loss_notes import loss_note_name, noted_losses
 from minikafka.server.log.formats.segment_files import (
     DAMAGE_SUFFIX,
-    INDEX_SUFFIX,
     KINDS,
     LOG_SUFFIX,
     RECOVER_SUFFIX,
@@ -39,6 +37,7 @@ from minikafka.server.log.recovery.restore_hazards import (
     hazard_at_start,
     is_abort_marker,
     readable_headers,
+    seek,
 )
 from minikafka.server.log.segments.discovery import (
     attach_segments,
@@ -251,7 +250,7 @@ class RestoredFiles:
                 return None  # Compaction has replaced them, so `stale_segments` sets them aside.
         if own and (yield from self._is_split(own, end)):
             with closing(own):
-                own.size, _ = yield from _seek(own, end)
+                own.size, _ = yield from seek(own, end)
         newer: list[Segment] = []
         restored_end = yield from _end_offset(restored[-1])
         own_end = max(end, (yield from _end_offset(own))) if own else end
@@ -297,7 +296,7 @@ class RestoredFiles:
 
     def _split_off(self, segment: Segment, offset: int) -> Steps[None]:
         """Copy the batches from `offset` on to a segment of their own."""
-        path, (start, _) = self._path(offset, LOG_SUFFIX), (yield from _seek(segment, offset))
+        path, (start, _) = self._path(offset, LOG_SUFFIX), (yield from seek(segment, offset))
         with closing(segment), closing(self._disk.open(f"{path}.tmp")) as copy:
             for position in range(start, segment.size, _COPY_BYTES):
                 copy.append([segment.open_file().pread(_COPY_BYTES, position)])
@@ -307,7 +306,7 @@ class RestoredFiles:
 
     def _is_split(self, segment: Segment, offset: int) -> Steps[bool]:
         """Return whether a crash has followed `_split_off`, so that the batches exist twice."""
-        start, _ = yield from _seek(segment, offset)
+        start, _ = yield from seek(segment, offset)
         copy = next((each for each in self._segments() if each.base_offset == offset), None)
         if copy is None or not 0 < copy.size == segment.size - start:
             return False
@@ -322,7 +321,7 @@ class RestoredFiles:
         if first.base_offset > lost.start and found.own:
             return (yield from _set_aside(found.restored, cut_files))
         paths = yield from _set_aside(later, cut_files)
-        position, _ = yield from _seek(first, lost.start)
+        position, _ = yield from seek(first, lost.start)
         with closing(first):
             file = first.open_file()
             paths.insert(
@@ -466,7 +465,7 @@ def _begins_with(segment: Segment, data: bytes) -> bool:
 
 def _has_originals(segment: Segment, lost: range) -> Steps[bool]:
     """Return whether a segment has records among the `lost` offsets that no filler has."""
-    start, _ = yield from _seek(segment, lost.start)
+    start, _ = yield from seek(segment, lost.start)
     with closing(segment):
         for position, header in readable_headers(segment, start):
             if header.base_offset >= lost.stop:
@@ -479,32 +478,11 @@ def _has_originals(segment: Segment, lost: range) -> Steps[bool]:
 
 def _reaches(segment: Segment, offset: int) -> Steps[bool]:
     """Return whether a segment has a batch, or a part of one, at or after `offset`."""
-    position, end_offset = yield from _seek(segment, offset)
+    position, end_offset = yield from seek(segment, offset)
     with closing(segment):
         has_batch = next(readable_headers(segment, position), None) is not None
     return has_batch or (position < segment.size and end_offset >= offset)
 
 
 def _end_offset(segment: Segment) -> Steps[int]:
-    return (yield from _seek(segment, 2**63))[1]
-
-
-def _seek(segment: Segment, offset: int) -> Steps[tuple[int, int]]:
-    """Return the position and the offset at which the readable batches below `offset` end.
-
-    The index may belong to the file that a restored one has replaced, so it is only a hint.
-    """
-    start, end_offset, base = 0, segment.base_offset, segment.base_offset
-    with closing(segment):
-        with suppress(FileNotFoundError):
-            index = OffsetIndex.decode(segment.files.read(INDEX_SUFFIX))
-            relative, position = index.lookup(offset - 1 - base)
-            if 0 < position < segment.size:
-                found = next(readable_headers(segment, position), None)
-                start = position if found and found[1].last_offset == base + relative else 0
-        for position, header in readable_headers(segment, start):
-            if header.last_offset >= offset:
-                break
-            start, end_offset = position + header.size_bytes, header.next_offset
-            yield
-    return start, end_offset
+    return (yield from seek(segment, 2**63))[1]

@@ -3,7 +3,7 @@
     .segments-1200-7    the first segment starts at offset 1200, and there are 7 segments
 
 The file is empty, and is renamed before the segments change. It is therefore as durable as their
-names, and needs no space and no flush.
+names, and needs no space and no flush. It even outlasts a new segment whose creation btrfs loses.
 
 Without the file, the start offset checkpoint takes its place, but cannot prove a loss after a
 crash. On a disk that refuses every write and rename, retention unlinks the file and the oldest
