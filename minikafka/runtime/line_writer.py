@@ -41,7 +41,7 @@ class LineWriter:
         Return False if the line was dropped because the write failed or the queue is full.
         """
         with self._changed:
-            if self._is_file:
+            if self._is_file or not self._start_thread():
                 is_taken = self._write_whole(line)
             elif is_taken := self._queued_bytes + len(line) <= QUEUED_BYTES_MAX:
                 self._enqueue(line)
@@ -58,9 +58,15 @@ class LineWriter:
         self._queue.append(line)
         self._queued_bytes += len(line)
         self._changed.notify_all()
+
+    def _start_thread(self) -> bool:
+        """Return whether the writer thread runs. Without it, blocking is better than silence."""
         if self._thread is None:
-            self._thread = Thread(target=self._write_queued, name="minikafka-output", daemon=True)
-            self._thread.start()
+            thread = Thread(target=self._write_queued, name="minikafka-output", daemon=True)
+            with suppress(RuntimeError):  # The process has reached its limit of threads.
+                thread.start()
+                self._thread = thread
+        return self._thread is not None
 
     def _write_queued(self) -> None:
         while True:

@@ -11,7 +11,6 @@ file's pending writes, which can block the event loop for seconds, and an overla
 import os
 import sys
 from collections.abc import Callable
-from contextlib import suppress
 from functools import cache
 
 FROM_BYTES = 8 << 20
@@ -25,43 +24,48 @@ This keeps unused preallocations from filling the disk.
 """
 _KEEP_SIZE = 1
 
-Fallocate = Callable[[int, int, int, int], int]
+Fallocate = Callable[[int, int, int, int], None]
 
 
 def preallocate(fd: int, end: int) -> int:
     """Preallocate disk space for a file after position `end`, and return the number of bytes
     allocated.
 
-    The amount is one eighth of the file's size, up to 16 MiB. Return 0 if preallocation is not
-    supported, fails, or would use too much of the free disk space.
+    The amount is one eighth of the file's size, up to 16 MiB. Return 0 if preallocation does not
+    suit the system, or would use too much of the free disk space. Raises `OSError` if it fails, and
+    `ImportError` if Python lacks ctypes.
     """
-    fallocate = _fallocate()
     size = min(end // _FRACTION, _MAX_BYTES)
-    if fallocate is None or _usable_bytes(fd) < _MIN_FREE_RATIO * size:
+    if _usable_bytes(fd) < _MIN_FREE_RATIO * size:
         return 0
-    return size if fallocate(fd, _KEEP_SIZE, end, size) == 0 else 0
+    _fallocate()(fd, _KEEP_SIZE, end, size)
+    return size
 
 
 def _usable_bytes(fd: int) -> int:
-    """Return the free space, or 0 if the file reports an anonymous device (major number 0)."""
-    if sys.platform == "linux":
-        with suppress(OSError):  # If the disk is failing, the next write will report it.
-            status = os.fstatvfs(fd)
-            return status.f_bavail * status.f_frsize if os.major(os.fstat(fd).st_dev) else 0
+    """Return the free space, or 0 unless the file is directly on a block device of Linux."""
+    if sys.platform == "linux" and os.major(os.fstat(fd).st_dev):
+        status = os.fstatvfs(fd)
+        return status.f_bavail * status.f_frsize
     return 0
 
 
 @cache
-def _fallocate() -> Fallocate | None:
-    """Return the C function fallocate(2), or None if it is unavailable. It exists only on Linux.
+def _fallocate() -> Fallocate:
+    """Return a function that calls Linux's fallocate(2).
 
     `os.posix_fallocate` is not a substitute, because it changes the file size.
     """
-    if sys.platform != "linux":
-        return None
     import ctypes  # noqa: PLC0415  # It loads slowly, and some Pythons lack it.
 
-    function = getattr(ctypes.CDLL(None), "fallocate", None)
-    if function is not None:
-        function.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c_int64)
-    return function
+    libc = ctypes.CDLL(None, use_errno=True)
+    # On 32-bit glibc, only the first takes 64-bit offsets. musl needs only the second.
+    function = getattr(libc, "fallocate64", None) or libc.fallocate
+    function.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c_int64)
+
+    def fallocate(fd: int, mode: int, position: int, size: int) -> None:
+        if function(fd, mode, position, size):
+            code = ctypes.get_errno()
+            raise OSError(code, os.strerror(code))
+
+    return fallocate

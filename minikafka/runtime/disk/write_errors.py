@@ -1,9 +1,10 @@
-"""Asks Linux whether any write to a whole file system has failed.
+"""Finds and reports writes that have failed after the kernel accepted them.
 
-An fsync of each file costs seconds for thousands of partitions. One call of syncfs(2) flushes them
-all, and reports every error since its descriptor was opened.
+An fsync of each file costs seconds for thousands of partitions. On Linux, one call of syncfs(2)
+flushes them all, and reports every error since its descriptor was opened.
 """
 
+import errno
 import os
 import re
 import sys
@@ -13,6 +14,16 @@ _FIRST_RELIABLE_LINUX: Final = (5, 17)
 """Earlier kernels drop the errors of a file system's journal, and before 5.8 all errors."""
 _RELIABLE_FILE_SYSTEMS: Final = (b"ext4", b"xfs")
 """Others, such as FUSE and overlayfs, may pass neither the call nor its errors on."""
+
+
+def lost_write(cause: OSError, path: str) -> OSError:
+    """Return the error for a file whose written data may be lost.
+
+    It is EIO even if the disk was only full, because freeing space does not restore the data.
+    """
+    error = OSError(errno.EIO, f"written data may be lost ({cause.strerror})", path)
+    error.__cause__ = cause
+    return error
 
 
 def confirm_all_writes(fd: int) -> bool:

@@ -9,6 +9,7 @@ import re
 import shutil
 import signal
 import socket
+import stat
 import subprocess
 import sys
 import time
@@ -105,7 +106,7 @@ def sync_data(fd: int) -> None:
 def sync_path(path: str) -> None:
     """Flush a file. Directories are skipped, because `os.open` cannot open them."""
     path = native_path(path)
-    if os.path.isdir(path):
+    if stat.S_ISDIR(os.stat(path).st_mode):
         return
     fd = os.open(path, os.O_RDWR | OPEN_FLAGS)  # Flushing requires write access.
     try:

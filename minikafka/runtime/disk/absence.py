@@ -1,0 +1,42 @@
+"""Tells a file that does not exist from one that cannot be examined.
+
+`os.path.exists`, `os.access` and `pathlib` answer "no" after an I/O error. A caller that believes
+that answer skips a file that holds records, or formats a directory that is in use.
+"""
+
+import errno
+import os
+from typing import Final
+
+from minikafka.runtime.system import native_path
+
+_NAME_ERRORS: Final = (errno.ENAMETOOLONG, errno.EINVAL, errno.EILSEQ)
+"""The errors with which file systems reject a name."""
+_NETWORK_ERRORS: Final = (53, 67)
+"""Windows' ERROR_BAD_NETPATH and ERROR_BAD_NET_NAME, which Python reports as ENOENT."""
+
+
+def path_exists(path: str) -> bool:
+    """Implement `Disk.exists`."""
+    try:
+        os.stat(native_path(path))
+    except ValueError:  # The name contains a null character, or cannot be encoded.
+        return False
+    except OSError as error:
+        if _proves_absence(error, os.path.abspath(path)):
+            return False
+        raise
+    return True
+
+
+def _proves_absence(error: OSError, path: str) -> bool:
+    if error.errno in (errno.ENOENT, errno.ENOTDIR):
+        return getattr(error, "winerror", None) not in _NETWORK_ERRORS
+    parent, name = os.path.split(path)
+    if error.errno not in _NAME_ERRORS or not name:
+        return False
+    # EINVAL has other meanings too. On Windows, it stands for most errors of a device.
+    try:
+        return name.casefold() not in map(str.casefold, os.listdir(native_path(parent)))
+    except OSError as other:
+        return _proves_absence(other, parent)
