@@ -73,11 +73,12 @@ class SegmentFiles:
         suffix.
 
         The `.log` file is renamed last, because its name determines whether the rename counts as
-        complete. After an `OSError`, another call renames the remaining files.
+        complete. Only the other files may be missing. After an `OSError`, another call renames the
+        remaining files.
         """
         for kind in reversed(KINDS):
             source, target = self.path(kind), self._final_path(kind) + file_suffix
-            if source != target and self.disk.exists(source):
+            if source != target and (kind == LOG_SUFFIX or self.disk.exists(source)):
                 self.disk.rename(source, target)
             self._suffixes[kind] = file_suffix
 

@@ -12,13 +12,15 @@ have `restored-` before the time. `minikafka dump-log` can read them.
 See docs/design/replication.md#offline-repair.
 """
 
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
+from errno import EIO
 from functools import partial
 from typing import Final, NamedTuple
 
 from minikafka.runtime.disk import DataFile, Disk
 from minikafka.runtime.slices import Steps
+from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.scan_past_damage import Read, WholeBatch, scan_for_damage
@@ -112,7 +114,8 @@ class CutFiles:
     def keep_bytes(self, source: DataFile, start: int, end: int, offset: int) -> Steps[str]:
         """Do the work of `copy_bytes`, and block until the file is flushed."""
         path = yield from self.copy_bytes(source, start, end, offset)
-        self._disk.sync_paths_now([path])
+        with self._removed_on_failure(path):
+            self._disk.sync_paths_now([path])
         return path
 
     def copy_bytes(self, source: DataFile, start: int, end: int, offset: int) -> Steps[str]:
@@ -121,20 +124,26 @@ class CutFiles:
         If the copy fails or is abandoned, the partial file is removed.
         """
         path = self._prepare_path(offset)
-        copy = self._disk.open(path)
-        try:
+        with self._removed_on_failure(path), closing(self._disk.open(path)) as copy:
             for position in range(start, end, _COPY_BYTES):
                 size = min(_COPY_BYTES, end - position)
                 yield partial(source.prefetch, position, size)
-                copy.append([source.pread(size, position)])
+                if len(data := source.pread(size, position)) < size:
+                    raise OSError(EIO, f"the file ends before byte {end}", source.path)
+                copy.append([data])
                 yield copy.write_delay(self, size)
-        except (OSError, GeneratorExit):
+        return path
+
+    @contextmanager
+    def _removed_on_failure(self, path: str) -> Iterator[None]:
+        try:
+            yield
+        except (OSError, GeneratorExit) as error:
             with suppress(FileNotFoundError):  # The log may have been deleted.
                 self._disk.unlink(path)
+            if isinstance(cause := error.__cause__, OSError) and is_shortage(cause):
+                raise cause from None  # The full disk has lost only the data of the copy.
             raise
-        finally:
-            copy.close()
-        return path
 
     def copy_tail(
         self,
