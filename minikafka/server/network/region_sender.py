@@ -50,7 +50,8 @@ _TURN_BYTES: Final = 2 << 20
 _JOIN_BELOW_BYTES: Final = 32 << 10
 """Chunks below this size are joined, because copying them is cheaper than an extra write."""
 
-_REFUSALS: Final = (errno.EINVAL, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ESPIPE)
+_SOCKET_ERRORS: Final = (BlockingIOError, ConnectionError, TimeoutError)
+_DISCONNECTED: Final = (errno.ENOTCONN, errno.EHOSTUNREACH, errno.ENETUNREACH)
 
 
 Part = Buffer | FileRegion
@@ -64,7 +65,7 @@ class RegionLostError(Exception):
 
 
 class SendfileRefusedError(Exception):
-    """The file system does not support sendfile. The data can still be sent with read and write."""
+    """sendfile has failed, but not because of the connection. Read and write may still work."""
 
 
 class RegionSender(Protocol):
@@ -251,9 +252,9 @@ class SendfileSender:
         try:
             sent = region.file.send(self._socket.fileno(), start, size)
         except OSError as error:
-            if error.errno in _REFUSALS:
-                raise SendfileRefusedError(str(error)) from error
-            raise
+            if isinstance(error, _SOCKET_ERRORS) or error.errno in _DISCONNECTED:
+                raise
+            raise SendfileRefusedError(str(error)) from error
         if sent == 0:
             raise RegionLostError("a log file is shorter than the range that is being sent")
         return sent

@@ -74,7 +74,12 @@ def describe_log_dirs(
     response = DescribeLogDirsResponse()
     # Failed directories are listed too, with KAFKA_STORAGE_ERROR.
     for path in dict.fromkeys([*online, *context.services.settings.log_dirs]):
-        result = (yield from _describe(context, online[path], wanted)) if path in online else None
+        try:
+            result = (
+                (yield from _describe(context, online[path], wanted)) if path in online else None
+            )
+        except OSError:
+            result = None
         response.results.append(result or _failed(path, KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)))
     if all(each.usable_bytes for each in response.results):
         response.results += _full_metadata_directory(context)
@@ -95,8 +100,8 @@ def _full_metadata_directory(context: RequestContext) -> list[DescribeLogDirsRes
 
 def _describe(
     context: RequestContext, directory: LogDirectory, wanted: set[tuple[str, int]] | None
-) -> Steps[DescribeLogDirsResult | None]:
-    """Describe one log directory. Return None if reading its disk space fails."""
+) -> Steps[DescribeLogDirsResult]:
+    """Describe one log directory. Raises `OSError` if its disk fails."""
     topics: dict[str, DescribeLogDirsTopic] = {}
     replicas = context.services.replicas
     damaged_logs = {each.partition.log: each for each in replicas.repairs}
@@ -134,10 +139,7 @@ def _describe(
                     is_future_key=True,
                 )
             )
-    try:
-        total_bytes, usable_bytes = directory.space()
-    except OSError:
-        return None
+    total_bytes, usable_bytes = directory.space()
     may_cordon = context.services.image.metadata_version >= FEATURE_4_3_IV0
     return DescribeLogDirsResult(
         log_dir=_absolute(directory.path),
