@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from minikafka.runtime.descriptors import lacks_descriptors
+from minikafka.runtime.disk.absence import path_exists
 from minikafka.server.node.banner import Addresses
 from minikafka.server.node.configuration_files import (
     GENERATED,
@@ -37,7 +38,10 @@ class LocalFiles:
     """The `Files` of the local file system."""
 
     def exists(self, path: str) -> bool:
-        return os.access(path, os.F_OK)
+        try:
+            return path_exists(path)
+        except PermissionError:
+            return False  # If the node needs this path, a later check explains the permissions.
 
     def read(self, path: str) -> str:
         return read_text(path)

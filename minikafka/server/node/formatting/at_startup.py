@@ -4,16 +4,17 @@ import logging
 import re
 import shlex
 from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from contextlib import closing
 from functools import partial
-from pathlib import Path
 from typing import NoReturn
 
 from minikafka.format_options import add_format_options
+from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.entropy import random_source, random_uuid
-from minikafka.server.log.formats.checkpoints import uuid_text
+from minikafka.server.log.formats.checkpoints import META_PROPERTIES, uuid_text
 from minikafka.server.node.formatting.errors import FormatError, OptionError
 from minikafka.server.node.formatting.formatter import format_directories, initial_voters
-from minikafka.server.node.volumes import is_formatted
 from minikafka.server.raft_runtime.storage import METADATA_LOG, is_sole_voter
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.environment import FORMAT_VARIABLE
@@ -32,7 +33,7 @@ def format_if_empty(settings: BrokerSettings, arguments: str, cluster_id: str | 
 
     Raises `StorageError` if an option is invalid or unsupported, and `OSError` on I/O errors.
     """
-    if any(map(_is_in_use, settings.directories)):
+    if _has_data(settings.directories):
         _LOG.info("ignoring %s, because the node already has data", FORMAT_VARIABLE)
         return
     try:
@@ -51,16 +52,34 @@ def format_if_empty(settings: BrokerSettings, arguments: str, cluster_id: str | 
         raise FormatError(f"{FORMAT_VARIABLE}: {error}") from None
 
 
-def _is_in_use(path: str) -> bool:
+def _has_data(paths: Sequence[str]) -> bool:
+    """Return whether any directory is in use. Raises `OSError` if a failed one may be."""
+    failure = None
+    with closing(LocalDisk()) as disk:
+        for path in paths:
+            try:
+                if _is_in_use(disk, path):
+                    return True
+            except OSError as error:
+                failure = error
+    if failure is not None:
+        raise failure
+    return False
+
+
+def _is_in_use(disk: LocalDisk, path: str) -> bool:
     """Return whether a directory is formatted, or holds logs although meta.properties is gone.
 
     Formatting such a directory would keep the node from noticing that its metadata is lost.
     """
-    directory = Path(path)
-    return (
-        is_formatted(path)
-        or any(directory.glob(f"{METADATA_LOG}/*.log"))
-        or any(each.is_dir() and each.name != METADATA_LOG for each in directory.glob("*-*"))
+    if disk.exists(f"{path}/{META_PROPERTIES}"):
+        return True
+    log = f"{path}/{METADATA_LOG}"
+    if disk.exists(log) and any(name.endswith(".log") for name in disk.listdir(log)):
+        return True
+    return disk.exists(path) and any(
+        each.is_directory and "-" in each.name and each.name != METADATA_LOG
+        for each in disk.scan(path)
     )
 
 
