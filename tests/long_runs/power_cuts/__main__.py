@@ -1,0 +1,146 @@
+"""Cuts the power of nodes on ext4, XFS and btrfs, and checks that they keep their promises.
+
+    PYTHONPATH=tests python -m long_runs.power_cuts --minutes 20
+
+The nodes have the settings that docs/operating/durability.md recommends. Each cycle has its own
+seed, and starts one node or three on new disks. After each cut, the nodes must start unaided, have
+every acknowledged record, offset and transaction, and give the doctor no finding.
+
+The run needs Linux and root. It exits with status 1 if a promise was broken, and with 2 if the
+machine lacks something. Ctrl-C ends it early.
+"""
+
+import argparse
+import itertools
+import secrets
+import shutil
+import signal
+import sys
+import tempfile
+import time
+from collections import Counter
+from pathlib import Path
+
+from harness.brokers.broker import PROJECT
+
+from long_runs.power_cuts.cycle import Cycle, layout_of
+from long_runs.power_cuts.disks import CommandFailed, missing_requirements
+from long_runs.power_cuts.drives import Drives, served_drives
+from long_runs.power_cuts.rack import DRIVE_COUNT
+from long_runs.power_cuts.recipe import Recipe, read_recipe
+
+RESULTS = PROJECT / "build/power-cuts"
+
+
+def say(text: str) -> None:
+    sys.stdout.write(text + "\n")
+    sys.stdout.flush()
+
+
+class Run:
+    """Runs cycles, and counts their results."""
+
+    def __init__(self, checkout: Path, recipe: Recipe, minutes: float) -> None:
+        self.failed_seeds: list[int] = []
+        self._checkout = checkout
+        self._recipe = recipe
+        self._deadline = time.monotonic() + minutes * 60
+        self._by_layout: Counter[str] = Counter()
+        self._by_moment: Counter[str] = Counter()
+        self._record_count = self._transaction_count = 0
+
+    @property
+    def is_over(self) -> bool:
+        return time.monotonic() > self._deadline
+
+    def run_cycle(self, seed: int, drives: Drives) -> None:
+        layout = layout_of(seed)
+        say(f"{time.strftime('%X')} seed {seed}: {layout}")
+        directory = Path(tempfile.mkdtemp(prefix=f"{seed}-", dir=RESULTS))
+        cycle = Cycle(seed, directory, drives, self._checkout, self._recipe)
+        faults = []
+        try:
+            faults = cycle.run(self._deadline)
+        finally:
+            if not faults:
+                shutil.rmtree(directory)
+        if faults:
+            self.failed_seeds.append(seed)
+            cuts = ", ".join(f"{number}: {each}" for number, each in enumerate(cycle.cuts, 1))
+            say("\n  ".join([f"FAILED: seed {seed}, after the cuts {cuts}", *faults]))
+            say(f"  The nodes' output, and their files after each cut, are in {directory}.")
+            say(f"  Repeat the cycle with: make power-cuts SEED={seed} CYCLES=1")
+        else:
+            self._by_layout[layout.kind] += len(cycle.cuts)
+            self._by_moment.update(cycle.cuts)
+            self._record_count += sum(map(len, cycle.ledger.records.values()))
+            self._transaction_count += len(cycle.ledger.committed)
+
+    def summarize(self) -> None:
+        for title, counts in (("file system", self._by_layout), ("moment", self._by_moment)):
+            say(f"\nCuts that passed, by {title}:")
+            for name, count in sorted(counts.items()):
+                say(f"{count:6}  {name}")
+        say(
+            f"\n{self._by_moment.total()} cuts passed, with {self._record_count} records and "
+            f"{self._transaction_count} committed transactions. "
+            f"Failed seeds: {', '.join(map(str, self.failed_seeds)) or 'none'}."
+        )
+
+
+def _parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        "python -m long_runs.power_cuts",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    add = parser.add_argument
+    add("--minutes", type=float, default=20, help="how long to run (default: 20)")
+    add("--seed", type=int, default=secrets.randbelow(10**6), help="the seed of the first cycle")
+    add("--cycles", type=int, help="stop after this many cycles")
+    add("--checkout", type=Path, default=PROJECT, help="test this tree's nodes and manual")
+    add("--set", action="append", default=[], metavar="KEY=VALUE", help="add a broker setting")
+    options = parser.parse_args()
+    if not all("=" in each for each in options.set):
+        parser.error("--set needs KEY=VALUE")
+    return options
+
+
+def main() -> int:
+    options = _parse_options()
+    if missing := missing_requirements():
+        say("\n  ".join(["This run needs:", *missing]))
+        return 2
+    try:
+        recipe = read_recipe(options.checkout)
+    except (OSError, ValueError) as error:
+        say(f"The recommended settings cannot be read: {error}")
+        return 2
+    recipe.broker_settings.update(each.split("=", 1) for each in options.set)
+    say(f"The nodes run with {recipe}.")
+    RESULTS.mkdir(parents=True, exist_ok=True)
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    run = Run(options.checkout.resolve(), recipe, options.minutes)
+    status = 0
+    try:
+        with (
+            tempfile.TemporaryDirectory(prefix="drives-", dir=RESULTS) as directory,
+            served_drives(Path(directory), DRIVE_COUNT) as drives,
+        ):
+            for seed in itertools.islice(itertools.count(options.seed), options.cycles):
+                run.run_cycle(seed, drives)
+                if run.is_over:
+                    break
+    except KeyboardInterrupt:
+        status = 128 + signal.SIGINT
+    except (CommandFailed, PermissionError) as error:
+        say(f"This machine cannot provide the disks: {error}")
+        say("The run needs CAP_SYS_ADMIN, loop devices, and a kernel with all three file systems.")
+        status = 2
+    run.summarize()
+    return 1 if run.failed_seeds else status
+
+
+if __name__ == "__main__":
+    sys.exit(main())
