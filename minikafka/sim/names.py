@@ -4,6 +4,9 @@ yet.
 `fsync_dir` makes the changes of one directory durable, in order. At a power loss, each directory
 keeps its changes up to some point and loses the later ones. A rename is a single change, even
 between two directories.
+
+There is one exception to that order, which btrfs has shown: a directory can lose the creation of a
+file, and keep the later renames of other files.
 """
 
 import errno
@@ -14,6 +17,8 @@ from collections.abc import Callable, Iterator
 from minikafka.sim.inode import DirectoryNode, FileNode, Loss, Node
 
 _DEVICE_NAME = re.compile(r"(?i)(con|prn|aux|nul|com[1-9]|lpt[1-9])(\.|$)")
+_OVERTAKING_SHARE = 0.5
+"""The share of the directories in which renames survive the loss of earlier creations."""
 
 Edit = tuple[DirectoryNode, str, Node | None]
 """A change of one directory entry, as (directory, name, node). The node is None if the entry is
@@ -165,10 +170,13 @@ class Names:
             node = node.durable.get(part)
         return node
 
-    def lose_power(self, loss: Loss, random: Callable[[], float]) -> None:
-        """Apply a power loss. Each directory keeps its unflushed changes up to some point, and
-        loses the later ones.
+    def lose_power(
+        self, loss: Loss, random: Callable[[], float], reorder: Callable[[], float]
+    ) -> None:
+        """Apply a power loss. Each directory keeps its unflushed changes up to a point that
+        `random` chooses. `reorder` chooses the later renames that survive too.
         """
+        lost: dict[int, list[tuple[Edit, ...]]] = {}
         counts: dict[int, int] = {}
         for edits in self._journal.values():
             for number in {edited.number: None for edited, _, _ in edits}:
@@ -185,6 +193,10 @@ class Names:
             else:
                 for number in concerned:
                     counts[number] = 0
+                    lost.setdefault(number, []).append(edits)
+        for changes in lost.values():
+            if loss == "mixed" and reorder() < _OVERTAKING_SHARE:
+                _keep_renames(changes[: round(2 * reorder() * len(changes))])
         nodes = self.walk()
         self._journal.clear()
         for node in nodes:
@@ -207,6 +219,22 @@ class Names:
                     waiting += node.names.values()
                     waiting += node.durable.values()
         return list(seen.values())
+
+
+def _keep_renames(changes: list[tuple[Edit, ...]]) -> None:
+    """Apply the renames of existing files among one directory's lost `changes`.
+
+    They pass only the creations of files, and the renames of those. Any other change stops them.
+    """
+    created: set[int] = set()
+    for edits in changes:
+        directory, _, node = edits[0]
+        if not isinstance(node, FileNode) or edits[-1][0] is not directory:
+            return
+        if len(edits) == 1:
+            created.add(node.number)
+        elif node.number not in created:
+            _apply(edits)
 
 
 def _apply(edits: tuple[Edit, ...]) -> None:

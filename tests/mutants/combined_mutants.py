@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 from mutants.cleaner_mutants import overflow_delete_horizon
+from mutants.log_mutants import roll_without_flushing_trim
 from mutants.mutant import Mutant, Plant
 
 from minikafka.operations import reassignments
@@ -42,6 +43,7 @@ from minikafka.sim.cluster.downgrade_checker import ALL_OWNED
 from minikafka.sim.cluster.metadata_changes import ONLINE
 from minikafka.sim.combined.audit import (
     COMPACTED,
+    INTACT,
     LAST_VALUE,
     NOT_DELETED,
     STAYS_DELETED,
@@ -50,7 +52,7 @@ from minikafka.sim.combined.catalog import PARTS
 from minikafka.sim.combined.gateway import NOBODY_FENCED
 from minikafka.sim.combined.idle import WHILE_IDLE
 from minikafka.sim.combined.lasting_faults import WRITABLE
-from minikafka.sim.combined.ledger import NONE_SKIPPED, ONCE, ONLY_COMMITTED
+from minikafka.sim.combined.ledger import ACKNOWLEDGED, NONE_SKIPPED, ONCE, ONLY_COMMITTED
 from minikafka.sim.combined.readers import BOUNDED
 from minikafka.sim.combined.returned_files import SERVED_AGAIN
 from minikafka.sim.combined.workload import run_combined
@@ -62,6 +64,7 @@ from minikafka_client.consumer.partition_state import Bound, PartitionState
 from minikafka_client.consumer.subscription_state import SubscriptionState
 
 LOST = (NONE_SKIPPED, NOT_DELETED, "but records up to offset")
+REUSED = "committed a different batch"
 UNREPAIRED = "is still damaged"
 WRONG_PRODUCERS = (ONLY_COMMITTED, "producer state", "has an open transaction")
 
@@ -327,6 +330,14 @@ def keep_filler(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RestoredFiles, "_settle_end", lambda *_: iter(()))
 
 
+def leave_trimmed_segment(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(PartitionLog, "roll", roll_without_flushing_trim)
+
+
+def ignore_inventory(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(log_loader, "_was_being_emptied", lambda *_: False)
+
+
 def repeat_quiet_responses(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ImplicitSession, "changed", lambda *_: None)
 
@@ -336,6 +347,12 @@ def send_loading_error_to_members(patch: pytest.MonkeyPatch) -> None:
 
 
 MUTANTS: dict[str, Mutant] = {
+    "trimmed segment not flushed": mutant(
+        leave_trimmed_segment, "preallocate, fsync, power", *LOST, INTACT, REUSED
+    ),
+    "emptied log reuses offsets": mutant(
+        ignore_inventory, "retention, fsync, power in retention", *LOST, ACKNOWLEDGED, REUSED
+    ),
     "heartbeat gets the loading code": mutant(
         send_loading_error_to_members, "member, short sessions, kill", EXPECTED_CODES
     ),

@@ -12,6 +12,7 @@ from unittest.mock import patch
 import minikafka.server.log.formats.batches
 import minikafka.server.log.producers.snapshots
 import minikafka.server.log.recovery.crash_recovery
+import minikafka.server.log.recovery.log_loader
 import minikafka.server.log.recovery.segment_recovery
 import minikafka.server.log.segments.indexing
 from minikafka.runtime.slices import run_to_completion
@@ -70,6 +71,17 @@ def _index_before_append() -> Iterator[None]:
         yield
 
 
+_roll = PartitionLog.roll
+
+
+def roll_without_flushing_trim(log: Any, wall_ms: int, base_offset: int = -1) -> None:
+    """Assume that a sealed `.log` file is unchanged if all its records are flushed."""
+    path, waiting = log.segments.active.files.path(".log"), list(log._unflushed._paths)
+    _roll(log, wall_ms, base_offset)
+    if path not in waiting:
+        log._unflushed._paths = [each for each in log._unflushed._paths if each != path]
+
+
 async def _lower_nothing(checkpoints: Any, *_: Any) -> None:
     return None
 
@@ -111,6 +123,10 @@ CRASHES: dict[str, Mutant] = {
     ),
     "recovery point before its fsync": _replace_with(
         DirectoryCheckpoints, "write_recovery_points", _checkpoint_log_ends
+    ),
+    "trimmed segment not flushed": _replace_with(PartitionLog, "roll", roll_without_flushing_trim),
+    "emptied log reuses offsets": _replace_with(
+        minikafka.server.log.recovery.log_loader, "_was_being_emptied", lambda *_: False
     ),
     "torn tail not cut": _replace_with(Segment, "truncate_file", _nothing),
     "segments kept behind a cut": _replace_with(

@@ -172,6 +172,7 @@ PARTS: Final = {
         configs={"unclean.leader.election.enable": "true"},
         needs=(PEERS,),
     ),
+    "preallocate": PartSpec(0.25, configs={"preallocate": "true"}),
     "compaction": PartSpec(0.7, configs={"cleanup.policy": ("compact", "compact,delete")}),
     # The parts below override these configs.
     "endless times": PartSpec(
@@ -303,6 +304,9 @@ FAULTS: Final = {
     "aimed shortage": FaultSpec(partial(aim, log_change, storage_faults.full_disk), weight=2),
     "aimed error": FaultSpec(partial(aim, log_change, storage_faults.disk_error), weight=1.5),
     "aimed crash": FaultSpec(partial(aim, log_change, storage_faults.crash), weight=2),
+    "power in retention": FaultSpec(
+        partial(afterwards, storage_faults.empty_logs_and_cut_power), ("retention", "fsync"), 2, 2
+    ),
     "aimed outage": FaultSpec(partial(aim, coordinator_write, storage_faults.outage), at_most=2),
     "torn tail": FaultSpec(partial(aim, storage_faults.segment_write, storage_faults.torn_append)),
     "delete derived files": FaultSpec(storage_faults.delete_derived_files, at_most=2),

@@ -253,6 +253,9 @@ def find_damage(disk: SimDisk, directory: str, start_offset: int) -> str:
                 return f"the batch at offset {batch.header.base_offset} has changed"
             size = end
         is_gap = disk.names.find(f"{directory}/{end_offset:020}{GAP_SUFFIX}") is not None
-        if size < len(data) or (next_base not in (None, end_offset) and not is_gap):
+        is_padded = next_base is None and not any(data[size:])
+        if (size < len(data) and not is_padded) or (
+            next_base not in (None, end_offset) and not is_gap
+        ):
             return f"the segment at offset {base} ends at offset {end_offset}"
     return ""

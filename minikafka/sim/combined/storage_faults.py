@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final
 
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES
+from minikafka.sim.cluster.log_files import segments
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.topologies import format_data_directory
 from minikafka.sim.cluster.watcher import directories_of
@@ -165,6 +166,24 @@ def log_change(node: BrokerNode, operation: str, path: str) -> float:
         return 0.15 if path.endswith((".log", ".log.cleaned", ".log.swap")) else 0.0
     file = node.disk.names.find(path)
     return 0.7 if path.endswith(".log") and isinstance(file, FileNode) and file.data else 0.0
+
+
+async def empty_logs_and_cut_power(world: World, random: Random) -> None:
+    """Let all records of a log expire, and cut the power while retention deletes the last ones."""
+    world.is_idle = True
+    await aim(_last_deletion, _cut_power, world, random, within_s=5)
+    world.is_idle = False
+
+
+def _last_deletion(node: BrokerNode, operation: str, path: str) -> float:
+    if operation != "rename" or not path.endswith(".log"):
+        return 0.0
+    files = [file for _, file in segments(node.disk, path.rpartition("/")[0])]
+    return float(len(files) == 2 and not any(files[1].data))
+
+
+def _cut_power(world: World, node: BrokerNode, path: str, random: Random) -> None:
+    node.disk.crash_at(1 + int(random() * 3), power=True, moment="after")
 
 
 def coordinator_write(node: BrokerNode, operation: str, path: str) -> float:

@@ -22,6 +22,7 @@ ROOT = "/d"
 PATH = f"{ROOT}/t-0"
 TOPIC_ID = uuid.UUID(int=5 << 80)
 FOR_EVER_MS = 10**15
+_YEAR_MS = 365 * 24 * 3600 * 1000
 
 
 class Broken(AssertionError):
@@ -71,6 +72,7 @@ class World:
             index_interval_bytes=300,
             file_delete_delay_ms=0,
             retention_bytes=6000,
+            preallocate=seed % 4 >= 2,
             flush_messages=1 if every_append else 2**63 - 1,
         )
         mount = self.disk.mount()
@@ -241,8 +243,9 @@ class World:
     async def _retain(self, first: int, second: int) -> None:
         log = self.log
         # Retention may delete these segments, whether or not their files are gone at the crash.
-        self.start = max(self.start, log.segments.base_offsets[-1])
-        log.delete_old_segments(NOW_MS, log.log_end_offset)
+        expires = second % 3 == 0
+        self.start = max(self.start, log.log_end_offset if expires else log.sealed_end_offset)
+        log.delete_old_segments(NOW_MS + expires * _YEAR_MS, log.log_end_offset)
         self.start = log.log_start_offset
         await self.directory.purge(NOW_MS)
 
@@ -273,8 +276,8 @@ class World:
         start = max(self.log.log_start_offset, self.log.segments.base_offsets[0])
         wanted = b"".join(one.data for one in self.batches if one.header.next_offset > start)
         surely = b"".join(
-            self.disk.surely(f"{PATH}/{base:020d}.log") or b""
-            for base in self.log.segments.base_offsets
+            (self.disk.surely(f"{PATH}/{each.base_offset:020d}.log") or b"")[: each.size]
+            for each in self.log.segments.all
         )
         require(surely.endswith(wanted), "a power loss now would lose flushed records")
 

@@ -100,15 +100,32 @@ async def test_a_file_whose_name_was_not_synced_may_be_gone() -> None:
     assert set(there) == {True, False}
 
 
-async def test_directory_changes_survive_in_order() -> None:
-    for seed in range(50):
+async def test_directory_changes_survive_in_order_except_that_renames_pass_creations() -> None:
+    found = set()
+    for seed in range(300):
         disk, mount = new_disk(seed)
         for name in "abc":
-            mount.open(f"/d/{name}")
-        mount.rename("/d/a", "/d/z")
+            await durable_file(mount, f"/d/{name}", b"")
+        mount.open("/d/m")
+        mount.open("/d/n")
+        mount.rename("/d/a", "/d/x")
+        mount.unlink("/d/b")
+        mount.rename("/d/c", "/d/z")
         disk.crash(power=True)
-        left = disk.mount().listdir("/d")
-        assert left in ([], ["a"], ["a", "b"], ["a", "b", "c"], ["b", "c", "z"])
+        found.add("".join(disk.mount().listdir("/d")))
+    in_order = {"abc", "abcm", "abcmn", "bcmnx", "cmnx", "mnxz"}
+    assert found == in_order | {"bcx", "bcmx"}
+
+
+async def test_a_file_can_end_with_zeros() -> None:
+    found = set()
+    for seed in range(40):
+        disk, mount = new_disk(seed)
+        file = await durable_file(mount, "/d/a", b"xx")
+        file.append((b"yy",))
+        disk.crash(power=True)
+        found.add(disk.mount().read_bytes("/d/a"))
+    assert found == {b"xx", b"xxyy", b"xx\0\0"}
 
 
 async def test_atomic_replacement_leaves_old_or_new_content() -> None:
