@@ -1,33 +1,48 @@
 """The contract of `Disk`, tested on both the real and the simulated implementation."""
 
 import asyncio
+import errno
+import os
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from functools import partial
+from inspect import isawaitable
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from harness.system_calls import failing
 
-from minikafka.runtime.disk import Disk
+from minikafka.runtime.disk import DataFile, Disk, FileRegion
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.sim.disk import SimDisk
 
 
 class DiskRoot(NamedTuple):
-    """A disk and an empty directory on it."""
+    """A disk, an empty directory on it, and a block in which an operation fails with an errno."""
 
     disk: Disk
     root: str
+    failing: Callable[[str, int], AbstractContextManager[None]]
+
+
+@contextmanager
+def failing_on(device: SimDisk, operation: str, code: int) -> Iterator[None]:
+    device.fail(operation, error=code, times=None)
+    try:
+        yield
+    finally:
+        device.heal()
 
 
 @pytest.fixture(params=["local", "simulated"])
 def disk_root(request: pytest.FixtureRequest, tmp_path: Path, abandoned_files: None) -> DiskRoot:
     if request.param == "local":
-        disk: Disk = LocalDisk()
-        root = str(tmp_path)
-    else:
-        disk = SimDisk(1).mount()
-        root = "/data/one"
-        disk.mkdir(root, parents=True)
-    return DiskRoot(disk, root)
+        return DiskRoot(LocalDisk(), str(tmp_path), failing)
+    device = SimDisk(1)
+    disk, root = device.mount(), "/data/one"
+    disk.mkdir(root, parents=True)
+    return DiskRoot(disk, root, partial(failing_on, device))
 
 
 # -- files ----------------------------------------------------------------------------------------
@@ -301,3 +316,90 @@ async def test_a_failure_reaches_the_caller(disk_root: DiskRoot) -> None:
         await disk_root.disk.fsync_dir(f"{disk_root.root}/absent")
     with pytest.raises(FileNotFoundError):
         await disk_root.disk.replace_atomically(f"{disk_root.root}/absent/a", b"x")
+
+
+# -- failing calls --------------------------------------------------------------------------------
+
+Call = Callable[[Disk, DataFile, str], object]
+CALLS: dict[str, Call] = {
+    "scan: exists": lambda disk, file, root: disk.exists(file.path),
+    "scan: exists of a missing file": lambda disk, file, root: disk.exists(f"{root}/new"),
+    "scan: stat": lambda disk, file, root: disk.stat(file.path),
+    "scan: listdir": lambda disk, file, root: disk.listdir(root),
+    "scan: scan": lambda disk, file, root: disk.scan(root),
+    "scan: space": lambda disk, file, root: disk.space(root),
+    "scan: free_space": lambda disk, file, root: disk.free_space(root),
+    "open: open": lambda disk, file, root: disk.open(file.path),
+    "open: read_bytes": lambda disk, file, root: disk.read_bytes(file.path),
+    "open: read_uncached": lambda disk, file, root: disk.read_uncached(file.path, 0, 3),
+    "create: open": lambda disk, file, root: disk.open(f"{root}/new"),
+    "create: lock": lambda disk, file, root: disk.lock(f"{root}/new"),
+    "create: replace": lambda disk, file, root: disk.replace(file.path, b"new"),
+    "pread: pread": lambda disk, file, root: file.pread(3, 0),
+    "pread: region": lambda disk, file, root: FileRegion(file, 0, 3, 0).read(0, 3),
+    "pread: read_bytes": lambda disk, file, root: disk.read_bytes(file.path),
+    "pread: read_uncached": lambda disk, file, root: disk.read_uncached(file.path, 0, 3),
+    "append: one buffer": lambda disk, file, root: file.append([b"new"]),
+    "append: two buffers": lambda disk, file, root: file.append([b"new", b"er"]),
+    "append: replace": lambda disk, file, root: disk.replace(file.path, b"new"),
+    "append: atomically": lambda disk, file, root: disk.replace_atomically(file.path, b"new"),
+    "truncate: truncate": lambda disk, file, root: file.truncate(1),
+    "fsync: fsync": lambda disk, file, root: file.fsync(),
+    "fsync: sync_paths": lambda disk, file, root: disk.sync_paths([file.path]),
+    "fsync: sync_paths_now": lambda disk, file, root: disk.sync_paths_now([file.path]),
+    "fsync: atomically": lambda disk, file, root: disk.replace_atomically_now(file.path, b"new"),
+    "fsync_dir: fsync_dir": lambda disk, file, root: disk.fsync_dir(root),
+    "fsync_dir: fsync_dir_now": lambda disk, file, root: disk.fsync_dir_now(root),
+    "mkdir: mkdir": lambda disk, file, root: disk.mkdir(f"{root}/new"),
+    "mkdir: parents": lambda disk, file, root: disk.mkdir(f"{root}/new/er", parents=True),
+    "rmdir: rmdir": lambda disk, file, root: disk.rmdir(f"{root}/empty"),
+    "rmdir: remove": lambda disk, file, root: disk.remove([f"{root}/empty"]),
+    "rename: rename": lambda disk, file, root: disk.rename(file.path, f"{root}/new"),
+    "rename: replace": lambda disk, file, root: disk.replace(file.path, b"new"),
+    "unlink: unlink": lambda disk, file, root: disk.unlink(file.path),
+    "unlink: remove": lambda disk, file, root: disk.remove([file.path]),
+}
+"""Each key starts with the operation that fails."""
+
+
+@pytest.mark.parametrize("code", [errno.EIO, errno.ENOSPC, errno.ESTALE], ids=errno.errorcode.get)
+@pytest.mark.parametrize("name", CALLS)
+async def test_failed_call_names_a_file_and_changes_nothing(
+    disk_root: DiskRoot, name: str, code: int
+) -> None:
+    async def call() -> None:
+        if isawaitable(result := CALLS[name](disk, file, root)):
+            await result
+
+    disk, root = disk_root.disk, disk_root.root
+    disk.mkdir(f"{root}/empty")
+    file = disk.open(f"{root}/a")
+    file.append([b"old"])
+    with (
+        disk_root.failing(name.partition(":")[0], code),
+        pytest.raises(OSError, match=os.strerror(code)) as raised,
+    ):
+        await call()
+    assert raised.value.errno == code
+    assert raised.value.filename.startswith(root)
+    assert set(disk.listdir(root)) - {"a.tmp"} == {"a", "empty"}
+    assert (file.size, disk.read_bytes(file.path)) == (3, b"old")
+    assert file.append([b"er"]) == 3
+    disk.close()
+
+
+@pytest.mark.parametrize(
+    "name", ["x" * 5000, "null\0", "file/below"], ids=["long", "null", "below"]
+)
+def test_name_that_no_file_can_have_is_absent(disk_root: DiskRoot, name: str) -> None:
+    disk_root.disk.open(f"{disk_root.root}/file")
+    assert not disk_root.disk.exists(f"{disk_root.root}/{name}")
+
+
+async def test_prefetch_leaves_an_error_to_the_read(disk_root: DiskRoot) -> None:
+    file = disk_root.disk.open(f"{disk_root.root}/a")
+    file.append([b"data"])
+    with disk_root.failing("pread", errno.EIO):
+        await file.prefetch(0, 4)
+    await disk_root.disk.prefetch(f"{disk_root.root}/absent", 0, 4)
+    disk_root.disk.close()

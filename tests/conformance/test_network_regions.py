@@ -1,6 +1,7 @@
 """File regions reach the client byte for byte, on every send path and event loop."""
 
 import asyncio
+import errno
 import gc
 import os
 import tracemalloc
@@ -8,6 +9,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
+from harness.system_calls import refusing
 from harness.waiting import eventually
 from unit.network.regions import DATA, MIB, SIZE, OddFile, answering, every_way
 from unit.network.rig import (
@@ -382,6 +384,14 @@ def test_where_sendfile_does_not_apply_files_are_read(
     assert "sendfile failed" in warnings[0]
     os.close(readable)
     os.close(writable)
+
+
+@pytest.mark.parametrize("code", [errno.EPERM, errno.EIO, errno.ENOMEM], ids=errno.errorcode.get)
+def test_any_failure_of_sendfile_falls_back_to_reading(
+    file: LocalFile, monkeypatch: pytest.MonkeyPatch, code: int
+) -> None:
+    monkeypatch.setattr(os, "sendfile", refusing(code))
+    run("asyncio", check("asyncio", "sendfile", [lambda: [b"head", file.region(1, 300_000)]]))
 
 
 @pytest.mark.parametrize("loop_name", list(LOOPS))
