@@ -19,7 +19,6 @@ The checks run at these moments:
 - When a standby controller's metadata or role changes: It has only committed state.
 """
 
-import sys
 import zlib
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
@@ -208,7 +207,7 @@ class MetadataChecker:
         yield self._voters
         reader = LogReader(self._nodes[node_id].disk, DIRECTORY)
         reader.rewind(self.end_offset)
-        for batch in reader.below(sys.maxsize):
+        for batch in reader.below(2**63):
             for message in _control_messages(batch):
                 if isinstance(message, VotersRecord):
                     yield list(voter_set_of(message).ids)

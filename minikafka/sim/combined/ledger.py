@@ -12,7 +12,6 @@ The ledger checks these guarantees:
 - At the end: A transaction is atomic, with the outcome that the SDK reported.
 """
 
-import sys
 from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
@@ -222,7 +221,7 @@ class Ledger:
         for node in self._cluster.nodes.values():
             reader = LogReader(node.disk, node.partition_dir(entry.log.name))
             reader.rewind(entry.offset)
-            for batch in reader.below(sys.maxsize):
+            for batch in reader.below(2**63):
                 header = batch.header
                 if header.is_control and entry in entry.log.open.get(header.producer_id, ()):
                     return is_commit_marker(batch)

@@ -7,6 +7,7 @@ the end of the log until it has seen N records.
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from collections.abc import Mapping
 
@@ -55,9 +56,7 @@ async def _read(
     last records in that range. `at_most` limits their number per partition. Partitions that cannot
     be read are omitted.
     """
-    found = {
-        topic_partition: deque[int](maxlen=at_most[topic_partition]) for topic_partition in windows
-    }
+    found = {each: deque[int](maxlen=min(at_most[each], sys.maxsize)) for each in windows}
     try:
         async for record in RangeReader(survey, tail_reader).records(windows):
             found[TopicPartition(record.topic, record.partition)].append(record.offset)
