@@ -14,9 +14,13 @@ import pytest
 from harness.brokers.broker import PROJECT
 from harness.protocol.peer import Peer
 from harness.third_party.clients import ConfluentKafka, Keyed
+from harness.tools.commands import Commands, captured
 from harness.waiting import wait_until
 
+from minikafka.cli.commands.up.command import plan
+from minikafka.cli.commands.up.directory import prepare_directory
 from minikafka.cli.commands.up.supervisor import Supervised
+from minikafka.cli.main import main
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.runtime.memory_limit import memory_limit
 
@@ -171,3 +175,46 @@ async def test_other_output_does_not_make_a_broker_ready(tmp_path: Path) -> None
     broker = Supervised(1, "", [sys.executable, "-c", "print('ready')"], str(tmp_path / "log"))
     _, status = await broker.run(lambda: pytest.fail("the broker was reported as ready"))
     assert status == 0
+
+
+@pytest.mark.parametrize(
+    ("name", "reason"), [("Acme, Inc", "contains a comma"), ("caf\udce9", "is not valid UTF-8")]
+)
+def test_new_directory_that_log_dirs_cannot_hold_is_refused(
+    name: str, reason: str, tmp_path: Path
+) -> None:
+    done = captured(lambda: main(["up", "--port=0", f"--data={tmp_path / name / 'cluster'}"]), b"")
+    assert done.code == 1
+    assert reason in done.err
+    assert not list(tmp_path.iterdir())
+
+
+def test_existing_directory_with_a_comma_keeps_its_records(
+    start: Callable[..., Up], tmp_path: Path
+) -> None:
+    project = tmp_path / "Acme, Inc"
+    (project / "cluster").mkdir(parents=True)
+    # Earlier releases prepared the directory like this, without checking its path.
+    prepare_directory(project / "cluster", plan(1, 0), {})
+    for count in (1, 2):
+        up = start("--brokers=1", "--port=0", cwd=project)
+        commands = Commands(up.addresses)
+        assert f"the records are in {tmp_path}/Acme and {project}/Inc/cluster." in up.lines[0]
+        commands.run("produce", "kept", stdin=b"record\n")
+        assert commands.run("consume", "kept", "-e", "-o", "beginning").out == "record\n" * count
+        assert up.end() == 0
+
+
+def test_broker_refuses_a_temporary_directory_with_a_comma(tmp_path: Path) -> None:
+    (temporary := tmp_path / "Acme, Inc").mkdir()
+    listeners = "listeners=PLAINTEXT://127.0.0.1:0"
+    done = subprocess.run(
+        [sys.executable, "-m", "minikafka.broker", "--dev", f"--override={listeners}"],
+        capture_output=True,
+        text=True,
+        cwd=tmp_path,
+        env=os.environ | {"TMPDIR": str(temporary)},
+        timeout=PATIENCE_S,
+    )
+    assert (done.returncode, "contains a comma" in done.stderr) == (2, True)
+    assert list(tmp_path.rglob("*")) == [temporary]
