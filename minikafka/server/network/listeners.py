@@ -22,6 +22,7 @@ from minikafka.server.settings.memory_budgets import memory_budgets
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
+    from minikafka.runtime.tasks import Scope
     from minikafka.server.metadata.image import QuotaEntity
     from minikafka.server.network.connection import Connection
     from minikafka.server.network.exchange import Exchange, Refuse, Serve
@@ -169,6 +170,12 @@ class Listeners:
     def reconfigure(self, settings: BrokerSettings) -> None:
         """Apply the network settings that can change while the broker is running."""
         self._server.reconfigure(network_limits(settings))
+
+    def limit_connections(self, scope: Scope, settings: BrokerSettings) -> None:
+        """Call `reconfigure`, and resolve the host names in the new limits in the background."""
+        self.reconfigure(settings)
+        if settings.max_connections_per_ip_overrides:
+            scope.spawn(self.resolve_hosts(), "find hosts")
 
     def limit_addresses(self, quotas: Mapping[QuotaEntity, Mapping[str, float]]) -> None:
         """Apply the per-IP `connection_creation_rate` limits from the client quotas (KIP-612)."""

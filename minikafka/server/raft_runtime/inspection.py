@@ -2,7 +2,8 @@
 
 Opening the metadata log recovers it, which rewrites files. A node must know before then whether a
 newer version has written the log (docs/design/quorum.md#metadata-from-newer-versions), so this
-module reads the segment files directly.
+module reads the segment files directly. The same pass finds the dynamic configs with which the node
+starts.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ProtocolError
-from minikafka.protocol.metadata_records import decode_record
+from minikafka.protocol.metadata_records import FRAME_VERSION, decode_record
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
 from minikafka.records.batch import has_valid_crc, walk
@@ -28,6 +29,7 @@ from minikafka.server.metadata.features import KRAFT_VERSION
 from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.raft_core.control_records import decode_control_record
 from minikafka.server.raft_runtime.batches import newest_snapshot
+from minikafka.server.raft_runtime.storage import METADATA_LOG
 from minikafka.server.settings.topic import METADATA_BATCH_BYTES
 
 if TYPE_CHECKING:
@@ -39,60 +41,59 @@ if TYPE_CHECKING:
     from minikafka.server.raft_core.snapshots import Snapshot
 
 _PIECE_BYTES = 2 * METADATA_BATCH_BYTES
+_BROKER_CONFIG = bytes((FRAME_VERSION, ConfigRecord.api_key, 0, BROKER_RESOURCE))
+"""How a ConfigRecord of a broker begins. Decoding all records would slow the start."""
 
 
-def inspect_stored(disk: Disk, directory: str) -> CompatibilityCheck:
-    """Check whether this version can use the metadata log in `directory`, and return the result.
+class StoredMetadata(CompatibilityCheck):
+    """A compatibility check that also collects the dynamic broker configs.
 
-    The check covers the newest snapshot and the batches after it. It stops at a corrupt batch,
-    because recovery truncates the log there.
+    `broker_configs` holds them by resource name. The newest of them may not be committed.
     """
-    check = CompatibilityCheck({})
-    _inspect_directory(check, disk, directory)
-    return check
 
-
-def stored_broker_configs(disk: Disk, directory: str) -> dict[str, dict[str, str]]:
-    """Return the dynamic broker configs in the metadata log in `directory`, by resource name.
-
-    The newest of them may not be committed.
-    """
-    reader = _BrokerConfigReader()
-    _inspect_directory(reader, disk, directory)
-    return reader.configs
-
-
-class _BrokerConfigReader(CompatibilityCheck):
     def __init__(self) -> None:
         super().__init__({})
-        self.configs: dict[str, dict[str, str]] = {}
+        self.broker_configs: dict[str, dict[str, str]] = {}
 
     def add(self, values: Iterable[Buffer]) -> None:
+        values = list(values)
+        super().add(values)
         for value in values:
-            try:
-                record, _ = decode_record(value)
-            except ProtocolError:
-                continue  # `inspect_stored` reports it before the log is opened.
-            if isinstance(record, ConfigRecord) and record.resource_type == BROKER_RESOURCE:
-                configs = self.configs.setdefault(record.resource_name, {})
-                if record.value is None:
-                    configs.pop(record.name, None)
-                else:
-                    configs[record.name] = record.value
+            if value[: len(_BROKER_CONFIG)] == _BROKER_CONFIG:
+                self._add_config(value)
+
+    def _add_config(self, value: Buffer) -> None:
+        try:
+            record, _ = decode_record(value)
+        except ProtocolError as error:
+            self.unreadable = self.unreadable or str(error)
+            return
+        assert isinstance(record, ConfigRecord), "the frame must determine the record's type"
+        configs = self.broker_configs.setdefault(record.resource_name, {})
+        if record.value is None:
+            configs.pop(record.name, None)
+        else:
+            configs[record.name] = record.value
 
 
-def _inspect_directory(check: CompatibilityCheck, disk: Disk, directory: str) -> None:
+def inspect_stored(disk: Disk, metadata_directory: str) -> StoredMetadata:
+    """Read the newest snapshot of a node's metadata log and the batches after it.
+
+    The inspection stops at a corrupt batch, because recovery truncates the log there.
+    """
+    stored, directory = StoredMetadata(), f"{metadata_directory}/{METADATA_LOG}"
     if not disk.exists(directory):
-        return
+        return stored
     offset = 0
     if (found := newest_snapshot(disk, directory)) is not None:
         offset, _, snapshot = found
-        _add_snapshot(check, offset, snapshot)
+        _add_snapshot(stored, offset, snapshot)
     segments = attach_segments(disk, directory, list_files(disk, directory))
     with suppress(CorruptRecordError):
         for segment in segments[index_of_segment(segments, offset) :]:
             with closing(segment):
-                _inspect_segment(check, segment, offset)
+                _inspect_segment(stored, segment, offset)
+    return stored
 
 
 def inspect_snapshot(end_offset: int, snapshot: Snapshot) -> CompatibilityCheck:

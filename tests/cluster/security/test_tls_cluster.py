@@ -167,6 +167,42 @@ async def test_node_restarts_without_the_stores_that_were_replaced(tmp_path: Pat
     assert ("unusable static setting" in log, " ERROR " in log) == (True, False)
 
 
+@pytest.mark.slow
+async def test_node_that_missed_a_change_of_authority_is_brought_back(tmp_path: Path) -> None:
+    cluster = RunningCluster(tmp_path, software=Software.MINIKAFKA)
+    secure(cluster, tmp_path)
+    late, new_root = cluster[2], Identity("CN=new root")
+    trust = "listener.name.controller.ssl.truststore.location"
+    (tmp_path / "old.pem").write_text(ROOT.pem)
+    ignore = "minikafka.ignore.dynamic.network.configs=true"
+
+    async def alter(value: str | None) -> None:
+        async with Admin(late.bootstrap) as admin:
+            await admin.alter_configs(ResourceType.BROKER, 2, {trust: value})
+            await eventually(
+                lambda: admin.describe_configs(ResourceType.BROKER, 2),
+                lambda described: (trust in described) == bool(value),
+            )
+
+    with cluster:
+        await alter(str(tmp_path / "old.pem"))
+        cluster.kill()
+        (tmp_path / "trust.jks").write_bytes(jks("hush-trust", trusted=[new_root]))
+        for node in cluster.nodes:
+            identity = Identity(f"CN=node-{node.node_id}", new_root)
+            (node.directory / "node.jks").write_bytes(jks("hush-store", [identity]))
+            node.spawn()
+        await eventually(lambda: ignore in late.output_file.read_text(), timeout_s=60)
+        settings = late.properties_file.read_text()
+        late.kill()
+        late.properties_file.write_text(f"{settings}{ignore}\n")
+        cluster.start()
+        await alter(None)
+        late.kill()
+        late.properties_file.write_text(settings)
+        cluster.start()
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="the doctor finds a running node in /proc")
 async def test_doctor_connects_to_voters_with_the_dynamic_trust_store(tmp_path: Path) -> None:
     broker = RunningBroker(tmp_path, software=Software.MINIKAFKA)

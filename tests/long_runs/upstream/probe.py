@@ -81,7 +81,7 @@ class Probe:
     def dynamic_configs(self) -> dict[str, dict[str, str]]:
         """Return the dynamic broker configs that are in effect."""
         dynamic, node_id = self._node._dynamic_config, self._node._settings.node_id
-        in_effect = dynamic._current().originals.items()
+        in_effect = dynamic.settings.originals.items()
         return {
             "cluster": dict(in_effect & dynamic._image.cluster_configs.items()),
             "broker": dict(in_effect & dynamic._image.broker_configs(node_id).items()),

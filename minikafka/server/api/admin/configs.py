@@ -48,7 +48,7 @@ from minikafka.server.settings.describe import (
     describe_group,
     describe_topic,
 )
-from minikafka.server.settings.dynamic import settings_in_effect
+from minikafka.server.settings.dynamic import settings_as_stored
 from minikafka.server.settings.kinds import UNKNOWN_TYPE
 
 Keys = Collection[str] | None
@@ -145,10 +145,10 @@ def _topic_configs(context: NodeContext, name: str) -> Mapping[str, str]:
 def _broker_sources(
     context: NodeContext,
 ) -> tuple[BrokerSettings, Mapping[str, str], Mapping[str, str]]:
-    """Return the broker's static settings and the cluster-wide and per-broker configs in effect."""
+    """Return the broker's static settings and its valid cluster-wide and per-broker configs."""
     services = context.services
     image = services.image
-    found = settings_in_effect(
+    found = settings_as_stored(
         services.settings, image.cluster_configs, image.broker_configs(services.node_id)
     )
     return services.settings, found.cluster_configs, found.broker_configs

@@ -136,7 +136,8 @@ class ListenerSettings(Declared):
         "all interfaces, and port 0 picks a free port. A listener whose name is not the "
         "name of a security protocol needs an entry in listener.security.protocol.map. On a "
         "running broker, changes to client listeners take effect and are advertised "
-        "immediately. Changes to controller listeners need a restart.",
+        "immediately. Controller listeners always use the addresses in the node's static "
+        "settings.",
     )
     advertised_listeners = filled(
         "advertised.listeners",
@@ -329,6 +330,15 @@ class ListenerSettings(Declared):
         acted_upon=False,
         doc="The listeners that Kafka opens before it has loaded the ACLs. minikafka always "
         "opens the controller listeners at that early stage.",
+    )
+    minikafka_ignore_dynamic_network_configs = setting(
+        "minikafka.ignore.dynamic.network.configs",
+        False,
+        kind=BOOLEAN,
+        internal=True,
+        doc="Whether the node ignores its dynamic configs for TLS, SASL, listeners and connection "
+        "limits, and uses its static settings instead. Set it only while you correct dynamic "
+        "configs that lock you or the node out.",
     )
     minikafka_send_path = setting(
         "minikafka.send.path",
