@@ -13,13 +13,17 @@ from typing import Any
 from minikafka.protocol.apis import ApiKey, response_class
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.types import Message
-from minikafka.server.api.admin.dynamic_broker_config import validate_broker_config_change
+from minikafka.server.api.admin.dynamic_broker_config import (
+    validate_broker_config_change,
+    validate_client_auth_of_other_node,
+)
 from minikafka.server.api.controller.commands import ask_controller, refuse_command
 from minikafka.server.dispatch.context import ControllerContext, ForwardedContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, Permission
 from minikafka.server.settings.alter import Alteration, Operation
+from minikafka.server.settings.broker import unprefixed
 from minikafka.server.settings.kinds import parse_list
 
 _CORDONED = "cordoned.log.dirs"
@@ -77,7 +81,13 @@ def _validate(context: ControllerContext, resource: Any) -> None:
         for each in resource.configs
     ]
     cordons = _cordons_directory(context, name, changes)
-    if not cordons and name != str(context.services.node_id):
+    client_auth = {
+        key: value
+        for key, operation, value in changes
+        if unprefixed(key) == "ssl.client.auth" and operation == Operation.SET and value is not None
+    }
+    is_own = name == str(context.services.node_id)
+    if not (cordons or client_auth or is_own):
         return
     # Authorize first, because the validation opens files and reveals details of this node.
     context.caller.require(Permission.ALTER_CLUSTER_CONFIGS)
@@ -87,7 +97,10 @@ def _validate(context: ControllerContext, resource: Any) -> None:
             f"A controller can only remove entries from {_CORDONED}. To cordon a directory, send "
             "the request to its broker, which can check the path.",
         )
-    validate_broker_config_change(context, name, changes, is_incremental=is_incremental)
+    if is_own:
+        validate_broker_config_change(context, name, changes, is_incremental=is_incremental)
+    else:
+        validate_client_auth_of_other_node(context, client_auth)
 
 
 def _cordons_directory(context: ControllerContext, name: str, changes: list[Alteration]) -> bool:
