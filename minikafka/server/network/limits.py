@@ -42,6 +42,8 @@ class NetworkLimits:
     - `listen_backlog` is `socket.listen.backlog.size`.
     - `produces_in_flight_max` is the number of Produce requests per connection that may wait for
       replication.
+    - `sasl_share` and `handshake_share` scale the limits in `sasl_gate` and `handshakes` down, for
+      a node with little memory. They are read only when the server is created.
     """
 
     def __init__(
@@ -63,6 +65,8 @@ class NetworkLimits:
         inter_broker_listener: str | None = None,
         quota_sample_count: int = 11,
         quota_sample_ms: int = 1000,
+        sasl_share: float = 1.0,
+        handshake_share: float = 1.0,
     ) -> None:
         self.request_max_bytes = request_max_bytes
         self.queued_max_bytes = queued_max_bytes
@@ -80,6 +84,8 @@ class NetworkLimits:
         self.inter_broker_listener = inter_broker_listener
         self.quota_sample_count = quota_sample_count
         self.quota_sample_ms = quota_sample_ms
+        self.sasl_share = sasl_share
+        self.handshake_share = handshake_share
 
     def connections_allowed_from(self, ip: str) -> int:
         """Return the maximum number of connections from one IP address."""

@@ -1,14 +1,17 @@
-"""Derives the budgets for requests, compaction and fetch sessions from a node's memory limit.
+"""Derives the budgets for requests, compaction, fetch sessions, decompression and logins from a
+node's memory limit.
 
 Every budget has its full size from `FULL_BYTES` up. Below that, all shrink in proportion to the
-memory that the idle process leaves. Together they then take about half of that memory, and the rest
-is for stored state and the page cache.
+memory that the idle process leaves. Those of `MemoryBudgets` then take about half of that memory.
+The rest is for stored state and the page cache, and for the brief peaks of decompression and
+logins.
 
 See docs/design/requests.md#the-memory-limit.
 """
 
 from typing import Final, NamedTuple
 
+from minikafka.records.limits import PRODUCED_LIMITS
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.keys.listeners import QUEUED_REQUEST_BYTES
 
@@ -32,6 +35,13 @@ class MemoryBudgets(NamedTuple):
     session_share: float
 
 
+class LoginBudgets(NamedTuple):
+    """The parts of their full size that the limits on SASL logins and TLS handshakes have."""
+
+    sasl_share: float
+    handshake_share: float
+
+
 def memory_budgets(settings: BrokerSettings) -> MemoryBudgets:
     """Return a node's budgets. A value that the operator has set is used as it is."""
     share = _share(settings.memory_limit_bytes)
@@ -43,6 +53,23 @@ def memory_budgets(settings: BrokerSettings) -> MemoryBudgets:
     if "log.cleaner.dedupe.buffer.size" not in settings.originals:
         compaction_bytes = int(compaction_bytes * share)
     return MemoryBudgets(request_bytes, compaction_bytes, share)
+
+
+def decompression_bytes(settings: BrokerSettings) -> int:
+    """Return the size to which a node may decompress a batch in one step, to serve a request.
+
+    The codecs need up to twice that size, so it is at most a quarter of the memory that the idle
+    process leaves.
+    """
+    spare_bytes = (FULL_BYTES - _IDLE_PROCESS_BYTES) * _share(settings.memory_limit_bytes)
+    return min(int(spare_bytes / 4), PRODUCED_LIMITS.bytes)
+
+
+def login_budgets(settings: BrokerSettings) -> LoginBudgets:
+    """Return a node's budgets for connections that have not authenticated yet."""
+    share = _share(settings.memory_limit_bytes)
+    # Handshakes have a tenth of the places, and an honest burst of clients should still fit.
+    return LoginBudgets(sasl_share=share, handshake_share=min(2.5 * share, 1.0))
 
 
 def _share(limit_bytes: int | None) -> float:

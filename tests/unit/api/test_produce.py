@@ -16,6 +16,7 @@ from minikafka.protocol.messages.produce import (
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.records.builder import build_batch
+from minikafka.records.compression import Codec
 from minikafka.runtime.disk.local_file import LocalFile
 
 VERSIONS = range(3, 14)
@@ -268,3 +269,21 @@ async def test_a_waiting_produce_fails_if_a_later_one_finds_its_partition_gone(
     (delayed,) = gone.waiting_produces
     delayed.try_complete()
     assert answer_of(waiting.response).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ({}, ErrorCode.NONE),
+        ({"log.cleanup.policy": "compact"}, ErrorCode.MESSAGE_TOO_LARGE),
+        ({"log.cleanup.policy": "compact", "message.max.bytes": "8000000"}, ErrorCode.NONE),
+    ],
+)
+async def test_small_node_refuses_only_a_batch_that_it_must_expand_beyond_its_budget(
+    make_cluster: Any, settings: dict[str, str], expected: ErrorCode
+) -> None:
+    cluster = make_cluster(**settings, **{"minikafka.memory.limit.bytes": str(64 << 20)})
+    cluster.add_broker(1, "PLAINTEXT://127.0.0.1:9092")
+    cluster.add_topic("orders", 2)
+    records = build_batch([(NOW_MS - 60_000, b"k", bytes(7 << 20), ())], codec=Codec.ZSTD)
+    assert answer_of(Broker(cluster).ask(request(9, records=records), 9)).error_code == expected

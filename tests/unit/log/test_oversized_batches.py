@@ -1,5 +1,6 @@
 """Lookups and compaction stay small and correct when a stored batch expands beyond their limits."""
 
+import sys
 import tracemalloc
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -211,6 +212,28 @@ async def test_lookup_pauses_between_many_small_records(log, codec):
     offset, pause_count = search_in_steps(log, NOW_MS + 9999)
     assert offset == 9999
     assert pause_count >= 19
+
+
+@pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD])
+async def test_small_node_limits_its_lookups_but_still_compacts_the_batch(log, disk, codec):
+    log.settings.decompression_bytes = 2 << 20
+    records = [(NOW_MS, b"k", bytes(12 << 20), []), (NOW_MS + 1, b"k", b"v", [])]
+    store(log, build_batch(records, codec=codec))
+    with memory_below(5):
+        assert record_at(log, NOW_MS + 1).offset == (1 if codec == Codec.GZIP else 0)
+    await clean(disk, log)
+    assert record_at(log, NOW_MS).offset == 1
+
+
+@pytest.mark.skipif(sys.implementation.name != "cpython", reason="PyPy copies the result")
+@pytest.mark.parametrize("codec", [Codec.LZ4, Codec.ZSTD])
+def test_large_result_is_not_copied(codec):
+    content = b"abc" * (4 << 20) + b"end"
+    compressed = compression.compress(codec, content)
+    with memory_below(14):
+        result = compression.decompress(codec, compressed, 100 << 20)
+    assert type(result) is bytes
+    assert result == content
 
 
 @pytest.mark.parametrize("piece_bytes", [16, 17, 50])
