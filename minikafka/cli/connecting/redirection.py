@@ -80,8 +80,11 @@ def _normalized(address: str) -> str:
 
 def registry_urls(text: str) -> set[str]:
     """Return the URLs in a list of schema registries, without their credentials."""
-    urls = (re.sub(r"//.*@", "//", each.strip().rstrip("/")) for each in text.split(","))
-    return set(filter(None, urls))
+    return {each.strip().rstrip("/") for each in _without_credentials(text).split(",")} - {""}
+
+
+def _without_credentials(urls: str) -> str:
+    return re.sub(r"//[^,]*@", "//", urls)
 
 
 def check_variable(
@@ -90,12 +93,12 @@ def check_variable(
     """Warn if `variable` names a server that the default properties file does not list in
     `in_file`. Raises UsageError instead if the command deletes or resets something.
     """
-    wanted, used = parse(os.environ.get(variable, "")), parse(in_file)
-    if wanted <= used:
+    wanted = os.environ.get(variable, "")
+    if parse(wanted) <= parse(in_file):
         return
     conflict = (
-        f"${variable} names {','.join(sorted(wanted))}, but the file {options.command_config} in "
-        f"${CONFIG_VARIABLE} names {','.join(sorted(used))}"
+        f"${variable} names {_without_credentials(wanted)}, but the file {options.command_config} "
+        f"in ${CONFIG_VARIABLE} names {_without_credentials(in_file)}"
     )
     advice = "unset one of the variables, or choose with a command-line option"
     is_destructive = DESTRUCTIVE.get(options.command_name)
