@@ -11,8 +11,8 @@ The reader acts on two kinds of code blocks, in the order of the page:
 - A block whose first line is a comment with a file's name, such as `# app.py`, `# conf/a.toml` or
   `// order.json`, is written to that file. JSON has no comments, so it is written without the line.
 - In a `console` block, `$ ` starts a command, and the lines below it are its output, including
-  standard error. A command continues after a backslash and through a here-document. `cd` and
-  `export` also apply to later commands. A line `^C` in the output interrupts the command there.
+  standard error. A command continues after a backslash and through a here-document. `cd`, `export`
+  and `unset` also apply to later commands. A line `^C` in the output interrupts the command there.
 
 In the output, `...` stands for any text within a line, and a line `...` for any number of lines.
 Empty lines and the widths of spaces are ignored, because columns move with the length of a port.
@@ -256,7 +256,7 @@ class Reader:
     def start(self, text: str) -> Command:
         """Start a shell command, and return at once."""
         script = self._shell_state + self._localized(text)
-        if re.match(r"(cd|export) [^&;]*$", text):
+        if re.match(r"(cd|export|unset) [^&;]*$", text):
             self._shell_state = f"{script}; "
         words = [*self._prefix, "bash", "-o", "pipefail", "-c", script]
         command = self.started[text] = Command(words, self.directory, self._env)

@@ -20,6 +20,7 @@ RECIPE, SECURITY, GROWING = (f"operating/{page}.md" for page in ("cluster", "sec
 HOSTS = ("kafka1", "kafka2", "kafka3")
 UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
 DOCTOR = "minikafka doctor /etc/minikafka/server.properties"
+REVOKING = "Revoking a lost node's certificates"
 PARTITIONS = range(6)
 LOAD = """
 import asyncio, itertools, pathlib
@@ -101,6 +102,19 @@ class Cluster:
         denied = ("minikafka topics create wages",)
         self.laptop.reader.follow(RECIPE, "Connect an application", failing=denied)
 
+    def load_trust_store(self, *ids: int) -> None:
+        copying, loading = (script(SECURITY, "Changing what the nodes trust", n) for n in (0, 1))
+        self.laptop.run(copying.replace(" ".join(HOSTS), " ".join(f"kafka{n}" for n in ids)))
+        self.nodes[1].run(loading.replace("1 2 3", " ".join(map(str, ids))))
+
+    def admits(self, key_store: str, node_id: int) -> bool:
+        """Return whether a node serves the holder of a key store that is on the laptop."""
+        tls = "-X security.protocol=SSL -X ssl.ca.location=ca.pem"
+        tls += f" -X ssl.keystore.location={key_store}"
+        return "orders" in self.laptop.run(
+            f"minikafka topics list -b kafka{node_id}:9094 {tls} 2> admits.log || true"
+        )
+
     def quorum(self) -> tuple[int, list[int]]:
         """Return the ids of the quorum's leader and of its voters."""
         quorum = json.loads(self.nodes[2].run("minikafka cluster quorum --json"))
@@ -171,10 +185,15 @@ def test_no_acknowledged_record_is_lost_in_the_life_of_the_cluster(cluster: Clus
         for node in nodes.values():
             node.run(f"systemctl restart minikafka\n{UNTIL_HEALTHY}")
 
+        shutil.copy(nodes[3].path("/etc/minikafka/node.pem"), cluster.laptop.path("lost.pem"))
         nodes[3].switch_off()
         assert_writes_continue(load)
+        assert cluster.admits("lost.pem", 1)
+        cluster.laptop.run(script(SECURITY, REVOKING, 0) + script(SECURITY, REVOKING, 1))
+        cluster.load_trust_store(1, 2)
         start(cluster.prepare(3))
         nodes[3].run(script(RECIPE, "Replacing a failed node") + DOCTOR)
+        assert not any(cluster.admits("lost.pem", node_id) for node_id in nodes)
 
         # Without the first node, the quorum and every write depend on the new one.
         nodes[1].switch_off()
@@ -222,6 +241,29 @@ def test_only_those_with_credentials_get_in(cluster: Cluster) -> None:
     if shutil.which("kcat"):
         assert "hello" in laptop.run("kcat -F alice.properties -C -t orders -e")
     assert password not in node.path("/etc/systemd/system/minikafka.journal").read_text()
+
+
+def test_the_authority_is_replaced_while_a_revocation_list_is_in_use(cluster: Cluster) -> None:
+    cluster.build()
+    laptop, nodes = cluster.laptop, cluster.nodes
+    shutil.copy(nodes[1].path("/etc/minikafka/node.pem"), laptop.path("before.pem"))
+    for first in ("mkdir revoked\n", ""):  # The second round renews the list.
+        laptop.run(first + script(SECURITY, REVOKING, 1))
+        cluster.load_trust_store(*nodes)
+
+    laptop.run("mkdir old && mv ca.* issued old/\nmv revoked old/ && mkdir revoked")
+    creating = script(RECIPE, "2. Create a certificate authority")
+    laptop.run(creating.replace("/CN=authority", "/CN=authority2") + script(SECURITY, REVOKING, 1))
+    laptop.run(script(SECURITY, "Replacing the authority"))
+    cluster.load_trust_store(*nodes)
+    with cluster.under_load():
+        cluster.issue_certificates(*nodes)
+        nodes[1].run(script(SECURITY, "Renewing certificates"))
+        assert cluster.admits("before.pem", 1)
+        laptop.run("mv new.pem ca.pem")
+        cluster.load_trust_store(*nodes)
+        assert not cluster.admits("before.pem", 1)
+        nodes[2].run(f"systemctl restart minikafka\n{UNTIL_HEALTHY}\n{DOCTOR}")
 
 
 def test_the_cluster_grows_and_shrinks_under_load(cluster: Cluster) -> None:

@@ -95,7 +95,7 @@ class Computer:
     def run(self, script: str) -> str:
         """Run a script whose every command must succeed, and keep the variables that it exports."""
         lines = self.reader.run(f"set -e\n{script}")
-        for export in re.findall(r"(?m)^export .*", script):
+        for export in re.findall(r"(?m)^(?:export|unset) .*", script):
             self.reader.run(export)
         return "\n".join(lines)
 
