@@ -157,6 +157,15 @@ async def test_an_inventory_below_the_recovery_point_does_not_hide_a_loss():
     assert (node.log.log_end_offset, list(node.log.lost_offsets)) == (5, [range(3, 5)])
 
 
+def test_the_marks_of_a_loss_are_durable_before_the_renames_that_they_explain():
+    node = Node()
+    node.disk.fsync_dir_now("/d")
+    node.log.marks.add_skipped(range(5))
+    assert node.device.surely("/d/t-0/.skipped-0-4") == b""
+    node.log.marks.note_expiry()
+    assert node.device.surely("/d/t-0/.expired") == b""
+
+
 def test_an_emptied_metadata_log_starts_over_despite_its_inventory():
     """`rm DIRECTORY/*` leaves the inventory, and the node must fetch everything again."""
     node = Node()

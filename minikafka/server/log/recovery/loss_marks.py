@@ -60,7 +60,7 @@ class LossMarks:
         if lost not in self.skipped:
             self.skipped = _in_order((*self.skipped, lost))
             with tolerating_shortage():
-                self._disk.open(self._path(_SKIPPED, lost)).close()
+                self._create(self._path(_SKIPPED, lost))
 
     def add_filled(self, lost: range, filler: bytes) -> None:
         self._disk.replace_atomically_now(self._path(_FILLED, lost), filler)
@@ -88,7 +88,7 @@ class LossMarks:
     def note_expiry(self) -> None:
         """Record that compaction is about to remove tombstones or transaction markers."""
         if (self.skipped or self.filled) and not self.has_expired:
-            self._disk.open(f"{self._directory}/{_EXPIRED}").close()
+            self._create(f"{self._directory}/{_EXPIRED}")
             self.has_expired = True
 
     def remove(self, losses: Collection[range]) -> None:
@@ -127,6 +127,14 @@ class LossMarks:
 
     def _path(self, prefix: str, lost: range) -> str:
         return f"{self._directory}/{prefix}{lost.start}-{lost.stop - 1}"
+
+    def _create(self, path: str) -> None:
+        """Create a mark durably, because a power failure could keep only the renames after it.
+
+        This blocks, but happens only once or twice for each loss.
+        """
+        self._disk.open(path).close()
+        self._disk.fsync_dir_now(self._directory)
 
     def _unlink(self, path: str) -> None:
         with suppress(FileNotFoundError):
