@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from minikafka.operations import GroupLag, Health
     from minikafka.runtime.memory_watch import MemoryUsage
     from minikafka.server.log.formats.checkpoints import MetaProperties
-    from minikafka.server.security.tls.expiry import Expiry
+    from minikafka.server.security.tls.expiry import Expiry, ListExpiry
     from minikafka_client import FeatureLevels, LogDirDescription, Node, TopicPartition
 
 ANOTHER_NODE: Final = -1
@@ -77,13 +77,16 @@ class ListenerCertificate(NamedTuple):
     """When the certificate of a TLS listener expires. `listener` is its name or its address.
 
     `served` comes from a handshake, and `stored` from the key store, whose path is `location` if it
-    is a file. Each is None if it could not be read.
+    is a file. Each is None if it could not be read. `loaded_lists` are the revocation lists that
+    the node's metrics show, and `stored_lists` are those in its files.
     """
 
     listener: str
     served: Expiry | None = None
     stored: Expiry | None = None
     location: str | None = None
+    loaded_lists: tuple[ListExpiry, ...] = ()
+    stored_lists: tuple[ListExpiry, ...] = ()
 
 
 class ConnectionPath(NamedTuple):

@@ -15,6 +15,7 @@ from minikafka.server.metrics.series.process import (
     write_certificates,
     write_connections,
     write_descriptors,
+    write_revocation_lists,
 )
 from minikafka.server.metrics.series.quorum import QuorumSeries
 from minikafka.server.metrics.series.replicas import (
@@ -76,6 +77,7 @@ class Scraper:
             await in_slices(write_descriptors(out))
             await in_slices(write_connections(out, self._status.listeners))
             write_certificates(out, self._status.listeners)
+            write_revocation_lists(out, self._status.listeners)
             write_directories(out, self._settings, self._disk)
             if self._status.space is not None:
                 write_space_levels(out, self._status.space)

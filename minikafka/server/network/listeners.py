@@ -17,7 +17,7 @@ from minikafka.server.network.limits import (
     SendPath,
 )
 from minikafka.server.network.server import Server
-from minikafka.server.settings.memory_budgets import memory_budgets
+from minikafka.server.settings.memory_budgets import login_budgets, memory_budgets
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from minikafka.server.network.exchange import Exchange, Refuse, Serve
     from minikafka.server.security.listener import ListenerSecurity
     from minikafka.server.security.node import NodeSecurity
+    from minikafka.server.security.tls.expiry import ListExpiry
     from minikafka.server.settings.broker import BrokerSettings
     from minikafka.server.settings.keys.listeners import Listener
 
@@ -89,6 +90,14 @@ class Listeners:
             name: expiry.wall_ms
             for name, security in self._security_of.items()
             if security.tls is not None and (expiry := security.tls.contexts.expiry) is not None
+        }
+
+    def revocation_list_expiries(self) -> dict[str, list[ListExpiry]]:
+        """Return when the revocation lists that each TLS listener has loaded expire."""
+        return {
+            name: security.tls.contexts.list_expiries
+            for name, security in self._security_of.items()
+            if security.tls is not None
         }
 
     def outdated(self) -> list[str]:
@@ -309,10 +318,12 @@ def _reject_before_accept(exchange: Exchange, frame: memoryview) -> None:
 
 def network_limits(settings: BrokerSettings) -> NetworkLimits:
     """Build the `NetworkLimits` from the broker's settings."""
-    send_path = settings.minikafka_send_path
+    send_path, logins = settings.minikafka_send_path, login_budgets(settings)
     return NetworkLimits(
         request_max_bytes=settings.socket_request_max_bytes,
         queued_max_bytes=memory_budgets(settings).request_bytes,
+        sasl_share=logins.sasl_share,
+        handshake_share=logins.handshake_share,
         idle_ms=settings.connections_max_idle_ms,
         send_path=cast("SendPath", "auto" if send_path == "pipe" else send_path),
         max_connections=settings.max_connections,

@@ -2,15 +2,20 @@
 
 import re
 from contextlib import ExitStack
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 from harness.brokers.broker import RunningBroker, free_port
 from harness.security.certificates import Identity
 from harness.tools.advice import follow_advice
 from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
 from harness.waiting import wait_until
+
+from minikafka_client import Admin, ResourceType
 
 pytestmark = pytest.mark.own_broker
 
@@ -85,6 +90,49 @@ async def test_certificate_is_renewed_from_a_secret(
         node.stop()
     update_secret(secret, Identity("CN=node", ROOT, days=(-9, -1)))
     assert codes(await examine_at_home(node)) == ["certificate-expired", "not-running"]
+
+
+def revocation_list(days_left: int) -> bytes:
+    """Return a list that is valid for 40 days in all."""
+    end = datetime.now(UTC) + timedelta(days_left)
+    builder = x509.CertificateRevocationListBuilder(ROOT.name, end - timedelta(40), end)
+    return builder.sign(ROOT.key, hashes.SHA256()).public_bytes(serialization.Encoding.DER)
+
+
+async def test_revocation_list_is_reported_until_the_node_has_loaded_a_new_one(
+    tmp_path: Path,
+) -> None:
+    node, lists = RunningBroker(tmp_path), tmp_path / "crl.der"
+    listeners = f"PLAINTEXT://{node.bootstrap},SSL://127.0.0.1:{free_port()}"
+    Identity("CN=node", ROOT, days=(-1, 300)).write_pem(tmp_path / "node.pem")
+    (tmp_path / "ca.pem").write_text(ROOT.pem)
+    node.configure(
+        {
+            "listeners": f"{listeners},CONTROLLER://127.0.0.1:{node.controller_port}",
+            "advertised.listeners": listeners,
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
+            "ssl.keystore.location": (tmp_path / "node.pem").as_posix(),
+            "ssl.truststore.location": (tmp_path / "ca.pem").as_posix(),
+            "ssl.client.auth": "required",
+            "minikafka.ssl.crl.location": lists.as_posix(),
+            "minikafka.metrics.port": str(free_port()),
+        }
+    )
+    lists.write_bytes(revocation_list(9))
+    with node:
+        report = await examine_at_home(node)
+        assert codes(report) == ["revocation-list-expires"]
+        assert "CN=root for listener SSL" in report.summary
+        lists.write_bytes(revocation_list(11))
+        finding = found(await examine_at_home(node), "revocation-list-expires")
+        assert "has not loaded" in finding.remedy
+        async with Admin(node.bootstrap) as admin:
+            change = {"minikafka.ssl.crl.location": lists.as_posix()}
+            await admin.alter_configs(ResourceType.BROKER, str(node.node_id), change)
+        await until_found(lambda: examine_at_home(node))
+        node.stop()
+    lists.write_bytes(revocation_list(-1))
+    assert codes(await examine_at_home(node)) == ["revocation-list-expired", "not-running"]
 
 
 async def test_min_isr_that_the_stored_value_overrides_is_reported(

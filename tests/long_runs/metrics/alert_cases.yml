@@ -217,3 +217,13 @@ tests:
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, listener: SSL, severity: warning }
             exp_annotations: { summary: "The certificate of listener SSL on n1 expires within 14 days, or has expired." }
+  - interval: 1m
+    input_series:
+      - { series: 'minikafka_listener_revocation_list_renewal_timestamp_seconds{kafka_cluster="a",instance="n1",listener="SSL",issuer="CN=ca"}', values: 600x15 }
+      - { series: 'minikafka_listener_revocation_list_renewal_timestamp_seconds{kafka_cluster="b",instance="n2",listener="SSL",issuer="CN=ca"}', values: 900x15 }
+    alert_rule_test:
+      - alertname: KafkaRevocationListExpires
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, listener: SSL, issuer: CN=ca, severity: warning }
+            exp_annotations: { summary: "The revocation list of CN=ca for listener SSL on n1 is in the last quarter of its validity, or has expired." }

@@ -1,8 +1,8 @@
 """The doctor's findings about the expiry of certificates."""
 
-from minikafka.doctor.judging.certificates import judge_certificates
+from minikafka.doctor.judging.certificates import judge_certificates, judge_revocation_lists
 from minikafka.doctor.observations import ListenerCertificate
-from minikafka.server.security.tls.expiry import Expiry
+from minikafka.server.security.tls.expiry import Expiry, ListExpiry
 
 DAY_MS = 86_400_000
 
@@ -29,3 +29,17 @@ def test_restart_is_advised_where_a_reload_cannot_work() -> None:
     assert "configs alter broker 1" in remedy(3, "/store")
     assert "Restart the node" in remedy(-1, "/store")
     assert "Restart the node" in remedy(3, None)
+
+
+def test_revocation_list_is_a_problem_from_its_last_quarter() -> None:
+    old, new = ListExpiry(40, 30, "CN=ca"), ListExpiry(90, 80, "CN=ca")
+
+    def judged(wall_ms: int, loaded: tuple, stored: tuple) -> list[tuple[str, str]]:
+        listener = ListenerCertificate("SSL", loaded_lists=loaded, stored_lists=stored)
+        return [(e.code, e.remedy[:16]) for e in judge_revocation_lists([listener], wall_ms)]
+
+    assert judged(29, (old,), (old,)) == []
+    assert judged(30, (old,), (old,)) == [("revocation-list-expires", "Issue a new list")]
+    assert judged(30, (old,), (new,)) == [("revocation-list-expires", "The node has not")]
+    assert judged(41, (), (old,)) == [("revocation-list-expired", "Issue a new list")]
+    assert judged(41, (new,), (new,)) == []

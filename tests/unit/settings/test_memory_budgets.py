@@ -5,7 +5,12 @@ import pytest
 from minikafka.server.network.listeners import network_limits
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
-from minikafka.server.settings.memory_budgets import memory_budgets
+from minikafka.server.settings.memory_budgets import (
+    decompression_bytes,
+    login_budgets,
+    memory_budgets,
+)
+from minikafka.server.settings.topic import TopicSettings
 
 MIB = 1 << 20
 LIMIT = "minikafka.memory.limit.bytes"
@@ -21,6 +26,8 @@ def on_machine(mib, values=None):
 @pytest.mark.parametrize("mib", [None, 1024, 1 << 20])
 def test_nothing_changes_from_one_gibibyte_up(mib):
     assert memory_budgets(on_machine(mib)) == (256 * MIB, 128 * MIB, 1)
+    assert decompression_bytes(on_machine(mib)) == 100 * MIB
+    assert login_budgets(on_machine(mib)) == (1, 1)
 
 
 @pytest.mark.parametrize("mib", [16, 40, 64, 128, 512, 1023])
@@ -30,6 +37,14 @@ def test_budgets_shrink_but_leave_room_for_the_largest_request(mib):
     assert MIB < compaction <= mib * MIB / 8
     assert 0 < sessions < mib / 1024 + 0.001
     assert network_limits(on_machine(mib)).queued_max_bytes == requests
+
+
+def test_small_node_decompresses_less_and_keeps_fewer_logins_waiting():
+    small = on_machine(128)
+    assert TopicSettings.resolve({}, small).decompression_bytes == pytest.approx(22 * MIB)
+    assert decompression_bytes(on_machine(16)) > 3 * MIB
+    limits = network_limits(small)
+    assert (int(10_000 * limits.sasl_share), int(1024 * limits.handshake_share)) == (894, 228)
 
 
 def test_setting_overrides_the_machine_in_both_directions():

@@ -38,6 +38,11 @@ def read_lists(content: bytes) -> bytes:
     return lists
 
 
+def split_lists(lists: bytes) -> list[bytes]:
+    """Return each list in the result of `read_lists` as DER."""
+    return pem.read_blocks(lists, _LABEL)
+
+
 def require_complete_chains(trusted: Sequence[Certificate]) -> None:
     """Raise `StoreError` if the trust store contains a certificate but not that certificate's
     issuer.

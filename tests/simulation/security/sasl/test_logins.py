@@ -304,6 +304,8 @@ def test_oldest_unauthenticated_connections_are_closed_over_the_limit(monkeypatc
 
     monkeypatch.setattr(sasl_gate, "PENDING_MAX", 3)
     with_broker({}, check)
+    monkeypatch.setattr(sasl_gate, "PENDING_MAX", 34)  # A small node has 9% of the places.
+    with_broker({"minikafka.memory.limit.bytes": str(128 << 20)}, check)
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,8 @@ from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, se
 
 from minikafka.server.security.errors import HandshakeRefused, SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
+from minikafka.server.security.tls.expiry import list_expiries
+from minikafka.server.security.tls.factory import SslFactory
 from minikafka.server.settings.broker import BrokerSettings
 
 CRL = "minikafka.ssl.crl.location"
@@ -142,3 +144,31 @@ def test_a_tls_13_suite_that_is_not_listed_is_refused():
     contexts = NodeSecurity(settings).of_listener(settings.listeners[0]).tls.contexts
     with pytest.raises(HandshakeRefused, match="TLS_AES_128_GCM_SHA256 is not in"):
         contexts.require_enabled_suite(Negotiated())
+
+
+def test_the_longest_lasting_list_of_each_issuer_gives_its_expiry(tmp_path):
+    (tmp_path / "crl").write_bytes(crl(ROOT, days=38) + crl(MIDDLE, CAROL, days=6))
+    trusted = ROOT.pem + crl(ROOT, days=-1).decode()
+    values = MUTUAL | {CRL: f"{tmp_path}/crl", "ssl.truststore.certificates": trusted}
+    contexts = SslFactory(settings_of(values), "CLIENT", "SSL").contexts
+    now_ms = datetime.now(UTC).timestamp() * 1000
+    assert [
+        (issuer, round((wall_ms - now_ms) / 86_400_000), round((due_ms - now_ms) / 86_400_000))
+        for wall_ms, due_ms, issuer in contexts.list_expiries
+    ] == [("CN=middle", 6, 4), ("CN=root", 38, 28)]
+
+
+def test_each_key_of_an_issuer_needs_its_own_list():
+    start = datetime(2030, 1, 1, tzinfo=UTC)
+
+    def signed_by(issuer, days):
+        key_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer.key.public_key())
+        builder = x509.CertificateRevocationListBuilder(issuer.name, start, start + timedelta(days))
+        signed = builder.add_extension(key_id, critical=False).sign(issuer.key, hashes.SHA256())
+        return signed.public_bytes(Encoding.DER)
+
+    lists = [signed_by(ROOT, 4), signed_by(Identity("CN=root"), 90), b"malformed"]
+    (expiry,) = list_expiries(lists)
+    assert expiry.due_ms == (start + timedelta(3)).timestamp() * 1000
+    (expiry,) = list_expiries([signed_by(ROOT, -12)])  # It ends before it begins.
+    assert expiry.due_ms == expiry.wall_ms
