@@ -4,6 +4,7 @@ status is 1 if a trial breaks a rule. This needs 64-bit Linux with glibc 2.33 or
 
 import argparse
 import secrets
+import signal
 import sys
 import time
 from collections import Counter
@@ -28,6 +29,7 @@ def main() -> int:
     parser.add_argument("--list", action="store_true", help="only count the script's calls")
     parser.add_argument("--checkout", type=Path, default=PROJECT, help="run this code's nodes")
     options = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # The node must be killed too.
     with TemporaryDirectory() as directory:
         forking.prepare(interposer.build(Path(directory)), options.checkout)
         if options.list:

@@ -17,6 +17,8 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import NamedTuple
 
+from harness.waiting import TIMEOUT_S
+
 from long_runs.failing_calls.client import Client
 from long_runs.failing_calls.faults import FOREVER_MS, Call, Fault, Mode
 from long_runs.failing_calls.forking import ForkedNode
@@ -25,7 +27,6 @@ from long_runs.failing_calls.script import Script
 from minikafka.protocol.errors import ErrorCode
 
 BROKEN = "BROKEN"
-_PATIENCE_S = 40
 _STARTS = ("start", "recover", "restart")
 _HINTS = ("fadvise", "fallocate", "madvise", "mincore", "setrlimit")
 _REFUSALS = {ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.UNKNOWN_SERVER_ERROR}
@@ -40,7 +41,7 @@ class Result(NamedTuple):
 
 def count_calls() -> dict[Call, int]:
     """Run the script without a fault, and return how often the node makes each call."""
-    counts = {}
+    counts: dict[Call, int] = {}
     with _new_node() as (node, client):
         node.interposer.record()
         for step, run in Script(node, client).steps.items():
@@ -63,7 +64,7 @@ def run_trial(fault: Fault) -> Result:
 def _new_node() -> Iterator[tuple[Node, Client]]:
     """Provide a node that has not started. Its directory is kept if the block fails."""
     directory = Path(mkdtemp(prefix="minikafka-failing-calls-")).resolve()
-    with closing(Node(directory, ForkedNode, _PATIENCE_S)) as node, closing(Client(node)) as client:
+    with closing(Node(directory, ForkedNode, TIMEOUT_S)) as node, closing(Client(node)) as client:
         try:
             yield node, client
         except Exception as error:
