@@ -100,13 +100,14 @@ KNOWN = (
     *(_always(call, "short") for call in ("write", "pwrite", "sendfile")),
 )
 
+# The errors after which a node continues have the most ways to go wrong, so some are listed twice.
 _READING = "EIO ENOMEM EINTR short short partial-EIO"
-_WRITING = "EIO ENOSPC EDQUOT EROFS late-EIO short partial-EIO partial-ENOSPC"
-_CHANGING = "EIO ENOSPC EACCES EROFS late-EIO"
+_WRITING = "EIO ENOSPC ENOSPC EDQUOT late-EIO short partial-EIO partial-ENOSPC"
+_CHANGING = "EIO ENOSPC ENOSPC EACCES EROFS late-EIO"
 _FLUSHING = "EIO ENOSPC EDQUOT EINTR"
 _INSPECTING = "EIO ESTALE EACCES ENOMEM"
 _ERRORS = {
-    "open": "EIO EMFILE ENFILE ENOSPC EACCES ENOMEM ESTALE",
+    "open": "EIO EMFILE ENFILE ENOSPC ENOSPC EACCES ENOMEM ESTALE",
     "opendir": "EIO EMFILE EACCES ENOMEM",
     "close": "late-EIO late-ENOSPC",  # Linux always releases the descriptor.
     **dict.fromkeys(("stat", "fstat", "statfs", "readdir"), _INSPECTING),
