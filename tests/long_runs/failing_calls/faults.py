@@ -93,8 +93,6 @@ KNOWN = (
     _always("fdatasync", "EINVAL"),
     _always("ftruncate", "EPERM"),
     _always("setsockopt", "ENOPROTOOPT", "socket"),
-    _always("getsockopt", "ENOPROTOOPT", "socket"),
-    _always("setrlimit", "EPERM"),
     # Every transfer is short.
     *(_always(call, "short") for call in ("read", "pread", "preadv")),
     *(_always(call, "short") for call in ("write", "pwrite", "sendfile")),
