@@ -117,7 +117,7 @@ async def reach_reserve(world: World, random: Random) -> None:
 
 async def failed_data_disk(world: World, random: Random) -> None:
     node, for_s = world.cluster.nodes[pick(random, world.brokers)], 0.5 + 2 * random()
-    operation = pick(random, ("append", "create", "rename", "pread", "unlink"))
+    operation = pick(random, ("append", "create", "rename", "pread", "unlink", "scan"))
     fault = Fault(operation, pick(random, DATA_DIRS), errno.EIO, int(random() * 10), 1)
     _fail_for(world, node, for_s, fault)
     await asyncio.sleep(for_s)
@@ -215,7 +215,7 @@ def full_disk(world: World, node: BrokerNode, path: str, random: Random) -> None
 
 
 def disk_error(world: World, node: BrokerNode, path: str, random: Random) -> None:
-    operation = pick(random, ("append", "rename", "rename", "unlink", "truncate"))
+    operation = pick(random, ("append", "rename", "rename", "unlink", "truncate", "scan"))
     _fail_for(world, node, 0.4, Fault(operation, path, errno.EIO, int(random() * 4), 1))
 
 
