@@ -5,10 +5,12 @@ See docs/design/replication.md#damage-and-repair.
 
 import asyncio
 import itertools
+from functools import partial
 
 import pytest
 from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.varint import varint
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.replication.repair.damaged_replica import RepairState
@@ -351,3 +353,16 @@ def test_slow_copy_of_a_running_node_serves_its_groups_and_consumers():
 
     offsets = {"offsets.topic.num.partitions": "1", "offsets.topic.replication.factor": "1"}
     run(scenario, NO_CHECK | offsets, topology="1")
+
+
+def test_damage_gets_a_retriable_error_while_the_files_cannot_be_examined():
+    async def scenario(world, only):
+        world.flip(only, 0)
+        await world.until(lambda: states(world, only))
+        replicas, corrupt = world.replicas(only), KafkaError(ErrorCode.CORRUPT_MESSAGE)
+        error_for = partial(replicas.repairs.error_for_client, replicas.partition("t", 0))
+        world.nodes[only].disk.fail("scan", world.segment(only, 0))
+        assert error_for(corrupt).code is ErrorCode.KAFKA_STORAGE_ERROR
+        assert error_for(corrupt) is corrupt
+
+    run(scenario, EARLY_CHECK, {"min.insync.replicas": "1"}, topology="1")
