@@ -4,6 +4,7 @@ import asyncio
 import gc
 import socket
 import struct
+from contextlib import AsyncExitStack
 
 import pytest
 from harness.waiting import eventually
@@ -20,9 +21,10 @@ from unit.network.rig import (
     turns,
 )
 
-from minikafka.server.network.exchange import Exchange
+from minikafka.server.network.exchange import Exchange, is_produce
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.memory_pool import SCRATCH_BYTES
+from minikafka.server.network.request_receiver import RequestReceiver
 from minikafka.server.network.server import Server
 
 MIB = 1 << 20
@@ -209,30 +211,95 @@ def test_small_requests_pass_while_memory_is_short(loop_name: str) -> None:
 
 
 @on_both_loops
-def test_requests_that_wait_for_a_follower_leave_memory_for_its_fetch(loop_name: str) -> None:
-    """Only the fetch, which is too long for one read, can free the memory of the producers."""
-
+def test_a_small_request_in_several_reads_passes_slow_uploaders(loop_name: str) -> None:
     async def main() -> None:
-        unreplicated: list[Exchange] = []
+        async with (
+            serving(echo, request_max_bytes=MIB, queued_max_bytes=MIB) as (server, port),
+            client(port) as uploading,
+            client(port) as queued,
+            client(port) as small,
+        ):
+            for slow in (uploading, queued):
+                await slow.send(struct.pack(">i", MIB) + bytes(1000))
+            await eventually(lambda: server.memory.is_short)
+            assert len(server.memory.scratch) < 5000
+            assert await small.ask(bytes(5000)) == bytes(5000)
+            assert server.memory.is_short
+            assert len(server.connections) == 3
+
+    run(loop_name, main())
+
+
+async def replicate_behind_pipelines(first: bytes, second: bytes, fetch_bytes: int) -> None:
+    """Let producers send `second` behind a request `first`, which only a fetch can complete."""
+    unreplicated: list[Exchange] = []
+
+    def serve(exchange: Exchange, frame: memoryview) -> None:
+        if frame == first:
+            unreplicated.append(exchange)
+            if is_produce(frame):
+                exchange.let_produce_pass()
+            return
+        while unreplicated:
+            unreplicated.pop().answer((b"replicated",))
+        exchange.answer((b"%d" % len(frame),))
+
+    limits = {"request_max_bytes": MIB, "queued_max_bytes": MIB, "produces_in_flight_max": 1}
+    async with serving(serve, **limits) as (server, port), AsyncExitStack() as stack:
+        follower, *producers = [await stack.enter_async_context(client(port)) for _ in range(41)]
+        sent = framed(first) + framed(second)
+        sending = asyncio.gather(*(each.send(sent) for each in producers))
+        stack.callback(sending.cancel)
+        await eventually(lambda: len(unreplicated) == len(producers))
+        await turns()
+        assert not server.memory.is_short, "a request that must wait has queued for memory"
+        assert server.memory.overdraft_owner is None
+        assert await follower.ask(b"\0\1" + bytes(fetch_bytes - 2)) == b"%d" % fetch_bytes
+        for producer in producers:
+            assert await producer.answer() == b"replicated"
+            assert await producer.answer() == b"%d" % len(second)
+        await sending
+        assert server.memory.held_bytes == 0
+
+
+@on_both_loops
+@pytest.mark.parametrize("fetch_bytes", [20_000, MIB])
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [(b"\0\0acks=all", bytes(500_000)), (b"\0\0acks=all", bytes(30_000)), (b"end", b"x" * 500_000)],
+    ids=["large", "small", "other APIs"],
+)
+def test_requests_that_wait_for_a_follower_leave_memory_for_its_fetch(
+    loop_name: str, first: bytes, second: bytes, fetch_bytes: int
+) -> None:
+    run(loop_name, replicate_behind_pipelines(first, second, fetch_bytes))
+
+
+def test_a_planted_buffer_for_a_waiting_request_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
+    def only_if_complete(_: RequestReceiver, rest: memoryview) -> bool:
+        return len(rest) >= 4 and struct.unpack_from(">i", rest)[0] <= len(rest) - 4
+
+    monkeypatch.setattr(RequestReceiver, "_must_wait", only_if_complete)
+    with pytest.raises(AssertionError, match="has queued for memory"):
+        run("asyncio", replicate_behind_pipelines(b"\0\0acks=all", bytes(500_000), MIB))
+
+
+@on_both_loops
+@pytest.mark.parametrize("cut", range(1, 8))
+def test_a_produce_request_passes_wherever_its_head_is_split(loop_name: str, cut: int) -> None:
+    async def main() -> None:
+        served: list[Exchange] = []
 
         def serve(exchange: Exchange, frame: memoryview) -> None:
-            if frame == b"acks=all":
-                unreplicated.append(exchange)
-                return
-            while unreplicated:
-                unreplicated.pop().answer((b"replicated",))
-            exchange.answer((b"%d" % len(frame),))
+            served.append(exchange)
+            exchange.let_produce_pass()
 
-        async with (
-            serving(serve, request_max_bytes=MIB, queued_max_bytes=MIB) as (server, port),
-            client(port) as producer,
-            client(port) as follower,
-        ):
-            await producer.send(framed(b"acks=all") + framed(bytes(500_000)))
-            await eventually(lambda: server.memory.held_bytes == 500_000)
-            assert await follower.ask(bytes(20_000)) == b"20000"
-            assert await producer.answer() == b"replicated"
-            assert await producer.answer() == b"500000"
+        async with serving(serve) as (_, port), client(port) as producer:
+            request = framed(bytes(100))
+            await producer.send(request + request[:cut])
+            await eventually(lambda: len(served) == 1)
+            await producer.send(request[cut:])
+            await eventually(lambda: len(served) == 2)
 
     run(loop_name, main())
 

@@ -20,7 +20,7 @@ BUFFER_KEPT: Final = 256  # A handler still uses the buffer of the last request.
 _STOPS_READING: Final = MUTED | BUFFER_KEPT | THROTTLED | OUT_OF_MEMORY | DRAINING
 """The reasons for muting a connection that stop reading from its socket immediately.
 
-With any other reason, reading stops only when a complete request is waiting to be processed.
+With any other reason, reading stops only when a request is waiting to be processed.
 """
 
 
@@ -28,7 +28,7 @@ class MuteState:
     """Records why a connection has paused processing its requests.
 
     `reasons` is a set of bit flags, and no request is processed while any flag is set.
-    `frame_waits` is true if a complete request has been read but cannot be processed yet.
+    `frame_waits` is true if a request, or its beginning, has been read but cannot be processed yet.
     """
 
     __slots__ = ("_reading_paused", "frame_waits", "reasons", "transport")
@@ -43,8 +43,8 @@ class MuteState:
     def update_reading(self) -> None:
         """Pause or resume reading from the connection's socket.
 
-        Reading is paused while a complete request waits to be processed, and while the connection
-        is muted by a handler, throttled, out of request memory or shutting down.
+        Reading is paused while a request waits to be processed, and while the connection is
+        muted by a handler, throttled, out of request memory or shutting down.
         """
         if self.reasons & CLOSED:
             return
