@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import cache
 from typing import Final, NamedTuple
 
 from minikafka_client.cluster import Cluster
@@ -49,6 +50,8 @@ class StallWatch:
         call.
         """
         now, since, stalls = self._cluster.deadline(0), {}, {}
+        # An explanation examines all partitions of its topic.
+        explain = cache(self._cluster.explain)
         for state in states:
             if (obstacle := _obstacle(state, now)) is None:
                 continue
@@ -56,7 +59,7 @@ class StallWatch:
             key = (state, state.position, is_failure)
             since[key] = began = self._since.get(key, now)
             if began < now:
-                reason = self._cluster.explain(reason, [state.topic_partition.topic])
+                reason = explain(reason, (state.topic_partition.topic,))
                 stalls[state.topic_partition] = Stall(
                     key[1], 1000 * (now - began), reason, is_failure
                 )

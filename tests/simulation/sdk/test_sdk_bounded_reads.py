@@ -466,6 +466,52 @@ async def test_a_lasting_wait_is_logged_once_and_does_not_end_the_read(
         assert len(await reading) == bound
 
 
+async def forty_partitions(world):
+    await world.create(*[[1]] * 40)
+    async with Producer(world.bootstrap) as producer:
+        for partition in range(40):
+            await producer.send("t", bytes(1000), partition=partition)
+
+
+@simulated(1)
+async def test_a_partition_that_waits_for_its_turn_causes_no_warning(world, logged):
+    await forty_partitions(world)
+    world.shape("b1", latency_s=0.4)
+    async with reader(world, fetch_max_bytes=1500) as consumer:
+        reading = asyncio.ensure_future(by_records(consumer))
+        await asyncio.sleep(25)
+        assert any(stall.duration_ms > 10_000 for stall in consumer.stalls().values())
+        assert len(await reading) == 40
+    assert "has been waiting" not in logged.text
+
+
+@simulated(1)
+async def test_a_failing_partition_is_logged_while_others_advance(world, logged, monkeypatch):
+    async def fail_the_last(response):
+        for each in response.responses[0].partitions:
+            if each.partition_index == 39:
+                each.error_code = int(ErrorCode.KAFKA_STORAGE_ERROR)
+
+    await forty_partitions(world)
+    world.shape("b1", latency_s=0.4)
+    waiting = intercept(monkeypatch, FetchResponse, *[fail_the_last] * 100)
+    async with reader(world, fetch_max_bytes=1500) as consumer:
+        reading = asyncio.ensure_future(by_records(consumer))
+        await asyncio.sleep(25)
+        assert logged.text.count("has been waiting") == 1
+        assert "has been waiting for t-39 for" in logged.text
+        waiting.clear()
+        assert len(await reading) == 40
+
+
+@simulated(1)
+async def test_a_warning_lists_only_a_few_partitions(world, logged):
+    await forty_partitions(world)
+    async with reader(world, until={("t", each): 2 for each in range(40)}) as consumer:
+        assert len([record async for record in consumer.records(15_000)]) == 40
+    assert "t-8, t-9 and 30 more for 10 s" in logged.text
+
+
 KINDS = {
     "alone": {},
     "pattern": {"pattern": "t|u"},

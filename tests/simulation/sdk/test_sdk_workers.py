@@ -1,8 +1,11 @@
 """Records belong to the task that called a read, even if a helper task runs that read."""
 
 import asyncio
+import contextvars
 import copy
+import gc
 import inspect
+from contextlib import asynccontextmanager
 from unittest import mock
 
 import pytest
@@ -10,7 +13,8 @@ from simulation.sdk.test_sdk_poll import A, committed, filled, numbers
 from simulation.sdk_world import simulated
 
 from minikafka_client import Consumer
-from minikafka_client.consumer.callers import CALL, notes_caller
+from minikafka_client.consumer import leases
+from minikafka_client.consumer.callers import CALL, ReadTokens, notes_caller
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -81,13 +85,117 @@ async def test_a_task_that_the_caller_starts_commits_what_a_helper_has_read(worl
             assert (await committed(consumer))[A] == end
 
 
+@asynccontextmanager
+async def two_consumers(world):
+    options = {"start": "earliest", "max_poll_records": 3, "auto_commit_ms": None}
+    async with (
+        filled(world, **options) as a,
+        Consumer(world.bootstrap, "t", group="h", **options) as b,
+    ):
+        await asyncio.sleep(5)
+        yield a, b
+
+
+async def commit(consumer):
+    await consumer.commit()
+
+
+async def read_together(a, b):
+    await asyncio.gather(a.poll(), b.poll())
+
+
+async def read_in_turn(a, b):
+    for consumer in (a, b):
+        await asyncio.ensure_future(consumer.next_batch())
+
+
+async def read_one_directly(a, b):
+    first, second = asyncio.ensure_future(a.poll()), b.poll()
+    await second
+    await first
+
+
+async def commits_after(world, read):
+    async with two_consumers(world) as (a, b):
+        for end in (3, 6):
+            await read(a, b)
+            await asyncio.gather(commit(a), b.commit() if read is read_one_directly else commit(b))
+            assert [(await committed(each))[A] for each in (a, b)] == [end, end]
+
+
+@pytest.mark.parametrize("read", [read_together, read_in_turn, read_one_directly])
+@simulated(1)
+async def test_reading_another_consumer_does_not_change_what_a_commit_covers(world, read):
+    await commits_after(world, read)
+
+
+@simulated(1)
+async def test_a_planted_token_for_all_consumers_is_caught(world, monkeypatch):
+    shared = ReadTokens()
+    monkeypatch.setattr(leases, "ReadTokens", lambda: shared)
+    with pytest.raises(AssertionError, match=r"\[0, 3\] == \[3, 3\]"):
+        await commits_after(world, read_together)
+
+
+@simulated(1)
+async def test_a_task_that_reads_another_consumer_still_commits_its_parents_list(world):
+    async def enrich_and_commit():
+        await b.poll()
+        await a.commit()
+
+    async with two_consumers(world) as (a, b):
+        await asyncio.gather(a.poll())
+        await asyncio.gather(enrich_and_commit())
+        assert (await committed(a))[A] == 3
+
+
+@simulated(1)
+async def test_reading_another_consumer_commits_no_list_of_another_worker(world):
+    async def slow_worker():
+        await asyncio.gather(a.poll(), b.poll())
+        await asyncio.sleep(10)
+
+    async with two_consumers(world) as (a, b):
+        slow = asyncio.ensure_future(slow_worker())
+        await asyncio.sleep(1)
+        await asyncio.gather(a.poll(), b.poll())
+        await asyncio.gather(commit(a), commit(b))
+        assert [(await committed(each))[A] for each in (a, b)] == [0, 0]
+        await slow
+
+
+@simulated(1)
+async def test_closing_one_of_two_consumers_does_not_wait_for_the_callers_list(world):
+    now = asyncio.get_running_loop().time
+    async with two_consumers(world) as (a, b):
+        await read_together(a, b)
+        began = now()
+        await asyncio.ensure_future(a.close())
+        assert now() - began < 1
+
+
+def test_a_task_keeps_no_tokens_of_consumers_that_are_gone():
+    def read_many():
+        for _ in range(100):
+            ReadTokens().latest = object()
+        gc.collect()
+        ReadTokens().latest = object()
+
+    context = contextvars.Context()
+    context.run(read_many)
+    assert [len(tokens) for tokens in context.values()] == [1]
+
+
 async def test_a_task_of_another_event_loop_does_not_become_the_caller():
-    @notes_caller
-    async def read():
-        return CALL.get()
+    class Reader:
+        _read_tokens = ReadTokens()
+
+        @notes_caller
+        async def read(self):
+            return CALL.get()
 
     async def call():
-        return read()
+        return Reader().read()
 
     assert await asyncio.ensure_future(await call()) is not None
     assert await (await asyncio.to_thread(asyncio.run, call())) is None
