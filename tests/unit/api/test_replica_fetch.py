@@ -17,6 +17,7 @@ from minikafka.protocol.messages.fetch import (
     ReplicaState,
 )
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
+from minikafka.server.log.reading import log_reader
 
 ORDERS = uuid.uuid5(uuid.NAMESPACE_DNS, "orders")
 REPLICA = 2
@@ -255,3 +256,32 @@ async def test_partition_added_back_to_the_session_wakes_the_fetch(
         append(broker)
         await asyncio.sleep(0)
         assert partitions_of(wire.response)[1].records
+
+
+async def test_a_full_response_searches_no_more_indexes_but_records_each_position(
+    replica: Replica, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster, searches, find_offset = replica.broker.cluster, [], log_reader.find_offset
+    topic_id = cluster.add_topic("wide", 30, (1, REPLICA))
+    for index in range(30):
+        for _ in range(3):
+            cluster.append("wide", *[NOW_MS] * (1 if index == 28 else 40), index=index)
+    size = cluster.replicas.partition("wide", 0).log.segments.size_bytes // 3
+    offsets = [40] * 28 + [2, 1000]
+    wanted = [
+        FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=1 << 20)
+        for index, offset in enumerate(offsets)
+    ]
+    monkeypatch.setattr(
+        log_reader, "find_offset", lambda *asked: searches.append(asked) or find_offset(*asked)
+    )
+    topics = [FetchTopic(topic_id=topic_id, partitions=wanted)]
+    response = replica.ask(0, topics=topics, max_bytes=4 * size + size // 2)
+    response.responses = [each for each in response.responses if each.topic_id == topic_id]
+    answers = partitions_of(response)
+    # The newest batch of partition 28 fits, and its position is known without an index.
+    assert [index for index, answer in answers.items() if answer.records] == [0, 1, 28]
+    assert answers[29].error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    assert len(searches) == 3
+    for index, offset in enumerate(offsets[:29]):
+        assert cluster.replicas.partition("wide", index).followers[REPLICA].log_end_offset == offset

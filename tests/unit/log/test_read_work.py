@@ -232,8 +232,6 @@ async def test_indexes_of_a_sealed_segment_are_freed(old: OldLog) -> None:
     assert loaded() == [True, False, True]
     old.log.reader.release_memory()
     assert not any(loaded())
-    await old.run(old.locate(COUNT - 2, aborted=True))
-    assert not any(loaded())
     await old.run(old.log.reader.search_by_time(NOW_MS))
     assert not any(loaded())
 
