@@ -1,5 +1,5 @@
-"""Derives the budgets for requests, compaction, fetch sessions, decompression and logins from a
-node's memory limit.
+"""Derives the budgets for requests, compaction, fetch sessions, indexes, decompression and logins
+from a node's memory limit.
 
 Every budget has its full size from `FULL_BYTES` up. Below that, all shrink in proportion to the
 memory that the idle process leaves. Those of `MemoryBudgets` then take about half of that memory.
@@ -18,6 +18,7 @@ from minikafka.server.settings.keys.listeners import QUEUED_REQUEST_BYTES
 FULL_BYTES: Final = 1 << 30
 _IDLE_PROCESS_BYTES: Final = 40 << 20
 _SMALLEST_SHARE: Final = 1 / 64
+_SMALLEST_INDEX_SHARE: Final = 1 / 8
 
 
 class MemoryBudgets(NamedTuple):
@@ -53,6 +54,14 @@ def memory_budgets(settings: BrokerSettings) -> MemoryBudgets:
     if "log.cleaner.dedupe.buffer.size" not in settings.originals:
         compaction_bytes = int(compaction_bytes * share)
     return MemoryBudgets(request_bytes, compaction_bytes, share)
+
+
+def index_memory_bytes(settings: BrokerSettings) -> int:
+    """Return `minikafka.log.index.memory.bytes`, whose default shrinks to 2 MiB on small nodes."""
+    size_bytes = settings.minikafka_log_index_memory_bytes
+    if "minikafka.log.index.memory.bytes" in settings.originals:
+        return size_bytes
+    return int(size_bytes * max(_share(settings.memory_limit_bytes), _SMALLEST_INDEX_SHARE))
 
 
 def decompression_bytes(settings: BrokerSettings) -> int:

@@ -19,6 +19,7 @@ from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 
 SETTINGS = {"transaction.state.log.num.partitions": "1", "offsets.topic.num.partitions": "1"}
 TURNED_OFF = {"minikafka.early.fencing.enable": "false"}
+INTER_BROKER = "inter.broker.listener.name"
 AT_ONCE = pytest.approx(0.15, abs=0.15)
 EARLY = pytest.approx(2.3, abs=0.35)
 AFTER_THE_SESSION = pytest.approx(8, abs=1.1)
@@ -91,7 +92,7 @@ class Scene:
         return self.loop.now - began_s
 
 
-def run(topology, scenario, settings=()):
+def run(topology, scenario, settings=(), configure=lambda node: None):
     async def main():
         await cluster.until(10, cluster.describe_down_nodes)
         await asyncio.sleep(5)
@@ -100,6 +101,7 @@ def run(topology, scenario, settings=()):
     with simulation(limit_s=90) as loop:
         cluster = SimCluster(loop, ClusterParameters(topology, SETTINGS | dict(settings)))
         for node in cluster.nodes.values():
+            configure(node)
             node.start()
         result = loop.run_until_complete(loop.machine("client").start(main))
         assert (cluster.findings.violations, loop.errors) == ([], [])
@@ -115,6 +117,60 @@ def test_broker_that_vanishes_with_its_address_is_fenced_early(topology, caplog)
     caplog.set_level("INFO", "minikafka.changes")
     assert run(topology, scenario) == EARLY
     assert "closed its connection and stays unreachable" in caplog.text
+
+
+def with_listeners(clients, nodes, on_controller):
+    """Return a function that names the brokers' listeners, and changes a separate controller."""
+    protocols = ",".join(f"{name}:PLAINTEXT" for name in {clients, nodes, "CONTROLLER"})
+
+    def configure(node):
+        ports = {nodes: PORT + 5, clients: PORT}
+        listeners = ",".join(f"{name}://{node.machine.name}:{ports[name]}" for name in ports)
+        own = {"listeners": listeners, "advertised.listeners": listeners, INTER_BROKER: nodes}
+        own = own if node.settings.is_broker else on_controller
+        node.configure(own | {"listener.security.protocol.map": protocols})
+
+    return configure
+
+
+@pytest.mark.parametrize(
+    ("clients", "nodes", "on_controller", "is_watched"),
+    [
+        ("ONLY", "ONLY", {}, True),
+        ("CLIENT", "INTERNAL", {INTER_BROKER: "INTERNAL"}, True),
+        ("CLIENT", "PLAINTEXT", {"security.inter.broker.protocol": "PLAINTEXT"}, True),
+        ("CLIENT", "INTERNAL", {}, False),
+        ("PLAINTEXT", "INTERNAL", {}, False),
+        ("CLIENT", "INTERNAL", {"security.inter.broker.protocol": "SSL"}, False),
+        ("CLIENT", "INTERNAL", TURNED_OFF, False),
+    ],
+)
+def test_separate_controller_watches_only_a_listener_that_it_knows(
+    clients, nodes, on_controller, is_watched, caplog
+):
+    async def scenario(scene):
+        scene.broker.crash(power=False)
+        return await scene.fenced_after_s(scene.broker_id)
+
+    caplog.set_level("INFO", "minikafka.controller")
+    fenced_after_s = run("1+3", scenario, configure=with_listeners(clients, nodes, on_controller))
+    assert fenced_after_s == (AT_ONCE if is_watched else AFTER_THE_SESSION)
+    for name in (INTER_BROKER, "listener.security.protocol.map"):
+        assert caplog.text.count(name) == (not is_watched and on_controller != TURNED_OFF)
+
+
+@pytest.mark.parametrize("on_controller", [{}, {INTER_BROKER: "INTERNAL"}])
+def test_restart_of_the_clients_proxy_fences_nobody(on_controller):
+    async def scenario(scene):
+        proxy = scene.network.servers[scene.broker.machine.name, PORT]
+        proxy.is_suspended = True
+        scene.close_connections(scene.broker)
+        await asyncio.sleep(4)
+        proxy.is_suspended = False
+        return scene.ever_fenced
+
+    configure = with_listeners("PLAINTEXT", "INTERNAL", on_controller)
+    assert run("1+3", scenario, configure=configure) == set()
 
 
 def test_active_controller_that_vanishes_is_fenced_early_by_its_successor():

@@ -7,6 +7,7 @@ from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.memory_budgets import (
     decompression_bytes,
+    index_memory_bytes,
     login_budgets,
     memory_budgets,
 )
@@ -68,3 +69,11 @@ def test_dynamic_config_wins_and_leaves_the_other_budgets_small():
 def test_limit_in_megabytes_is_refused():
     with pytest.raises(SettingError, match="at least 16777216"):
         BrokerSettings.parse({LIMIT: "512"})
+
+
+@pytest.mark.parametrize(
+    ("mib", "index_mib"), [(64, 2), (128, 2), (532, 8), (1024, 16), (None, 16)]
+)
+def test_the_index_memory_rises_with_the_limit_unless_it_is_set(mib, index_mib):
+    assert index_memory_bytes(on_machine(mib)) == index_mib * MIB
+    assert index_memory_bytes(on_machine(mib, {"minikafka.log.index.memory.bytes": "100"})) == 100
