@@ -30,6 +30,7 @@ from long_runs.power_cuts.rack import DRIVE_COUNT
 from long_runs.power_cuts.recipe import Recipe, read_recipe
 
 RESULTS = PROJECT / "build/power-cuts"
+_ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def say(text: str) -> None:
@@ -106,6 +107,13 @@ def _parse_options() -> argparse.Namespace:
     return options
 
 
+def _interrupt_once(*_: object) -> None:
+    """Raise KeyboardInterrupt, and keep further signals from interrupting the cleanup."""
+    for number in _ENDING_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
 def main() -> int:
     options = _parse_options()
     if missing := missing_requirements():
@@ -119,8 +127,8 @@ def main() -> int:
     recipe.broker_settings.update(each.split("=", 1) for each in options.set)
     say(f"The nodes run with {recipe}.")
     RESULTS.mkdir(parents=True, exist_ok=True)
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
+    for number in _ENDING_SIGNALS:
+        signal.signal(number, _interrupt_once)
     run = Run(options.checkout.resolve(), recipe, options.minutes)
     status = 0
     try:

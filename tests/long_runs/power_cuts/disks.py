@@ -86,10 +86,14 @@ class Disk:
 
     def unmount(self) -> None:
         """Unmount the file system if it is mounted, which also frees its loop device."""
-        if self.path.is_mount():
-            _run("umount", self.path)
-        drive = self._drives.path(self.number)
-        wait_until(lambda: not _run("losetup", "--associated", drive), what="a free loop device")
+
+        def is_released() -> bool:
+            # A mount that Ctrl-C has interrupted can still take effect.
+            if self.path.is_mount():
+                _run("umount", self.path)
+            return not _run("losetup", "--associated", self._drives.path(self.number))
+
+        wait_until(is_released, what=f"the loop device of {self.path} to be free")
 
     def reboot(self, random: Random) -> None:
         """Mount what the drive has kept after a cut. The kernel replays the journal."""

@@ -13,6 +13,7 @@ import multiprocessing
 import os
 import select
 import signal
+import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from multiprocessing.connection import Connection
@@ -190,17 +191,16 @@ def served_drives(directory: Path, count: int) -> Iterator[Drives]:
     images = [os.memfd_create("drive") for _ in range(count)]
     kernel = os.open("/dev/fuse", os.O_RDWR | os.O_NONBLOCK)
     ours, theirs = multiprocessing.Pipe()
-
-    def serve() -> None:
-        ours.close()
-        _Server(images).serve(kernel, theirs)
-
-    server = multiprocessing.get_context("fork").Process(target=serve)
-    server.start()
+    if os.fork() == 0:
+        try:
+            ours.close()
+            _Server(images).serve(kernel, theirs)
+        except Exception:  # noqa: BLE001  # The child must not return into its parent's code.
+            traceback.print_exc()
+        finally:
+            os._exit(0)
     theirs.close()
-    with ExitStack() as stack:
-        stack.callback(server.join)
-        stack.enter_context(ours)
+    with ours, ExitStack() as stack:
         libc("unshare", _CLONE_NEWNS)
         libc("mount", None, b"/", None, _MS_REC | _MS_PRIVATE, None)
         options = f"fd={kernel},rootmode=40000,user_id=0,group_id=0"
