@@ -7,6 +7,7 @@ import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from fnmatch import fnmatch
+from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
@@ -190,22 +191,28 @@ def false_alarms(node: PoweredNode) -> Iterator[str]:
             yield f"Node {node.node_id} has logged: {line}"
 
 
-def _remove_deleted_topics(node: PoweredNode) -> None:
-    """Remove the logs that the node has rightly set aside, because their topics were deleted.
+def _remove_rightful_strays(node: PoweredNode) -> None:
+    """Remove the logs that the node had to set aside, and leave any others for the doctor to find.
 
-    As in Kafka, that happens after any outage in which a node has missed a deletion. A log with
-    neither a topic id nor a record must not be set aside, so it stays for the doctor to find.
+    As in Kafka, a node sets a log aside if it has missed the deletion of the topic. It also keeps
+    a record whose log has lost its topic id, because the cut came before the first flush ended.
     """
-    for topic in topics.BRIEF_TOPICS:
-        for stray in node.find(f"{topic}-*-stray"):
-            files = [*stray.glob("partition.metadata"), *stray.glob("*.log")]
-            if any(any(path.read_bytes()) for path in files):
-                shutil.rmtree(stray)
+
+    def has_data(stray: Path, pattern: str) -> bool:
+        return any(any(path.read_bytes()) for path in stray.glob(pattern))
+
+    for stray in node.find("*-stray"):
+        if has_data(stray, "partition.metadata"):
+            is_rightful = stray.name.startswith(topics.BRIEF_TOPICS)
+        else:
+            is_rightful = has_data(stray, "*.log")
+        if is_rightful:
+            shutil.rmtree(stray)
 
 
 def findings_of_doctor(node: PoweredNode) -> list[str]:
     """Return the doctor's findings about a node and its cluster that do not go away unaided."""
-    _remove_deleted_topics(node)
+    _remove_rightful_strays(node)
 
     def examine() -> list[str]:
         report = asyncio.run(examine_at_home(node))
