@@ -200,7 +200,8 @@ def _strays(directory: Directory) -> Iterator[Finding]:
             if not directory.partition_count
             else "These partitions are unknown to the cluster's metadata. They were deleted while "
             "the node was down, or lost when voters with empty logs formed a majority. A repair "
-            "also keeps a damaged log here if its new copy may lack records."
+            "also keeps a damaged log here if its new copy may lack records, and a power failure "
+            "can leave a new log here with its first, unflushed records."
         )
         yield Finding(
             "stray-directories",

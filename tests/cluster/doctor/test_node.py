@@ -14,6 +14,7 @@ from harness.hosts.small_disk import small_disk
 from harness.tools.examinations import codes, examine_at_home, found, until_found
 
 from minikafka.doctor.observing.host import User, confirmed_space
+from minikafka.records.builder import build_batch
 from minikafka.runtime.disk_space import DiskSpace
 from minikafka_client import Admin, NewTopic
 
@@ -115,6 +116,20 @@ async def test_stray_partition_directory_is_reported(node: RunningBroker, tmp_pa
     node.start()
     report = await until_found(lambda: examine_at_home(node), "stray-directories")
     assert "orders-0." in report.summary
+
+
+async def test_new_log_that_has_lost_its_topic_id_is_blamed_on_a_power_failure(
+    node: RunningBroker,
+) -> None:
+    node.start()
+    with node.connect() as wire:
+        wire.create_topic("orders", 2)
+    node.kill()
+    (node.log_dir / "orders-0/partition.metadata").write_bytes(b"")
+    (node.log_dir / f"orders-0/{0:020}.log").write_bytes(build_batch([(0, None, b"first", ())]))
+    node.start()
+    report = await until_found(lambda: examine_at_home(node), "stray-directories")
+    assert "a power failure" in found(report, "stray-directories").remedy
 
 
 async def test_unreachable_voters_are_reported(
