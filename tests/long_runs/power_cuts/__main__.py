@@ -78,6 +78,9 @@ class Run:
             self._transaction_count += len(cycle.ledger.committed)
 
     def summarize(self) -> None:
+        if not self._by_moment:
+            say("No cycle has passed.")
+            return
         for title, counts in (("file system", self._by_layout), ("moment", self._by_moment)):
             say(f"\nCuts that passed, by {title}:")
             for name, count in sorted(counts.items()):
