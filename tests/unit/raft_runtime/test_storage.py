@@ -123,6 +123,23 @@ def test_metadata_log_can_have_a_separate_directory(tmp_path: Path) -> None:
     assert (tmp_path / "m/bootstrap.checkpoint").exists()
 
 
+def test_log_directory_inside_the_metadata_directory_is_no_partition(tmp_path: Path) -> None:
+    first = prepare(tmp_path / "kafka-logs", metadata_log_dir=str(tmp_path))
+    second = prepare(tmp_path / "kafka-logs", seed=2, metadata_log_dir=str(tmp_path))
+    assert second.directory_ids == first.directory_ids
+
+
+def test_two_paths_to_one_directory_keep_the_id_of_its_voter(tmp_path: Path) -> None:
+    dynamic = {
+        "controller_quorum_voters": "",
+        "controller_quorum_bootstrap_servers": "localhost:9093",
+    }
+    storage = prepare(tmp_path / "a", metadata_log_dir=f"{tmp_path}/./a", **dynamic)
+    data = Path(storage.metadata_log, snapshot_name(0, 0)).read_bytes()
+    (voter,) = Snapshot.decode(data).voters
+    assert [voter.directory_id] == list(storage.directory_ids.values())
+
+
 def test_directory_without_an_id_gets_a_permanent_id(tmp_path: Path) -> None:
     (tmp_path / "meta.properties").write_text("node.id=1\ncluster.id=c\nversion=1\n")
     first = prepare(tmp_path)

@@ -103,6 +103,8 @@ def _format_empty(
     report(f"Bootstrap metadata: {first}")
     random, wall_ms = random_source(), WallClock().now_ms()
     for path in fresh:
+        if LogDirectory.read_meta(disk, path) is not None:
+            continue  # An earlier path leads to the same directory.
         directory_id, voters = random_uuid(random), None
         what = "data directory"
         if path == metadata_directory:
