@@ -89,3 +89,10 @@ def test_node_with_data_ignores_the_variable(tmp_path, file):
     for arguments in ("--standalone", "--other"):
         formatted(tmp_path, ALONE, arguments)
     assert set(tmp_path.rglob("*")) == before
+
+
+def test_empty_log_directory_inside_the_metadata_directory_is_no_data(tmp_path):
+    (log_dir := tmp_path / "kafka-logs").mkdir()
+    assert formatted(log_dir, STATIC | {"metadata.log.dir": str(tmp_path)}, SCRAM)
+    with closing(LocalDisk()) as disk:
+        assert read_bootstrap(disk, str(tmp_path))[-1].name == "app"

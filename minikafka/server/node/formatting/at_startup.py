@@ -13,6 +13,7 @@ from minikafka.format_options import add_format_options
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, uuid_text
+from minikafka.server.node.formatting.directories import partition_names
 from minikafka.server.node.formatting.errors import FormatError, OptionError
 from minikafka.server.node.formatting.formatter import format_directories, initial_voters
 from minikafka.server.raft_runtime.storage import METADATA_LOG, is_sole_voter
@@ -33,7 +34,7 @@ def format_if_empty(settings: BrokerSettings, arguments: str, cluster_id: str | 
 
     Raises `StorageError` if an option is invalid or unsupported, and `OSError` on I/O errors.
     """
-    if _has_data(settings.directories):
+    if _has_data(settings):
         _LOG.info("ignoring %s, because the node already has data", FORMAT_VARIABLE)
         return
     try:
@@ -52,13 +53,13 @@ def format_if_empty(settings: BrokerSettings, arguments: str, cluster_id: str | 
         raise FormatError(f"{FORMAT_VARIABLE}: {error}") from None
 
 
-def _has_data(paths: Sequence[str]) -> bool:
+def _has_data(settings: BrokerSettings) -> bool:
     """Return whether any directory is in use. Raises `OSError` if a failed one may be."""
     failure = None
     with closing(LocalDisk()) as disk:
-        for path in paths:
+        for path in settings.directories:
             try:
-                if _is_in_use(disk, path):
+                if _is_in_use(disk, path, settings.log_dirs):
                     return True
             except OSError as error:
                 failure = error
@@ -67,7 +68,7 @@ def _has_data(paths: Sequence[str]) -> bool:
     return False
 
 
-def _is_in_use(disk: LocalDisk, path: str) -> bool:
+def _is_in_use(disk: LocalDisk, path: str, log_dirs: Sequence[str]) -> bool:
     """Return whether a directory is formatted, or holds logs although meta.properties is gone.
 
     Formatting such a directory would keep the node from noticing that its metadata is lost.
@@ -77,10 +78,7 @@ def _is_in_use(disk: LocalDisk, path: str) -> bool:
     log = f"{path}/{METADATA_LOG}"
     if disk.exists(log) and any(name.endswith(".log") for name in disk.listdir(log)):
         return True
-    return disk.exists(path) and any(
-        each.is_directory and "-" in each.name and each.name != METADATA_LOG
-        for each in disk.scan(path)
-    )
+    return disk.exists(path) and bool(partition_names(disk, path, log_dirs))
 
 
 def _parse(arguments: str) -> Namespace:
