@@ -256,9 +256,9 @@ def read_beyond_the_high_watermark(patch: pytest.MonkeyPatch) -> None:
     read = reading.PartitionReader._read_log
 
     def unbounded(
-        self: Any, partition: Partition, fetch: Any, params: Any, _: int, size: int
+        self: Any, partition: Partition, fetch: Any, params: Any, _: int, *rest: Any
     ) -> Any:
-        return read(self, partition, fetch, params, partition.log.log_end_offset, size)
+        return read(self, partition, fetch, params, partition.log.log_end_offset, *rest)
 
     patch.setattr(reading.PartitionReader, "_read_log", unbounded)
 
