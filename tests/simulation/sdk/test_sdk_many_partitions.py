@@ -52,3 +52,17 @@ async def lines_of_checks(world, topic_count, partition_count):
 @simulated(1)
 async def test_periodic_checks_are_linear(world, few, many):
     assert await lines_of_checks(world, *many) < 4 * await lines_of_checks(world, *few)
+
+
+@simulated(1)
+async def test_a_topic_with_an_idle_partition_does_not_starve_another_topic(world):
+    async with Admin(world.bootstrap) as admin, Producer(world.bootstrap) as producer:
+        for name in "ab":
+            await admin.create_topic(NewTopic(name, 2))
+            for _ in range(20):
+                await producer.send(name, bytes(1000), partition=1)
+    async with Consumer(
+        world.bootstrap, "a", "b", start="earliest", fetch_max_bytes=1500
+    ) as consumer:
+        topics = "".join([record.topic async for record in consumer.records(5000)])
+    assert topics == "ab" * 20
