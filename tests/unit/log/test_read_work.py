@@ -230,9 +230,9 @@ async def test_indexes_of_a_sealed_segment_are_freed(old: OldLog) -> None:
 
     await old.run(old.locate(0, aborted=True))
     assert loaded() == [True, False, True]
-    old.log.reader.release_memory()
-    assert not any(loaded())
     await old.run(old.log.reader.search_by_time(NOW_MS))
+    assert all(loaded())
+    old.log.reader.release_memory()
     assert not any(loaded())
 
 

@@ -138,7 +138,6 @@ class TransactionIndexRebuilder(NamedTuple):
             if earlier is segment:
                 break
             position = (yield from find_offset(earlier, start)).position
-            earlier.forget_indexes()
             while position < earlier.size:
                 block = yield from self._read_block(earlier, position)
                 _follow_transactions(block, ongoing)
