@@ -50,3 +50,9 @@ def test_port_that_is_in_use_on_the_remaining_address_fails():
     ):
         bound_hosts([*FOREIGN, "127.0.0.1"], other.getsockname()[1])
     assert raised.value.errno == errno.EADDRINUSE
+
+
+@pytest.mark.parametrize("host", ["127.0..1", "x" * 64])
+async def test_malformed_name_fails_like_an_unknown_one(host):
+    with pytest.raises(OSError, match="host name is invalid"):
+        await bind(asyncio.Protocol, host, 0)
