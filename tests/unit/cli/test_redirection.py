@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from minikafka.cli.connecting.arguments import add_connection
 from minikafka.cli.connecting.client_configs import (
     ADMIN,
     REGISTRY,
@@ -13,6 +14,7 @@ from minikafka.cli.connecting.client_configs import (
     configured_settings,
 )
 from minikafka.cli.connecting.redirection import DESTRUCTIVE
+from minikafka.cli.exits import UsageError
 from minikafka.cli.main import _TOOLS, _parser, main
 from minikafka.cli.terminal.help_pages import actions_of
 
@@ -103,6 +105,13 @@ def test_destructive_command_refuses(line: str, capsys: pytest.CaptureFixture[st
     assert main(line.split()) == 2
     (message,) = capsys.readouterr().err.splitlines()
     assert "nothing was changed, because $MINIKAFKA_BOOTSTRAP_SERVER names test.invalid" in message
+
+
+def test_command_is_recognized_if_argparse_colors_its_name() -> None:
+    parser = ArgumentParser("\x1b[1;34m\x1b[0m\x1b[1;35mminikafka topics\x1b[0m delete")
+    add_connection(parser)
+    with pytest.raises(UsageError, match="nothing was changed"):
+        configured_arguments(parser.parse_args([]), ADMIN)
 
 
 @pytest.mark.parametrize("line", WARNED)
