@@ -39,6 +39,7 @@ class Exit(NamedTuple):
 
     status: int
     complaints: list[str]
+    had_started: bool
 
 
 class Process(Protocol):
@@ -72,13 +73,15 @@ class Node:
 
     def complaints(self, *, of_last_process: bool = False) -> list[str]:
         """Return the log's lines above the level INFO, without the frames of tracebacks."""
-        start = self._earlier_output_bytes if of_last_process else 0
-        lines = self.broker.output_file.read_bytes()[start:].decode(errors="replace").splitlines()
+        lines = self._output(self._earlier_output_bytes if of_last_process else 0).splitlines()
         return [
             line
             for line in lines
             if line[:1].strip() and " INFO " not in line and not _BUSY_MACHINE.search(line)
         ]
+
+    def _output(self, start: int) -> str:
+        return self.broker.output_file.read_bytes()[start:].decode(errors="replace")
 
     def until(self, probe: Callable[[], T], what: Callable[[], str]) -> T:
         """Return the first true result of `probe`. If the node exits, end the fault and restart."""
@@ -118,4 +121,5 @@ class Node:
         self.interposer.turn_off()
         if self.interposer.hit_count == self._earlier_hit_count:
             raise BrokenRule(f"the node exits with status {status}, although no call has failed")
-        self.exits.append(Exit(status, self.complaints(of_last_process=True)))
+        had_started = "Kafka Server started" in self._output(self._earlier_output_bytes)
+        self.exits.append(Exit(status, self.complaints(of_last_process=True), had_started))

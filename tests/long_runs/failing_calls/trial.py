@@ -27,7 +27,6 @@ from long_runs.failing_calls.script import Script
 from minikafka.protocol.errors import ErrorCode
 
 BROKEN = "BROKEN"
-_STARTS = ("start", "recover", "restart")
 _HINTS = ("fadvise", "fallocate", "madvise", "mincore", "setrlimit")
 _REFUSALS = {ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.UNKNOWN_SERVER_ERROR}
 
@@ -107,7 +106,7 @@ def _judge_log(node: Node, client: Client, fault: Fault) -> Result:
 
 
 def _judge_exit(node: Node, ended: Exit, fault: Fault) -> None:
-    if (ended.status, fault.call) == (-signal.SIGABRT, "pthread_create") and fault.step in _STARTS:
+    if (ended.status, fault.call) == (-signal.SIGABRT, "pthread_create") and not ended.had_started:
         return  # libuv aborts if it cannot start its threads, which it does at startup.
     if ended.status <= 0 or not ended.complaints:
         raise BrokenRule(f"the node exits with status {ended.status}, and does not say why")
