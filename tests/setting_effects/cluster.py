@@ -23,6 +23,7 @@ from minikafka_client import Admin, NewTopic
 from minikafka_client.admin.types import ResourceType
 
 GROUP, TRANSACTION = 0, 1
+METADATA_LOG = "__cluster_metadata-0"
 
 
 class Cluster:
@@ -99,10 +100,10 @@ class Cluster:
             channel.close()
 
     async def alter(self, settings):
-        """Alter settings cluster-wide where that is allowed, and otherwise on broker 1."""
-        settings = self.nodes[1].expand(settings)
-        for resource in ("", "1"):
-            part = {k: v for k, v in settings.items() if is_per_broker(k) == bool(resource)}
+        """Alter settings cluster-wide where that is allowed, and otherwise on each broker."""
+        for resource, node in {"": self.nodes[1], **self.nodes}.items():
+            expanded = node.expand(settings).items()
+            part = {k: v for k, v in expanded if is_per_broker(k) == bool(resource)}
             if part:
                 await self.admin.alter_configs(ResourceType.BROKER, resource, part)
         await asyncio.sleep(1 + self.slack_s)
@@ -111,7 +112,7 @@ class Cluster:
         settings = self.nodes[1].expand(settings)
         told = await self.admin.describe_configs(ResourceType.BROKER, "1", keys=settings)
         for key in settings.keys() & told.keys():
-            assert told[key].value == settings[key], told[key]
+            assert told[key].is_sensitive or told[key].value == settings[key], told[key]
 
     async def create_topic(self, replicas=(1,), partitions=1, **configs):
         own = {key.replace("_", "."): str(value) for key, value in configs.items()}
@@ -166,6 +167,14 @@ class Cluster:
         directory = directory or f"{self.name}-0"
         names = sorted(self.nodes[broker].names(directory))
         return [f"{directory}/{name}" for name in names if name.endswith(suffix)]
+
+    def snapshot_offset(self, broker):
+        """Return the end offset of a node's newest metadata snapshot, or 0 if it has none."""
+        paths = self.files(".checkpoint", METADATA_LOG, broker)
+        return max((int(path.partition("/")[2][:20]) for path in paths), default=0)
+
+    def has_first_metadata(self, broker):
+        return bool(self.files(f"{0:020}.log", METADATA_LOG, broker))
 
     def log(self, broker=1):
         """Return the concatenated segments of the probe's topic."""

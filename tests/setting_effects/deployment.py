@@ -11,8 +11,8 @@ from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.protocol.messages.produce import ProduceRequest
 from minikafka.protocol.messages.vote import VoteRequest
 from minikafka_client import NewTopic
+from setting_effects.cluster import METADATA_LOG
 from setting_effects.connections import twenty_connections_are_served
-from setting_effects.logs import METADATA_LOG
 from setting_effects.nodes import UNSET
 from setting_effects.probe import probe
 

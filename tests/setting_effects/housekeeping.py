@@ -7,7 +7,7 @@ from pathlib import PurePath
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.raft_core.snapshots import parse_snapshot_name
 from minikafka_client import ResourceType
-from setting_effects.logs import METADATA_LOG
+from setting_effects.cluster import METADATA_LOG
 from setting_effects.probe import probe
 from setting_effects.topic_defaults import CHECKPOINTS, two_records_are_flushed
 

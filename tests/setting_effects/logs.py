@@ -12,9 +12,8 @@ from minikafka.protocol.messages.metadata import (
     MetadataRequestTopic,
 )
 from minikafka_client import BrokerError, NewTopic, TopicPartition
+from setting_effects.cluster import METADATA_LOG
 from setting_effects.probe import probe
-
-METADATA_LOG = "__cluster_metadata-0"
 
 
 @probe({"num.partitions": 3, "default.replication.factor": 2, "broker.rack": "north"}, nodes=2)
@@ -105,6 +104,19 @@ producer_expiration = probe(producers_expire.given, given=producers_expire.setti
 )
 
 
+@probe({"producer.id.expiration.ms": 5 * 86_400_000}, keeps_topic=True)
+async def a_retry_from_before_the_restart_is_detected(cluster):
+    if cluster.name not in await cluster.admin.list_topics():
+        await cluster.create_topic()
+    batch = {"age_s": 2 * 86_400, "producer_id": 7, "producer_epoch": 0, "base_sequence": 0}
+
+    async def is_acknowledged():
+        return not await cluster.produce(b"once", **batch)
+
+    await cluster.until(is_acknowledged)
+    assert cluster.log().count(b"once") == 1
+
+
 @probe({"cordoned.log.dirs": "*"})
 async def cordoned_directories(cluster):
     async def is_refused():
@@ -141,4 +153,4 @@ async def metadata_snapshots(cluster):
         await asyncio.sleep(1)
     # Apache Kafka looks for expired snapshots once a minute.
     await cluster.until(lambda: 1 <= len(cluster.files(".checkpoint", METADATA_LOG)) <= 4, 61)
-    assert not cluster.files(f"{0:020}.log", METADATA_LOG)
+    assert not cluster.has_first_metadata(1)

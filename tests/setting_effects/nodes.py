@@ -4,7 +4,9 @@ Node 1 is a broker and the only controller. Node 2, where a probe needs it, is a
 `controller.quorum.voters` the quorum is dynamic, and node 2 is a controller too.
 """
 
+import shutil
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from string import Template
 
@@ -31,7 +33,7 @@ class SimulatedNode:
         self.host, self.port = node.machine.name, PORT
         self.spawn, self.terminate = node.start, node.stop
         self.pause, self.resume = node.machine.pause, node.machine.resume
-        self.is_down = node.down.is_set
+        self.is_down, self.configure = node.down.is_set, node.configure
 
     def expand(self, settings):
         return settings
@@ -62,7 +64,8 @@ class ProcessNode:
         node.jvm_flags = apache.TOOL_FLAGS  # These flags start the JVM fastest.
         self.home, self.host, self.port = directory, node.host, node.port
         self.controller_port, self.extra_port = node.controller_port, free_port()
-        self._variables = {}
+        self.login_port = free_port()
+        self._variables, self._settings = {}, {}
         self.spawn, self.kill = node.spawn, node.kill
         self.pause, self.resume = node.pause, node.resume
 
@@ -77,6 +80,7 @@ class ProcessNode:
             "home": self.home,
             "port": self.port,
             "extra_port": self.extra_port,
+            "login_port": self.login_port,
             "roles": roles,
             "listeners": listeners,
             "first_controller": f"{controller.host}:{controller.controller_port}",
@@ -86,9 +90,20 @@ class ProcessNode:
             "process.roles": roles,
             "listeners": listeners,
         }
-        self._node.configure(self.expand(own | settings))
+        self.configure(own | settings)
         option = "--standalone" if self is controller else "--no-initial-controllers"
-        self._node.format_for(cluster_id, None, *([option] if is_dynamic else []))
+        options = [option] if is_dynamic else []
+        self._format = partial(self._node.format_for, cluster_id, None, *options)
+        self._format()
+
+    def configure(self, settings):
+        """Add settings to the properties file."""
+        self._settings |= settings
+        self._node.configure(self.expand(self._settings))
+
+    def replace_disk(self):
+        shutil.rmtree(self._node.log_dir)
+        self._format()
 
     def expand(self, settings):
         """Replace `$port`, `$home` and the other variables of `prepare` in the values."""

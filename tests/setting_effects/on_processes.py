@@ -14,6 +14,7 @@ from setting_effects import (
     logs,
     modern_groups,
     replicas,
+    security,
     share_coordinator,
     share_leader,
     topic_defaults,
@@ -105,7 +106,12 @@ SIMULATED_ONLY = [replicas.partition_limit, replicas.response_limit, replicas.un
 
 ALTERED_CLUSTERS = {
     name: probes for name, probes in CLUSTERS.items() if all(each.is_dynamic for each in probes)
-} | {"deployment": [deployment.static_quorum, deployment.fetchers_of_a_broker, *RECONFIGURABLE]}
+} | {
+    "deployment": [deployment.static_quorum, deployment.fetchers_of_a_broker, *RECONFIGURABLE],
+    "added_listeners": [security.added_listeners, logs.a_retry_from_before_the_restart_is_detected],
+    "stores": [security.replaced_stores],
+    "secrets": [security.replaced_stores, security.replaced_password],
+}
 
 TRIALS = [
     *(pytest.param(probes, False, id=f"{name}-file") for name, probes in CLUSTERS.items()),
@@ -121,4 +127,7 @@ TRIALS = [
 def test_settings_take_effect(probes, altered, software, tmp_path):
     if software is Software.APACHE and probes is CLUSTERS["throttles"] and not altered:
         pytest.skip("Apache Kafka 4.3 ignores replication throttles in its file")
-    Trial(*probes, altered=altered).run_processes(software, tmp_path)
+    is_about_secrets = security.replaced_password in probes
+    if software is Software.APACHE and is_about_secrets:
+        pytest.skip("Apache Kafka does not apply a new JAAS entry to a running listener")
+    Trial(*probes, altered=altered, installs=is_about_secrets).run_processes(software, tmp_path)

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from harness.brokers.broker import new_id
 
-from minikafka.server.settings.broker import find_setting
+from minikafka.server.settings.broker import find_setting, unprefixed
 from minikafka.server.settings.topic import TopicSettings
 from minikafka.sim.cluster.topologies import make_nodes
 from minikafka.sim.loop import simulation
@@ -25,6 +25,8 @@ _SMALL_CLUSTER = {
     "transaction.state.log.min.isr": "1",
     "group.initial.rebalance.delay.ms": "0",
 }
+_SNAPSHOTS = {"metadata.log.max.snapshot.interval.ms": "1000"}
+_TRIMMING = {"metadata.log.segment.ms": "1000", "metadata.max.retention.bytes": "1"}
 
 
 class Probe(NamedTuple):
@@ -32,20 +34,26 @@ class Probe(NamedTuple):
     settings: dict
     node_count: int
     given: dict
+    files: dict
+    keeps_topic: bool
 
     @property
     def is_dynamic(self):
-        return all(find_setting(key).dynamic for key in self.settings)
+        return all(find_setting(unprefixed(key)).dynamic for key in self.settings)
 
     def without(self, key):
         return self._replace(settings={k: v for k, v in self.settings.items() if k != key})
 
 
-def probe(settings, nodes=1, given=None):
-    """Turn a check into a probe for `settings`. `given` are settings that it needs but does not
-    test.
+def probe(settings, nodes=1, given=None, *, files=None, keeps_topic=False):
+    """Turn a check into a probe for `settings`.
+
+    `given` are settings that it needs but does not test, or the values that altering replaces.
+    `files` are texts by name, which each process finds in `$home`. With `keeps_topic`, the check
+    has the same topic after each restart.
     """
-    return lambda check: Probe(check, _merged([settings]), nodes, _merged([given or {}]))
+    tested, needed = _merged([settings]), _merged([given or {}])
+    return lambda check: Probe(check, tested, nodes, needed, files or {}, keeps_topic)
 
 
 def probes_of(*modules):
@@ -66,11 +74,14 @@ class Trial:
     """Runs probes on a shared cluster, once after the start and again after killing all nodes.
 
     The settings are written to the nodes' files. With `altered`, the settings of dynamic probes are
-    applied to the running nodes instead. Failures are raised together as an ExceptionGroup.
+    applied to the running nodes instead, and the probes also run after a graceful restart from a
+    metadata snapshot. With `installs`, they finally run after the last node has lost its disk and
+    installed the leader's snapshot. Failures are raised together as an ExceptionGroup.
     """
 
-    def __init__(self, *probes, altered=False):
+    def __init__(self, *probes, altered=False, installs=False):
         self._probes = probes
+        self._installs = installs
         self._plans = PLANS[: max(each.node_count for each in probes)]
         self._tested = _merged(each.settings for each in probes)
         self._altered = _merged(each.settings for each in probes if altered and each.is_dynamic)
@@ -93,27 +104,62 @@ class Trial:
             for node in nodes:
                 cleanup.callback(node.kill)
                 node.prepare(nodes[0], cluster_id, self._file)
+                for each in self._probes:
+                    for name, text in each.files.items():
+                        (node.home / name).write_text(text)
             asyncio.run(self._run(nodes, fail_fast=False))
         self._raise_failures()
 
     async def _run(self, nodes, fail_fast):
+        lives = {"first": self._alter, "restarted": self._kill}
         if self._altered:
-            async with Cluster(nodes, "setup", {}) as cluster:
-                await cluster.alter(self._altered)
-        for life in ("first", "restarted"):
+            lives["snapshot"] = self._stop_after_snapshot
+        if self._installs:
+            lives["installed"] = self._install_snapshot
+        for life, begin in lives.items():
+            await begin(nodes)
             for number, each in enumerate(self._probes):
-                name = f"{life}-{number}-{each.check.__name__}"
+                name = f"{'kept' if each.keeps_topic else life}-{number}-{each.check.__name__}"
                 try:
                     async with Cluster(nodes, name, self._topic_defaults(each)) as cluster:
                         await cluster.assert_described(each.settings)
                         await each.check(cluster)
                 except Exception as failure:  # noqa: BLE001  # raised when all probes have run
-                    failure.add_note(name)
+                    failure.add_note(f"{life}: {each.check.__name__}")
                     self._failures.append(failure)
                     if fail_fast:
                         return
-            for node in nodes:
-                node.kill()
+        for node in nodes:
+            node.kill()
+
+    async def _alter(self, nodes):
+        if self._altered:
+            async with Cluster(nodes, "setup", {}) as cluster:
+                await cluster.alter(self._altered)
+
+    async def _kill(self, nodes):
+        """Kill the nodes. They find altered settings in the log, and then write snapshots."""
+        for node in nodes:
+            node.kill()
+            if self._altered:
+                node.configure(_SNAPSHOTS | (_TRIMMING if self._installs else {}))
+
+    async def _stop_after_snapshot(self, nodes):
+        cluster = Cluster(nodes, "snapshot", {})
+        await cluster.start()
+        end_offset = (await cluster.quorum()).high_watermark
+        await cluster.until(lambda: min(map(cluster.snapshot_offset, cluster.nodes)) >= end_offset)
+        for node_id in reversed(cluster.nodes):
+            await cluster.stop(node_id)
+
+    async def _install_snapshot(self, nodes):
+        cluster = Cluster(nodes, "install", {})
+        # Apache Kafka trims its metadata log once a minute.
+        await cluster.until(lambda: not cluster.has_first_metadata(1), 90)
+        nodes[-1].kill()
+        nodes[-1].replace_disk()
+        await cluster.start()
+        assert not cluster.has_first_metadata(len(nodes))
 
     def _topic_defaults(self, own):
         """Return topic configs that shield one probe's topics from the settings of the other

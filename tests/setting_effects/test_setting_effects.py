@@ -1,4 +1,5 @@
-"""Every setting takes effect from the file, when altered, and after a restart.
+"""Every setting takes effect from the file, when altered, and after restarts from the metadata
+log and from a snapshot.
 
 A new setting needs a probe. These tests run in the simulation, and `on_processes.py` runs the same
 probes on processes of minikafka and Apache Kafka.
@@ -9,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.broker import BrokerSettings, unprefixed
 from minikafka.server.settings.keys.authorizer import AuthorizerSettings
 from minikafka.server.settings.keys.sasl import SaslSettings
 from minikafka.server.settings.keys.ssl import SslSettings
@@ -22,6 +23,7 @@ from setting_effects import (
     logs,
     modern_groups,
     replicas,
+    security,
     share_coordinator,
     share_leader,
     topic_defaults,
@@ -41,7 +43,7 @@ PROBES = probes_of(
     topic_defaults,
 )
 BY_SETTING = {key: found for found in PROBES.values() for key in found.settings}
-ALL_PROBES = PROBES | probes_of(deployment, housekeeping)
+ALL_PROBES = PROBES | probes_of(deployment, housekeeping, security)
 NOT_IN_KAFKA = {
     "minikafka.create.topics": "cluster/node/test_image_variables.py",
     "minikafka.disk.reserve.bytes": "cluster/log/test_disk_full.py",
@@ -80,7 +82,7 @@ SASL_SETTINGS = {
 ACL_SETTINGS = set(AuthorizerSettings.declarations)
 """These settings need several principals, and are tested in `simulation/security/rights`."""
 TLS_SETTINGS = {*SslSettings.declarations, "security.inter.broker.protocol"}
-"""The simulation has no TLS, so these settings are tested in `unit/security/tls`."""
+"""The simulation has no TLS. These settings are tested in `security.py` and `unit/security`."""
 
 
 @pytest.mark.parametrize("name", PROBES)
@@ -145,4 +147,4 @@ def test_every_dynamic_setting_is_altered_on_processes():
 
 
 def settings_of(probes):
-    return {key for each in probes for key in each.settings}
+    return {unprefixed(key) for each in probes for key in each.settings}
