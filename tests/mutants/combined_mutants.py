@@ -31,6 +31,7 @@ from minikafka.server.log.recovery.restored_files import RestoredFiles
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import entries_at_position
 from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.node import broker
 from minikafka.server.replication.fetch.implicit_session import ImplicitSession
 from minikafka.server.replication.fetch.reading import PartitionReader
 from minikafka.server.replication.leader import isr_manager
@@ -38,9 +39,11 @@ from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka.server.replication.repair.log_checker import LogChecker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
+from minikafka.server.security.node import NodeSecurity
 from minikafka.sim.cluster.coordinator_checker import EXPECTED_CODES
 from minikafka.sim.cluster.downgrade_checker import ALL_OWNED
 from minikafka.sim.cluster.metadata_changes import ONLINE
+from minikafka.sim.cluster.watcher import HAS_ITS_CONFIGS
 from minikafka.sim.combined.audit import (
     COMPACTED,
     INTACT,
@@ -317,6 +320,10 @@ def keep_lost_end(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(log_loader, "expect_lost_end", expect_everything)
 
 
+def start_with_the_file_alone(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(broker, "starting_security", lambda own, _, *rest: NodeSecurity(own, *rest))
+
+
 def judge_each_absence_alone(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(UnreachableBrokers, "lone_absences", lambda brokers: brokers.absences)
     patch.setattr(UnreachableBrokers, "can_fail_over", lambda *_: True)
@@ -464,6 +471,12 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "stale segments are damage": mutant(
         keep_stale_segments, "compaction, many keys, backup over backup", NO_FALSE_ALARM
+    ),
+    "restart drops the dynamic configs": mutant(
+        start_with_the_file_alone,
+        "metadata snapshots, change min ISR, rolling restart",
+        HAS_ITS_CONFIGS,
+        topology="3",
     ),
     "lost end of an only replica is damage": mutant(
         keep_lost_end, "checkpoints, restore all nodes", "restored cluster gets CorruptMessage"

@@ -15,6 +15,7 @@ from minikafka.server.node.broker import Broker
 from minikafka.server.raft_runtime.manager import RaftManager
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.replica_manager import ReplicaManager
+from minikafka.server.settings.dynamic import settings_in_effect
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
 from minikafka.sim.cluster.partition_checker import PartitionChecker, partition_image
@@ -22,6 +23,7 @@ from minikafka.sim.node import BrokerNode
 from minikafka.sim.process import Process
 
 _HW: Final = "the high watermark never exceeds the log end offset"
+HAS_ITS_CONFIGS: Final = "a node that has caught up works with its committed configs"
 
 
 class _ReplicaState(NamedTuple):
@@ -56,6 +58,7 @@ class _ProcessState:
         self.epoch = -1
         self.is_active = False
         self.image_offsets = (-1, -1)
+        self.configs: tuple[dict[str, str], dict[str, str]] | None = None
         self.partitions: dict[TopicIdPartition, _ReplicaState] = {}
         self.partition_states: list[tuple[Any, ...]] = []
 
@@ -95,6 +98,8 @@ class Watcher:
         quorum = quorum_of(broker)
         if quorum is not None:
             self._inspect_quorum(node_id, observed, quorum)
+            if quorum.image.offset != observed.image_offsets[0] or observed.configs is None:
+                self._inspect_settings(node_id, observed, broker, quorum)
             self._inspect_images(node_id, observed, quorum)
             self._partitions.applied_metadata[node_id] = quorum.image
         partitions = partitions_of(broker)
@@ -138,6 +143,20 @@ class Watcher:
                 )
                 self._findings.violate("committed metadata never diverges", message)
         observed.metadata_end = end
+
+    def _inspect_settings(
+        self, node_id: int, observed: _ProcessState, broker: Broker, quorum: RaftManager
+    ) -> None:
+        """Check the component that gets its settings first, before the node has any metadata."""
+        image = quorum.image
+        configs = image.cluster_configs, image.broker_configs(node_id)
+        if configs == observed.configs or not quorum.has_joined.is_set():
+            return
+        observed.configs = dict(configs[0]), dict(configs[1])
+        expected = settings_in_effect(broker._settings, *configs).settings.originals
+        if wrong := expected.items() ^ broker._security._settings.originals.items():
+            keys = ", ".join(sorted({key for key, _ in wrong}))
+            self._findings.violate(HAS_ITS_CONFIGS, f"node {node_id} has other values of {keys}")
 
     def _inspect_images(self, node_id: int, observed: _ProcessState, quorum: RaftManager) -> None:
         # The controller changes its role only after the node has stored the election's result. If
