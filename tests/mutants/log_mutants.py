@@ -124,10 +124,6 @@ CRASHES: dict[str, Mutant] = {
     "recovery point before its fsync": _replace_with(
         DirectoryCheckpoints, "write_recovery_points", _checkpoint_log_ends
     ),
-    "trimmed segment not flushed": _replace_with(PartitionLog, "roll", roll_without_flushing_trim),
-    "emptied log reuses offsets": _replace_with(
-        minikafka.server.log.recovery.log_loader, "_was_being_emptied", lambda *_: False
-    ),
     "torn tail not cut": _replace_with(Segment, "truncate_file", _nothing),
     "segments kept behind a cut": _replace_with(
         minikafka.server.log.recovery.crash_recovery, "_drop_from", lambda *_: iter(())
@@ -140,6 +136,14 @@ CRASHES: dict[str, Mutant] = {
     ),
 }
 """The mutants that the crash tests must detect."""
+
+REORDERINGS: dict[str, Mutant] = {
+    "trimmed segment not flushed": _replace_with(PartitionLog, "roll", roll_without_flushing_trim),
+    "emptied log reuses offsets": _replace_with(
+        minikafka.server.log.recovery.log_loader, "_was_being_emptied", lambda *_: False
+    ),
+}
+"""The mutants that need a rare outcome of a power loss, which btrfs has shown."""
 
 _resume = SegmentRecovery.resume
 

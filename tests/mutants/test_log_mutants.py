@@ -5,7 +5,7 @@ from long_runs.crashes.scenarios import AROUND_SNAPSHOTS, scenario
 from long_runs.crashes.trial import every_crash
 from long_runs.crashes.world import Broken, World
 from long_runs.flips.run import run
-from mutants.log_mutants import CRASHES, FLIPS, SNAPSHOTS
+from mutants.log_mutants import CRASHES, FLIPS, REORDERINGS, SNAPSHOTS
 from unit.log.making import batch
 
 _NO_CRC = "no CRC check in recovery"
@@ -33,6 +33,24 @@ async def test_planted_bug_is_found_by_crash_tests(name: str) -> None:
 async def test_planted_bug_is_found_by_crashes_around_snapshots(name: str) -> None:
     with SNAPSHOTS[name](), pytest.raises(Broken):
         await every_crash(1, AROUND_SNAPSHOTS, every_append=False, stride=7)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "first", "names"),
+    [
+        ("trimmed segment not flushed", 6, "append roll append append stop"),
+        ("emptied log reuses offsets", 2, "append checkpoint" + 4 * " append retain"),
+    ],
+)
+async def test_planted_bug_is_found_by_a_reordering(name: str, first: int, names: str) -> None:
+    async def crash_all() -> None:
+        steps = [(each, 10, 3) for each in names.split()]
+        for seed in range(first, first + 48, 4):  # These seeds preallocate.
+            await every_crash(seed, steps, every_append=True)
+
+    with REORDERINGS[name](), pytest.raises(Broken, match="flushed"):
+        await crash_all()
 
 
 @pytest.mark.slow
