@@ -104,18 +104,49 @@ def test_partial_write_that_cannot_be_removed_is_no_shortage(file):
     assert raised.value.errno == errno.EIO
 
 
-async def test_error_of_an_evicted_descriptor_reaches_its_own_file(tmp_path, monkeypatch):
+def fail_next_close(monkeypatch):
+    """Report a lost write as NFS does when a quota is exceeded."""
+
     def close_and_fail(fd):
-        monkeypatch.undo()
-        os.close(fd)
+        monkeypatch.setattr(os, "close", close)
+        close(fd)
         refusing(errno.EDQUOT)()
 
+    close = os.close
+    monkeypatch.setattr(os, "close", close_and_fail)
+
+
+async def test_error_of_an_evicted_descriptor_reaches_its_own_file(tmp_path, monkeypatch):
     with closing(LocalDisk(open_files_max=1)) as disk, closing(disk.open(f"{tmp_path}/a")) as file:
-        monkeypatch.setattr(os, "close", close_and_fail)
+        fail_next_close(monkeypatch)
         disk.open(f"{tmp_path}/b").close()
         with pytest.raises(OSError, match="may be lost") as raised:
             await file.fsync()
     assert (raised.value.errno, raised.value.filename) == (errno.EIO, file.path)
+
+
+@pytest.mark.parametrize("is_being_sent", [False, True])
+async def test_error_of_a_close_fails_the_next_flush(disk, file, monkeypatch, is_being_sent):
+    file.append([DATA])
+    region = file.region(0, 1)
+    fail_next_close(monkeypatch)
+    for finish in (file.close, region.release) if is_being_sent else (region.release, file.close):
+        finish()
+    with pytest.raises(OSError, match="may be lost") as raised:
+        await disk.sync_paths([file.path])
+    assert raised.value.errno == errno.EIO
+
+
+@pytest.mark.parametrize(("source", "target"), [("a/log", "b/log"), ("a", "b")])
+async def test_lost_write_follows_its_file_in_a_rename(disk, tmp_path, monkeypatch, source, target):
+    for name in "ab":
+        disk.mkdir(f"{tmp_path}/{name}")
+    with closing(disk.open(f"{tmp_path}/a/log")):
+        fail_next_close(monkeypatch)
+    disk.rename(f"{tmp_path}/{source}", f"{tmp_path}/{target}")
+    await disk.sync_paths([f"{tmp_path}/a/log"])
+    with pytest.raises(OSError, match="may be lost"):
+        await disk.sync_paths([f"{tmp_path}/b/log"])
 
 
 def fail_sync_file_range(monkeypatch, code):
