@@ -158,7 +158,7 @@ def fail_sync_file_range(monkeypatch, code):
 
 
 @linux_only
-@pytest.mark.parametrize("code", [errno.ENOSPC, errno.EDQUOT, errno.EIO])
+@pytest.mark.parametrize("code", [errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EACCES])
 async def test_failed_background_write_is_no_shortage(file, monkeypatch, code):
     fail_sync_file_range(monkeypatch, code)
     file.append([bytes(BUSY_BYTES)])
