@@ -4,6 +4,7 @@ See docs/design/replication.md#damage-and-repair.
 """
 
 import asyncio
+import errno
 import itertools
 from functools import partial
 
@@ -12,10 +13,12 @@ from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.varint import varint
+from minikafka.runtime.disk.write_errors import lost_write
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.replication.repair.damaged_replica import RepairState
 from minikafka.sim.combined.file_actions import write_files
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
+from minikafka.sim.mount import Mount
 from minikafka_client import Admin, Consumer, CorruptData, Producer, ResourceType, TopicPartition
 
 EARLY_CHECK = {"log.initial.task.delay.ms": "6000"}
@@ -300,23 +303,43 @@ def test_damaged_start_offset_deletes_nothing(change):
     run(scenario)
 
 
+async def rejoin_an_unclean_leader(world, first, second, third):
+    await world.stop(third)
+    await world.write([b"only on two replicas"])
+    await world.cluster.until(5, lambda: "" if world.partition.isr == [first, second] else "no")
+    await asyncio.sleep(1)
+    await world.stop(second, first)
+    await world.start(third)
+    await world.until(lambda: world.partition.leader == third)
+    await world.start(second)
+    await world.until(lambda: second in world.partition.isr)
+
+
 def test_follower_saves_the_committed_records_that_an_unclean_leader_lacks(caplog):
     async def scenario(world, first, second, third):
-        await world.stop(third)
-        await world.write([b"only on two replicas"])
-        await world.cluster.until(5, lambda: "" if world.partition.isr == [first, second] else "no")
-        await asyncio.sleep(1)
-        await world.stop(second, first)
-        await world.start(third)
-        await world.until(lambda: world.partition.leader == third)
-        await world.start(second)
-        await world.until(lambda: second in world.partition.isr)
+        await rejoin_an_unclean_leader(world, first, second, third)
         files = world.nodes[second].copy_files("/data/t-0")
         [(path, data)] = [each for each in files.items() if each[0].endswith(".cut")]
         assert b"only on two replicas" in data
         assert f"offsets {COUNT} to {COUNT}, so this replica removes them too" in caplog.text
         assert f"they are saved in {path}" in caplog.text
 
+    run(scenario, configs={"unclean.leader.election.enable": "true"})
+
+
+def test_follower_truncates_without_a_copy_that_a_full_disk_has_lost(caplog, monkeypatch):
+    async def lose_copies(disk, paths):
+        if paths and paths[0].endswith(".cut"):
+            raise lost_write(OSError(errno.ENOSPC, "full"), paths[0])
+        await sync_paths(disk, paths)
+
+    async def scenario(world, first, second, third):
+        await rejoin_an_unclean_leader(world, first, second, third)
+        assert not any(".cut" in path for path in world.nodes[second].copy_files("/data/t-0"))
+        assert "they could not all be saved" in caplog.text
+
+    sync_paths = Mount.sync_paths
+    monkeypatch.setattr(Mount, "sync_paths", lose_copies)
     run(scenario, configs={"unclean.leader.election.enable": "true"})
 
 

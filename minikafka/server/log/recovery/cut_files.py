@@ -12,7 +12,7 @@ have `restored-` before the time. `minikafka dump-log` can read them.
 See docs/design/replication.md#offline-repair.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from errno import EIO
 from functools import partial
@@ -91,6 +91,23 @@ def _written_end(file: DataFile, position: int) -> Steps[int]:
     return file.size
 
 
+@contextmanager
+def removed_on_failure(disk: Disk, copies: Sequence[str]) -> Iterator[None]:
+    """Remove `copies` if the block that writes or flushes them fails, because they may be short.
+
+    A write that a full disk has lost is raised as a shortage, because only a copy was affected.
+    """
+    try:
+        yield
+    except (OSError, GeneratorExit) as error:
+        for path in copies:
+            with suppress(FileNotFoundError):  # The log may have been deleted.
+                disk.unlink(path)
+        if isinstance(cause := error.__cause__, OSError) and is_shortage(cause):
+            raise cause from None
+        raise
+
+
 class CutFiles:
     """Saves the data that one recovery or repair removes from the log in `directory`."""
 
@@ -114,7 +131,7 @@ class CutFiles:
     def keep_bytes(self, source: DataFile, start: int, end: int, offset: int) -> Steps[str]:
         """Do the work of `copy_bytes`, and block until the file is flushed."""
         path = yield from self.copy_bytes(source, start, end, offset)
-        with self._removed_on_failure(path):
+        with removed_on_failure(self._disk, [path]):
             self._disk.sync_paths_now([path])
         return path
 
@@ -124,7 +141,7 @@ class CutFiles:
         If the copy fails or is abandoned, the partial file is removed.
         """
         path = self._prepare_path(offset)
-        with self._removed_on_failure(path), closing(self._disk.open(path)) as copy:
+        with removed_on_failure(self._disk, [path]), closing(self._disk.open(path)) as copy:
             for position in range(start, end, _COPY_BYTES):
                 size = min(_COPY_BYTES, end - position)
                 yield partial(source.prefetch, position, size)
@@ -133,17 +150,6 @@ class CutFiles:
                 copy.append([data])
                 yield copy.write_delay(self, size)
         return path
-
-    @contextmanager
-    def _removed_on_failure(self, path: str) -> Iterator[None]:
-        try:
-            yield
-        except (OSError, GeneratorExit) as error:
-            with suppress(FileNotFoundError):  # The log may have been deleted.
-                self._disk.unlink(path)
-            if isinstance(cause := error.__cause__, OSError) and is_shortage(cause):
-                raise cause from None  # The full disk has lost only the data of the copy.
-            raise
 
     def copy_tail(
         self,

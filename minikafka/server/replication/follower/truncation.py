@@ -16,6 +16,7 @@ from minikafka.runtime.jobs import while_valid
 from minikafka.runtime.slices import in_slices
 from minikafka.server.disk_reserve import Writer
 from minikafka.server.log.errors import CorruptLogError, is_shortage
+from minikafka.server.log.recovery.cut_files import removed_on_failure
 
 if TYPE_CHECKING:
     from minikafka.protocol.messages.fetch import EpochEndOffset
@@ -79,7 +80,8 @@ async def _save_committed(
         paths = await in_slices(while_valid(copying, lambda: fetch_state.is_current))
         if paths is None:
             return
-        await disk.sync_paths(paths)
+        with removed_on_failure(disk, paths):
+            await disk.sync_paths(paths)
         outcome = f"they are saved in {', '.join(paths)}" if paths else "none of them was left"
     except (OSError, CorruptLogError) as error:
         if isinstance(error, OSError) and not is_shortage(error):
