@@ -215,6 +215,26 @@ def test_dedicated_controller_and_broker_keep_their_connection_limits():
     run(scenario, "1+3")
 
 
+def test_controller_catches_up_through_a_snapshot_that_no_record_follows():
+    idle = {"metadata.max.idle.interval.ms": "0"}
+    trimmed = {"metadata.log.segment.ms": "500", "metadata.max.retention.bytes": "1"}
+
+    async def scenario(nodes):
+        node = next(each for each in nodes[:3] if not each.broker.quorum.is_leader)
+        client = node.loop.machine("stranger")
+        key = "max.connections.per.ip.overrides"
+        await alter(nodes[-1], {key: f"{client.address}:0"}, cluster_wide=True)
+        kill(node)
+        for value in (f"{client.address}:1", f"{client.address}:2", None):
+            await alter(nodes[-1], {key: value}, cluster_wide=True)
+        node.start()
+        await asyncio.sleep(3)
+        assert has_joined(node)
+        assert await client.start(lambda: answers(node, CONTROLLER_PORT))
+
+    run(scenario, "3+3", SNAPSHOTS | idle | trimmed)
+
+
 def test_unusable_stored_login_does_not_bring_the_old_password_back(caplog):
     mechanisms = "listener.name.login.sasl.enabled.mechanisms"
     scram = "listener.name.login.scram-sha-256.sasl.jaas.config"
