@@ -6,6 +6,8 @@ from random import Random
 import pytest
 from harness.system_calls import failing, failing_stat, refusing
 
+from minikafka.cli.commands.up.command import plan
+from minikafka.cli.commands.up.directory import prepare_directory
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.node.broker import Broker
@@ -47,6 +49,15 @@ async def test_directory_that_cannot_be_examined_is_not_formatted(settings, tmp_
         with pytest.raises(OSError, match=r"meta\.properties"):
             LocalFiles().exists(f"{tmp_path}/meta.properties")
     assert (tmp_path / "meta.properties").read_bytes() == identity
+
+
+def test_up_does_not_format_a_directory_that_cannot_be_examined(tmp_path):
+    prepare_directory(tmp_path, plan(1, 0), {})
+    identity = (tmp_path / "broker-1/meta.properties").read_bytes()
+    # pathlib hides this error in every version of Python, and all errors in the newer ones.
+    with failing_stat("meta.properties", errno.EBADF), pytest.raises(OSError, match="meta"):
+        prepare_directory(tmp_path, plan(1, 0), {})
+    assert (tmp_path / "broker-1/meta.properties").read_bytes() == identity
 
 
 @pytest.mark.parametrize("operation", ["fsync", "fsync_dir"])
