@@ -10,8 +10,8 @@ from typing import Final
 
 from minikafka.runtime.system import native_path
 
-_NAME_ERRORS: Final = (errno.ENAMETOOLONG, errno.EINVAL, errno.EILSEQ)
-"""The errors with which file systems reject a name."""
+_NAME_ERRORS: Final = (errno.ENAMETOOLONG, errno.EINVAL, errno.EILSEQ, errno.EBADF)
+"""The errors with which file systems reject a name. Wine answers EBADF for a device's name."""
 _NETWORK_ERRORS: Final = (53, 67)
 """Windows' ERROR_BAD_NETPATH and ERROR_BAD_NET_NAME, which Python reports as ENOENT."""
 
@@ -23,7 +23,8 @@ def path_exists(path: str) -> bool:
     except ValueError:  # The name contains a null character, or cannot be encoded.
         return False
     except OSError as error:
-        if _proves_absence(error, os.path.abspath(path)):
+        # On Windows, `abspath` would replace a path that ends in `con.x` with the device's.
+        if _proves_absence(error, os.path.normpath(path)):
             return False
         raise
     return True
@@ -37,6 +38,6 @@ def _proves_absence(error: OSError, path: str) -> bool:
         return False
     # EINVAL has other meanings too. On Windows, it stands for most errors of a device.
     try:
-        return name.casefold() not in map(str.casefold, os.listdir(native_path(parent)))
+        return name.casefold() not in map(str.casefold, os.listdir(native_path(parent or ".")))
     except OSError as other:
         return _proves_absence(other, parent)

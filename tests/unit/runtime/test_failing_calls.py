@@ -60,12 +60,20 @@ async def test_short_direct_reads_are_continued(disk, file, monkeypatch, most_by
     assert await disk.read_uncached(file.path, 3000, 100_000) == DATA[3000:]
 
 
-@pytest.mark.parametrize("code", [errno.EINVAL, errno.EILSEQ, errno.ENAMETOOLONG])
+@pytest.mark.parametrize("code", [errno.EINVAL, errno.EILSEQ, errno.ENAMETOOLONG, errno.EBADF])
 def test_rejected_name_is_absent_unless_its_directory_lists_it(disk, file, code):
     with failing_stat("log", code):
         assert not disk.exists(f"{file.path}-other-log")
         with pytest.raises(OSError, match=os.strerror(code)):
             disk.exists(file.path)
+
+
+def test_rejected_name_of_a_device_is_absent(disk, file, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with monkeypatch.context() as patch, failing_stat("con.x-0", errno.EINVAL):
+        patch.setattr(os.path, "abspath", lambda path: "/")  # Windows returns the device's root.
+        found = [disk.exists(f"{tmp_path}/con.x-0"), disk.exists("con.x-0")]
+    assert found == [False, False]
 
 
 def test_scan_skips_only_an_entry_that_is_gone(disk, file, tmp_path, monkeypatch):
