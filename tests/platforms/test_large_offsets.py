@@ -36,10 +36,13 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
     with RunningBroker(tmp_path_factory.mktemp("node"), {"log.cleaner.enable": "false"}) as node:
         with node.connect() as wire:
             wire.create_topic("old", 1, {"cleanup.policy": "compact"})
-        node.stop()
+        node.kill()
         for base in BASE_OFFSETS:
             batch = batch_of(*[b"value"] * 4, base_offset=base, leader_epoch=0)
             (node.log_dir / f"old-0/{base:020d}.log").write_bytes(batch)
+        # Without this, recovery would take the gaps for the effect of a power failure.
+        checkpoint = node.log_dir / "recovery-point-offset-checkpoint"
+        checkpoint.write_bytes(b"0\n1\nold 0 %d\n" % END)
         node.start()
         with node.connect() as wire:
             assert wire.end_offset("old") == END

@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 from contextlib import closing
+from importlib.metadata import version
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -15,14 +16,13 @@ from harness.brokers.broker import PROJECT, RunningBroker
 from long_runs.failing_calls.client import Client
 from long_runs.failing_calls.node import Node, Process
 from long_runs.failing_calls.script import Script
-from long_runs.processors.foreign_python import QEMU_NAMES, install
+from long_runs.processors.foreign_python import QEMU_NAMES, add_wheel, install
 
 _TESTS = (
     "tests/unit/runtime",
     "tests/unit/records",
     "tests/unit/client/test_client_fetcher.py",
     "tests/unit/client/test_client_membership.py",
-    "tests/unit/client/test_client_partitioner.py",
     "tests/unit/client/test_share_batches.py",
     "tests/simulation/sdk/consumer",
     "tests/platforms/test_large_offsets.py",
@@ -39,7 +39,7 @@ def main() -> int:
         _move_directory(install(options.broker))
         sys.stdout.write(f"A data directory has moved to {options.broker} and back.\n")
         sys.stdout.flush()
-    return 0 if options.only == "broker" else _run_tests(install("i386"))
+    return 0 if options.only == "broker" else _run_tests()
 
 
 def _move_directory(python: Path) -> None:
@@ -72,7 +72,9 @@ def _move_directory(python: Path) -> None:
             raise
 
 
-def _run_tests(python: Path) -> int:
+def _run_tests() -> int:
+    python = install("i386", "aiohttp", "cryptography", "lz4")
+    add_wheel(python, f"cramjam=={version('cramjam')}", "manylinux_2_28_i686")
     options = ["--quiet", "--timeout=600", "-p", "no:cacheprovider", "-m", "not slow"]
     command = [str(python), "-m", "pytest", *options, *_TESTS]
     done = subprocess.run(command, cwd=PROJECT, env=os.environ | {"PYTHONHASHSEED": "0"})

@@ -9,6 +9,7 @@ import getpass
 import shlex
 import shutil
 import subprocess
+import sys
 from importlib.metadata import distribution
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -28,13 +29,16 @@ _HOME = Path.home() / ".cache" / "minikafka-processors"
 _SUITE = "trixie"
 _KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 _MODULES = "crc32c hypothesis msgpack pytest pytest-asyncio pytest-timeout uvloop"
-_PACKAGES = ["python3", *(f"python3-{name}" for name in _MODULES.split())]
 
 
-def install(processor: str) -> Path:
-    """Return a Python for `processor` that imports this checkout. It is downloaded only once."""
+def install(processor: str, *modules: str) -> Path:
+    """Return a Python for `processor` that imports this checkout and Debian's further `modules`.
+
+    It is downloaded only once.
+    """
     home = _HOME / processor
-    root = _unpacked(processor, home / "root", _PACKAGES)
+    packages = ["python3", *(f"python3-{name}" for name in (*_MODULES.split(), *modules))]
+    root = _unpacked(processor, home / "root", packages)
     if not (root / "lib").exists():
         (root / "lib").symlink_to("usr/lib")
     real, script = (root / "usr/bin/python3").resolve(), home / "bin/python"
@@ -50,6 +54,15 @@ def install(processor: str) -> Path:
     for name in ("METADATA", "entry_points.txt"):
         _write(site / "minikafka.dist-info" / name, distribution("minikafka").read_text(name) or "")
     return script
+
+
+def add_wheel(python: Path, requirement: str, platform: str) -> None:
+    """Install a wheel that Debian does not package into a Python that `install` has returned."""
+    (site,) = python.parents[1].glob("lib/python*/site-packages")
+    version = site.parent.name.removeprefix("python")
+    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+    build = [f"--platform={platform}", f"--python-version={version}", "--only-binary=:all:"]
+    subprocess.run([*pip, *build, "--upgrade", f"--target={site}", requirement], check=True)
 
 
 def _runner(processor: str, root: Path, libraries: Path) -> list[str | Path]:
