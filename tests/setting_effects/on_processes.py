@@ -73,11 +73,11 @@ CLUSTERS = {
         logs.producer_expiration,
         coordinators.assignment_interval,
         modern_groups.share_assignment_interval,
-        share_leader.dead_letter_topics,
         modern_groups.streams_assignment_interval,
         coordinators.unverified_transactions,
         connections.connections_per_address,
     ],
+    "dead_letters": [share_leader.dead_letter_topics],  # It needs the default topic configs.
     "throttles": [replicas.a_leader_throttles, replicas.a_follower_throttles],
     "availability": [connections.connections_in_all, replicas.a_replica_is_out_of_sync],
     "outage": [replicas.unclean_elections_are_enabled_during_an_outage],
