@@ -28,10 +28,11 @@ def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
     importlib.import_module("lately.early")
-    before = open_descriptors()
+    # A number can be reused, for example if pytest closes an earlier event loop meanwhile.
+    before = {(number, status.st_ino) for number, status in open_descriptors().items()}
     yield path
     for descriptor, status in open_descriptors().items():
-        if descriptor not in before and S_ISREG(status.st_mode):
+        if (descriptor, status.st_ino) not in before and S_ISREG(status.st_mode):
             os.close(descriptor)  # Pinned modules stay open until the process exits.
     for name in [name for name in sys.modules if name.partition(".")[0] == "lately"]:
         del sys.modules[name]
