@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import NamedTuple
 
-from harness.brokers.broker import new_id
+from harness.brokers.broker import Software, new_id
 
 from minikafka.server.settings.broker import find_setting, unprefixed
 from minikafka.server.settings.topic import TopicSettings
@@ -87,6 +87,7 @@ class Trial:
         self._altered = _merged(each.settings for each in probes if altered and each.is_dynamic)
         at_start = {k: v for k, v in self._tested.items() if k not in self._altered}
         self._file = _SMALL_CLUSTER | _merged([*(each.given for each in probes), at_start])
+        self._uses_snapshot = bool(self._altered)
         self._failures = []
 
     def simulate(self):
@@ -100,6 +101,10 @@ class Trial:
     def run_processes(self, software, directory):
         nodes = [ProcessNode(directory / p.machine, software, p.node_id) for p in self._plans]
         cluster_id = new_id()
+        if software is Software.APACHE and "listeners" in self._altered:
+            # Kafka 4.4 fails to start from a snapshot with an added listener ("Unable to start
+            # acceptor").
+            self._uses_snapshot = False
         with ExitStack() as cleanup:
             for node in nodes:
                 cleanup.callback(node.kill)
@@ -112,7 +117,7 @@ class Trial:
 
     async def _run(self, nodes, fail_fast):
         lives = {"first": self._alter, "restarted": self._kill}
-        if self._altered:
+        if self._uses_snapshot:
             lives["snapshot"] = self._stop_after_snapshot
         if self._installs:
             lives["installed"] = self._install_snapshot
@@ -141,7 +146,7 @@ class Trial:
         """Kill the nodes. They find altered settings in the log, and then write snapshots."""
         for node in nodes:
             node.kill()
-            if self._altered:
+            if self._uses_snapshot:
                 node.configure(_SNAPSHOTS | (_TRIMMING if self._installs else {}))
 
     async def _stop_after_snapshot(self, nodes):
