@@ -7,7 +7,6 @@ import os
 import subprocess
 import sys
 from contextlib import closing
-from importlib.metadata import version
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -16,7 +15,7 @@ from harness.brokers.broker import PROJECT, RunningBroker
 from long_runs.failing_calls.client import Client
 from long_runs.failing_calls.node import Node, Process
 from long_runs.failing_calls.script import Script
-from long_runs.processors.foreign_python import QEMU_NAMES, add_wheel, install
+from long_runs.processors.foreign_python import QEMU_NAMES, add_wheels, install
 
 _TESTS = (
     "tests/unit/runtime",
@@ -74,7 +73,8 @@ def _move_directory(python: Path) -> None:
 
 def _run_tests() -> int:
     python = install("i386", "aiohttp", "cryptography", "lz4")
-    add_wheel(python, f"cramjam=={version('cramjam')}", "manylinux_2_28_i686")
+    # Debian lacks cramjam, and its older pytest-asyncio leaves event loops unclosed.
+    add_wheels(python, "manylinux_2_28_i686", "cramjam", "pytest", "pytest-asyncio")
     options = ["--quiet", "--timeout=600", "-p", "no:cacheprovider", "-m", "not slow"]
     command = [str(python), "-m", "pytest", *options, *_TESTS]
     done = subprocess.run(command, cwd=PROJECT, env=os.environ | {"PYTHONHASHSEED": "0"})

@@ -44,8 +44,8 @@ def install(processor: str, *modules: str) -> Path:
     real, script = (root / "usr/bin/python3").resolve(), home / "bin/python"
     libraries = next(root.glob("usr/lib/*/libc.so.6")).parent
     command = shlex.join(map(str, [*_runner(processor, root, libraries), script, real]))
-    modules = shlex.quote(str(libraries / "ossl-modules"))
-    _write(script, f'#!/bin/sh\nOPENSSL_MODULES={modules} exec {command} "$@"\n')
+    openssl = shlex.quote(str(libraries / "ossl-modules"))
+    _write(script, f'#!/bin/sh\nOPENSSL_MODULES={openssl} exec {command} "$@"\n')
     script.chmod(0o755)
     _write(home / "pyvenv.cfg", f"home = {real.parent}\ninclude-system-site-packages = false\n")
     site = home / "lib" / real.name / "site-packages"
@@ -56,13 +56,14 @@ def install(processor: str, *modules: str) -> Path:
     return script
 
 
-def add_wheel(python: Path, requirement: str, platform: str) -> None:
-    """Install a wheel that Debian does not package into a Python that `install` has returned."""
+def add_wheels(python: Path, platform: str, *names: str) -> None:
+    """Give a Python from `install` the versions of packages that this environment has."""
     (site,) = python.parents[1].glob("lib/python*/site-packages")
     version = site.parent.name.removeprefix("python")
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
     build = [f"--platform={platform}", f"--python-version={version}", "--only-binary=:all:"]
-    subprocess.run([*pip, *build, "--upgrade", f"--target={site}", requirement], check=True)
+    wanted = [f"{name}=={distribution(name).version}" for name in names]
+    subprocess.run([*pip, *build, "--upgrade", f"--target={site}", *wanted], check=True)
 
 
 def _runner(processor: str, root: Path, libraries: Path) -> list[str | Path]:

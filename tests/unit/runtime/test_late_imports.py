@@ -28,7 +28,7 @@ def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
     importlib.import_module("lately.early")
-    # A number can be reused, for example if pytest closes an earlier event loop meanwhile.
+    # A number can be reused during the test, so the file must be the same too.
     before = {(number, status.st_ino) for number, status in open_descriptors().items()}
     yield path
     for descriptor, status in open_descriptors().items():
