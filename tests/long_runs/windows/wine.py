@@ -77,7 +77,8 @@ def _install_python() -> None:
 def _install_wheels() -> None:
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
     build = ["--platform=win_amd64", f"--python-version={PYTHON_VERSION}", "--only-binary=:all:"]
-    _call(*pip, *build, "--no-compile", f"--target={_SITE}", *_WHEELS)
+    versions = f"--constraint={PROJECT / 'tests' / 'constraints.txt'}"
+    _call(*pip, *build, versions, "--no-compile", f"--target={_SITE}", *_WHEELS)
 
 
 def _link_checkout() -> None:
