@@ -113,6 +113,12 @@ ALTERED_CLUSTERS = {
     "secrets": [security.replaced_stores, security.replaced_password],
 }
 
+FORGOTTEN_BY_KAFKA = [
+    ("restarted", logs.a_retry_from_before_the_restart_is_detected),
+    ("snapshot", topic_defaults.flushes_by_time),
+]
+"""Apache Kafka 4.4 does not apply the altered settings of these probes after such a start."""
+
 TRIALS = [
     *(pytest.param(probes, False, id=f"{name}-file") for name, probes in CLUSTERS.items()),
     *(
@@ -130,4 +136,6 @@ def test_settings_take_effect(probes, altered, software, tmp_path):
     is_about_secrets = security.replaced_password in probes
     if software is Software.APACHE and is_about_secrets:
         pytest.skip("Apache Kafka does not apply a new JAAS entry to a running listener")
-    Trial(*probes, altered=altered, installs=is_about_secrets).run_processes(software, tmp_path)
+    omitted = FORGOTTEN_BY_KAFKA if software is Software.APACHE else []
+    trial = Trial(*probes, altered=altered, installs=is_about_secrets, omitted=omitted)
+    trial.run_processes(software, tmp_path)

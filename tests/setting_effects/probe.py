@@ -76,12 +76,14 @@ class Trial:
     The settings are written to the nodes' files. With `altered`, the settings of dynamic probes are
     applied to the running nodes instead, and the probes also run after a graceful restart from a
     metadata snapshot. With `installs`, they finally run after the last node has lost its disk and
-    installed the leader's snapshot. Failures are raised together as an ExceptionGroup.
+    installed the leader's snapshot. `omitted` has pairs of a start and a probe that does not run
+    after it. Failures are raised together as an ExceptionGroup.
     """
 
-    def __init__(self, *probes, altered=False, installs=False):
+    def __init__(self, *probes, altered=False, installs=False, omitted=()):
         self._probes = probes
         self._installs = installs
+        self._omitted = omitted
         self._plans = PLANS[: max(each.node_count for each in probes)]
         self._tested = _merged(each.settings for each in probes)
         self._altered = _merged(each.settings for each in probes if altered and each.is_dynamic)
@@ -124,6 +126,8 @@ class Trial:
         for life, begin in lives.items():
             await begin(nodes)
             for number, each in enumerate(self._probes):
+                if (life, each) in self._omitted:
+                    continue
                 name = f"{'kept' if each.keeps_topic else life}-{number}-{each.check.__name__}"
                 try:
                     async with Cluster(nodes, name, self._topic_defaults(each)) as cluster:
