@@ -26,6 +26,8 @@ def path_exists(path: str) -> bool:
         # On Windows, `abspath` would replace a path that ends in `con.x` with the device's.
         if _proves_absence(error, os.path.normpath(path)):
             return False
+        if isinstance(error, FileNotFoundError):  # Callers would tolerate an error of this type.
+            raise OSError(errno.EIO, error.strerror, path) from error
         raise
     return True
 

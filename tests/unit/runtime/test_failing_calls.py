@@ -17,7 +17,15 @@ import pytest
 from harness.system_calls import failing, failing_stat, refusing, without_new_threads
 
 from minikafka.runtime import system
-from minikafka.runtime.disk import local_disk, local_file, page_cache, preallocation, writeback
+from minikafka.runtime.disk import (
+    absence,
+    calls,
+    local_disk,
+    local_file,
+    page_cache,
+    preallocation,
+    writeback,
+)
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.disk.write_backlog import BUSY_BYTES, CHUNK_BYTES
 from minikafka.runtime.line_writer import LineWriter
@@ -289,3 +297,23 @@ def test_memory_is_usable_if_the_kernel_refuses_advice(monkeypatch, caplog):
             mapping[:4] = b"data"
             system.release_pages(mapping)
     assert len(caplog.messages) == 2
+
+
+@pytest.mark.parametrize("method", ["exists", "read_bytes", "unlink", "listdir"])
+@pytest.mark.parametrize("winerror", [2, 53, 67])
+def test_a_lost_windows_share_is_not_a_missing_file(tmp_path, monkeypatch, method, winerror):
+    def stat(path):
+        error = FileNotFoundError(errno.ENOENT, "not found", path)
+        error.winerror = winerror
+        raise error
+
+    monkeypatch.setattr(calls, "sys", SimpleNamespace(platform="win32"))
+    monkeypatch.setattr(absence, "os", SimpleNamespace(stat=stat, path=os.path))
+    with closing(LocalDisk()) as disk:
+        try:
+            outcome = getattr(disk, method)(f"{tmp_path}/file")
+        except OSError as error:
+            outcome = error.errno
+        assert disk.calls.on_loop is None
+    absent = False if method == "exists" else errno.ENOENT
+    assert outcome == (absent if winerror == 2 else errno.EIO)
