@@ -40,6 +40,8 @@ async def lower_replication_factor(world: World, random: Random) -> None:
 
     The plan is computed, or chosen as in a file. No record may be lost.
     """
+    if "large values" in world.parts:
+        return  # One batch would fill the member's disk, and the ISR then rightly takes no writes.
     async with _operator(world) as admin, _configured(world, admin, MAIN, {_MIN_ISR: "3"}):
         replicas = _replicas(world, MAIN)
         node = world.cluster.nodes[victim := pick(random, replicas)]
