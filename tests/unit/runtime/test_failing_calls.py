@@ -10,7 +10,7 @@ import logging
 import mmap
 import os
 import sys
-from contextlib import closing
+from contextlib import closing, nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -315,5 +315,8 @@ def test_a_lost_windows_share_is_not_a_missing_file(tmp_path, monkeypatch, metho
         except OSError as error:
             outcome = error.errno
         assert disk.calls.on_loop is None
+    for tolerant in (local_file.sync_if_exists, lambda path: local_disk.remove_paths((path,))):
+        with nullcontext() if winerror == 2 else pytest.raises(OSError, match=r"Errno 5\]"):
+            tolerant(f"{tmp_path}/file")
     absent = False if method == "exists" else errno.ENOENT
     assert outcome == (absent if winerror == 2 else errno.EIO)
