@@ -74,10 +74,10 @@ class Trial:
     """Runs probes on a shared cluster, once after the start and again after killing all nodes.
 
     The settings are written to the nodes' files. With `altered`, the settings of dynamic probes are
-    applied to the running nodes instead, and the probes also run after a graceful restart from a
-    metadata snapshot. With `installs`, they finally run after the last node has lost its disk and
-    installed the leader's snapshot. `omitted` has pairs of a start and a probe that does not run
-    after it. Failures are raised together as an ExceptionGroup.
+    applied to the running nodes instead. Then, or if a probe keeps its topic, the probes also run
+    after a graceful restart from a metadata snapshot. With `installs`, they finally run after the
+    last node has lost its disk and installed the leader's snapshot. `omitted` has pairs of a start
+    and a probe that does not run after it. Failures are raised together as an ExceptionGroup.
     """
 
     def __init__(self, *probes, altered=False, installs=False, omitted=()):
@@ -89,7 +89,8 @@ class Trial:
         self._altered = _merged(each.settings for each in probes if altered and each.is_dynamic)
         at_start = {k: v for k, v in self._tested.items() if k not in self._altered}
         self._file = _SMALL_CLUSTER | _merged([*(each.given for each in probes), at_start])
-        self._uses_snapshot = bool(self._altered)
+        # After a kill, a log's producers are replayed. They expire only when a snapshot is loaded.
+        self._uses_snapshot = bool(self._altered) or any(each.keeps_topic for each in probes)
         self._failures = []
 
     def simulate(self):

@@ -42,7 +42,6 @@ PROBES = probes_of(
     share_leader,
     topic_defaults,
 )
-BY_SETTING = {key: found for found in PROBES.values() for key in found.settings}
 ALL_PROBES = PROBES | probes_of(deployment, housekeeping, security)
 NOT_IN_KAFKA = {
     "minikafka.create.topics": "cluster/node/test_image_variables.py",
@@ -96,10 +95,12 @@ def test_settings_take_effect_when_altered(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", BY_SETTING)
-def test_probe_fails_without_its_setting(key):
+@pytest.mark.parametrize(
+    ("name", "key"), [(name, key) for name in PROBES for key in PROBES[name].settings]
+)
+def test_probe_fails_without_its_setting(name, key):
     with pytest.raises(ExceptionGroup) as failures:
-        Trial(BY_SETTING[key].without(key)).simulate()
+        Trial(PROBES[name].without(key)).simulate()
     assert failures.group_contains(AssertionError)
 
 
