@@ -44,6 +44,7 @@ PROBES = probes_of(
 )
 ALL_PROBES = PROBES | probes_of(deployment, housekeeping, security)
 NOT_IN_KAFKA = {
+    "minikafka.cluster.creation.enable": "simulation/node/test_cluster_creation.py",
     "minikafka.create.topics": "cluster/node/test_image_variables.py",
     "minikafka.disk.reserve.bytes": "cluster/log/test_disk_full.py",
     "minikafka.disk.stall.timeout.ms": "cluster/log/test_disk_stalls.py",

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from harness.brokers.broker import free_port
 
 PROJECT = Path(__file__).parents[3]
 TIMEOUT_S = 30
@@ -225,3 +226,35 @@ def test_second_signal_exits_immediately() -> None:
         assert child.stdout.readline() == f"{int(signal.SIGTERM)}\n"
         child.send_signal(signal.SIGINT)
         assert child.wait(TIMEOUT_S) == 128 + signal.SIGINT
+
+
+@pytest.mark.parametrize(
+    ("arguments", "reason"),
+    [
+        ("", "no other controller responds"),
+        ("--standalone", "the only voter"),
+        ("--initial-controllers {voters}", "no other controller responds"),
+    ],
+)
+def test_container_that_may_not_create_a_cluster_exits(
+    tmp_path: Path, arguments: str, reason: str
+) -> None:
+    own, other = (f"127.0.0.1:{free_port()}" for _ in range(2))
+    voters = f"1@{own}:1AAAAAAAAAAAAAAAAAAAAQ,2@{other}:2AAAAAAAAAAAAAAAAAAAAQ"
+    quorum = {"KAFKA_CONTROLLER_QUORUM_VOTERS": f"1@{own},2@{other}"}
+    if arguments:
+        quorum = {"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": f"{own},{other}"}
+    done = run(
+        "--override=minikafka.cluster.creation.enable=false",
+        CLUSTER_ID="4L6g3nShT-eMCtK--X86sw",
+        STORAGE_FORMAT_ARGS=f"--ignore-formatted {arguments.format(voters=voters)}",
+        KAFKA_NODE_ID="1",
+        KAFKA_PROCESS_ROLES="controller",
+        KAFKA_LISTENERS=f"CONTROLLER://{own}",
+        KAFKA_CONTROLLER_LISTENER_NAMES="CONTROLLER",
+        KAFKA_LOG_DIRS=str(tmp_path / "data"),
+        **quorum,
+    )
+    assert done.returncode == 1
+    assert reason in done.stderr
+    assert not list(tmp_path.iterdir())

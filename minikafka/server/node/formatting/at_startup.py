@@ -4,8 +4,8 @@ import logging
 import re
 import shlex
 from argparse import ArgumentParser, Namespace
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from functools import partial
 from typing import NoReturn
 
@@ -13,6 +13,7 @@ from minikafka.format_options import add_format_options
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, uuid_text
+from minikafka.server.node.formatting.creation import PlannedQuorum, configured_quorum
 from minikafka.server.node.formatting.directories import partition_names
 from minikafka.server.node.formatting.errors import FormatError, OptionError
 from minikafka.server.node.formatting.formatter import format_directories, initial_voters
@@ -37,10 +38,8 @@ def format_if_empty(settings: BrokerSettings, arguments: str, cluster_id: str | 
     if _has_data(settings):
         _LOG.info("ignoring %s, because the node already has data", FORMAT_VARIABLE)
         return
-    try:
-        options = _parse(arguments)
-        _imply_quorum(settings, options)
-        options.cluster_id = cluster_id or _new_cluster_id(settings, options)
+    with _naming_the_variable():
+        options = _options(settings, arguments, cluster_id)
         if options.cluster_id is not None:
             format_directories(settings, options, partial(_LOG.info, "%s"))
         elif options.release_version or options.features or options.credentials:
@@ -49,8 +48,34 @@ def format_if_empty(settings: BrokerSettings, arguments: str, cluster_id: str | 
                 "on all nodes"
             )
         # Without them, the node asks the controllers for the cluster id and then formats itself.
+
+
+def planned_quorum(
+    settings: BrokerSettings, arguments: str, cluster_id: str | None
+) -> PlannedQuorum:
+    """Return the quorum that `format_if_empty` would set up, without writing anything."""
+    with _naming_the_variable():
+        options = _options(settings, arguments, cluster_id)
+        if voters := initial_voters(settings, options.initial_controllers):
+            return PlannedQuorum([voter.node_id for voter in voters], options.cluster_id)
+    if options.standalone:
+        return PlannedQuorum([settings.node_id], options.cluster_id)
+    return configured_quorum(settings, options.cluster_id)
+
+
+@contextmanager
+def _naming_the_variable() -> Iterator[None]:
+    try:
+        yield
     except FormatError as error:
         raise FormatError(f"{FORMAT_VARIABLE}: {error}") from None
+
+
+def _options(settings: BrokerSettings, arguments: str, cluster_id: str | None) -> Namespace:
+    options = _parse(arguments)
+    _imply_quorum(settings, options)
+    options.cluster_id = cluster_id or _new_cluster_id(settings, options)
+    return options
 
 
 def _has_data(settings: BrokerSettings) -> bool:
