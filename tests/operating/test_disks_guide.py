@@ -1,5 +1,6 @@
 """Runs the commands of docs/operating/disks.md, and compares their output with the page."""
 
+import re
 import shutil
 import signal
 from contextlib import suppress
@@ -20,6 +21,7 @@ from harness.hosts.terminal import Terminal
 from minikafka_client import Admin, ClientError, NewTopic, Producer
 
 PAGE = "operating/disks.md"
+DISKS = ("disk2", "larger")
 
 
 async def test_the_doctor_names_the_topic_that_fills_a_disk() -> None:
@@ -44,7 +46,9 @@ async def test_a_disk_is_added_and_a_working_disk_is_replaced() -> None:
             await admin.create_topic(NewTopic("later", 1))
         assert (machine.root / "mnt/disk2/minikafka/later-0").is_dir()
         machine.run(replacing)
-        shutil.rmtree(machine.root / "var/lib/minikafka/data")
+        shutil.rmtree(machine.root / "var/lib/minikafka/data.moved")
+        required = re.findall("RequiresMountsFor=(.*)", machine.unit.read_text())
+        assert sorted(required) == [f"{machine.root}/mnt/{disk}/minikafka" for disk in DISKS]
         await assert_orders(machine, b"first")
 
 

@@ -1,6 +1,6 @@
 """Runs procedures of docs/operating/growing.md and security.md on clusters without authentication.
 
-test_production_cluster.py runs the others on the secured cluster.
+`make systemd` runs the others on the secured cluster.
 """
 
 import asyncio
@@ -11,12 +11,14 @@ from collections.abc import Iterator
 import pytest
 from harness.documents import shell_blocks
 from harness.hosts.machines import (
+    FORMAT,
     SERVERS,
+    SETTINGS,
+    UNIT,
     UNTIL_HEALTHY,
     Machine,
     assert_no_problems,
     assert_orders,
-    block,
     machines,
     run_concurrently,
     start_cluster,
@@ -55,12 +57,14 @@ async def test_one_node_grows_to_three_that_survive_losing_the_first(quorum: str
     heading = "From one node to three"
     with machines(3) as (first, *others):
         first.borrow_software()
-        first.run(block("Install", 1).replace("bootstrap.servers=", quorum) + block("Install", 2))
+        formatting = FORMAT.replace("--standalone", "") if quorum.startswith("voters") else FORMAT
+        first.run(SETTINGS.replace("bootstrap.servers=", quorum) + formatting + UNIT)
         await write_orders(first, b"alone")
         if quorum.startswith("voters"):
             run_step(first, heading, 3)
         for machine in others:
-            machine.set_up()
+            machine.borrow_software()
+            machine.run(SETTINGS + UNIT)
             run_step(machine, heading, 0)
         for machine in (first, *others):
             run_step(machine, heading, 1)
@@ -111,7 +115,7 @@ WITH_TLS = (
 def test_running_cluster_is_secured_without_an_outage(nodes: list[Machine]) -> None:
     first, *_, broker = nodes
     write_broker_settings(broker)
-    broker.run(block("Install", 2))
+    broker.run(UNIT)
     first.run(CERTIFICATES + "minikafka topics create orders")
     for machine in nodes:
         machine.run(f"install -m 600 {first.root}/*.pem /etc/minikafka")
@@ -136,7 +140,7 @@ def add_brokers(first: Machine, added: list[Machine]) -> None:
     for machine in added:
         write_broker_settings(machine)
         machine.run(SET_RACK)
-    run_concurrently(added, block("Install", 2))
+    run_concurrently(added, UNIT)
     run_step(first, "Adding a broker", 1)
 
 

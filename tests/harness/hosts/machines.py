@@ -1,7 +1,8 @@
 """Runs the commands of the pages in docs/operating on fake machines.
 
-Each machine is a directory and a loopback address, and its node has no authentication. The secured
-cluster needs `harness.hosts.computers`.
+Each machine is a directory and a loopback address, and its node has no authentication. It needs no
+root and no boot, which suits the many procedures that do not depend on systemd itself.
+`make systemd` runs the installation and the secured cluster on real systemd.
 """
 
 import os
@@ -21,7 +22,6 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from harness.brokers.broker import PROJECT, free_port
-from harness.documents import shell_blocks
 from harness.guides import blocks
 from harness.hosts import systemctl
 from minikafka_client import Admin, Producer, TopicPartition
@@ -31,10 +31,7 @@ _PATHS = re.compile(r"(?<![\w.])/(?=(?:etc|var|opt|mnt|usr/local)/)")
 _USER = re.compile(r"(?:(?<=User=)|(?<=-o )|(?<=chown -R )|root:)minikafka")
 SERVERS = "10.0.0.1:9092,10.0.0.2:9092,10.0.0.3:9092"
 UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
-
-
-def block(heading: str, number: int = 0) -> str:
-    return shell_blocks("operating/README.md", heading)[number]
+SOFTWARE, SETTINGS, FORMAT, UNIT = (each.text for each in blocks("operating/README.md", "Install"))
 
 
 class Machine:
@@ -68,41 +65,45 @@ class Machine:
 
     def run(self, script: str) -> str:
         """Run a shell script, assert that every command succeeds, and return the output."""
+        done = self.attempt(["bash", "-e", "-c", self.localized(script)])
+        assert done.returncode == 0, f"{script}\n{done.stdout}"
+        return done.stdout
+
+    def attempt(self, words: list[str], typed: str = "") -> subprocess.CompletedProcess[str]:
+        """Run a program with `typed` as its input, whether it succeeds or not."""
         environment = {k: v for k, v in os.environ.items() if not re.match("KAFKA_|PYTHON", k)}
         if (self.root / "borrowed").exists():
             environment["PYTHONPATH"] = f"{PROJECT}:{PROJECT / 'clients'}"
         environment["PATH"] = f"{self.root}/usr/local/bin:{environment['PATH']}"
         environment["MINIKAFKA_BOOTSTRAP_SERVER"] = self.localized("10.0.0.1:9092")
         environment["no_proxy"] = f"{environment.get('no_proxy', '')},127.0.0.11"
-        done = subprocess.run(
-            ["bash", "-e", "-c", self.localized(script)],
+        return subprocess.run(
+            words,
             cwd=self.root,
             env=environment,
-            stdin=subprocess.DEVNULL,
+            input=typed,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
             timeout=300,
             check=False,
         )
-        assert done.returncode == 0, f"{script}\n{done.stdout}"
-        return done.stdout
 
     def borrow_software(self) -> None:
         """Use this checkout instead of running the page's slow `pip install` block."""
         (self.root / "borrowed").touch()
-        self.run("\n".join(re.findall(r"(?m)^install .*", block("Install", 0))))
+        self.run("\n".join(re.findall(r"(?m)^install .*", SOFTWARE)))
         broker = [sys.executable, "-m", "minikafka.broker"]
         self.add_program("/opt/minikafka/bin/minikafka-broker", broker)
         self.add_program("/usr/local/bin/minikafka", [sys.executable, "-m", "minikafka"])
 
     def set_up(self) -> None:
         self.borrow_software()
-        self.run(block("Install", 1) + block("Install", 2))
+        self.run(SETTINGS + FORMAT + UNIT)
 
     def write_cluster_settings(self) -> None:
         """Write the single node's settings, with the voters and the replication of a cluster."""
-        settings = re.sub(r"(?m)^.*(replication.factor|min.isr)=1\n", "", block("Install", 1))
+        settings = re.sub(r"(?m)^.*(replication.factor|min.isr)=1\n", "", SETTINGS)
         voters = SERVERS.replace("9092", "9093")
         replication = "default.replication.factor=3\nmin.insync.replicas=2"
         self.run(settings.replace("=10.0.0.1:9093", f"={voters}\n{replication}"))
@@ -159,7 +160,7 @@ def start_cluster(all_machines: Sequence[Machine], settings: str = "") -> None:
     for machine in cluster:
         machine.write_cluster_settings()
         machine.run(f"{settings}\n{formatting}")
-    run_concurrently(cluster, block("Install", 2))
+    run_concurrently(cluster, UNIT)
     first.run(UNTIL_HEALTHY)
 
 

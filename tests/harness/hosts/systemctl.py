@@ -5,7 +5,7 @@ there, or by patterns that match running units.
 
 It starts the unit's command with the unit's user and open file limit, waits for READY=1 if the
 unit's type is notify, and fails if the service does not stop in time. It does not implement
-sandboxing or automatic restarts.
+sandboxing, dependencies or automatic restarts.
 """
 
 import os
@@ -39,7 +39,14 @@ def running_units(directory: Path, pattern: str = "*") -> list[Path]:
     return sorted(each.with_suffix(".service") for each in directory.glob(f"{pattern}.pid"))
 
 
+def is_running(unit: Path) -> bool:
+    pid_file = unit.with_suffix(".pid")
+    return pid_file.exists() and not _has_exited(int(pid_file.read_text()))
+
+
 def start(unit: Path) -> None:
+    if is_running(unit):
+        return
     values = read_unit(unit)
     hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     limit = min(int(values["LimitNOFILE"]), hard_limit)

@@ -1,0 +1,218 @@
+"""Makes each step of the blocks in docs/operating fail, in each way in which people run them."""
+
+import re
+import shutil
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from harness.documents import shell_blocks
+from harness.guides import blocks
+from harness.hosts import systemctl
+from harness.hosts.machines import (
+    FORMAT,
+    SETTINGS,
+    UNIT,
+    Machine,
+    assert_orders,
+    machines,
+    write_orders,
+)
+from harness.project_files import ROOT
+
+PAGE = "operating/upgrading.md"
+BACKUP, RESTORE = shell_blocks(PAGE, "Back up and restore")
+UPGRADE = shell_blocks(PAGE, "Upgrade")[0]
+ADD_DISK, REPLACE_DISK = shell_blocks("operating/disks.md", "Add or replace a disk")
+SHELLS = {"script": "bash", "script-with-set-e": "bash -e", "terminal": "bash --norc -i"}
+CHANGES_DATA = re.compile(
+    r"storage format|cp -a|log\.dirs=\.\*|--execute|cluster retire|--upgrade|apache\.conf|-voter"
+)
+# Without a PATH, bash passes every program to this function. A step is a program and the number of
+# its call, such as tar#2. A health check is no step, because its loop repeats it until it passes.
+INTERCEPT = """
+programs=$PATH PATH=/nonexistent
+command_not_found_handle() {{
+  PATH=$programs
+  if [ "$*" != "minikafka cluster health" ]; then
+    echo "$1" >> steps
+    [ "$1#$(grep -cx "$1" steps)" != "{failing}" ] || return 1
+  fi
+  {otherwise}
+}}
+"""
+
+
+def status_of(
+    machine: Machine, block: str, shell: str, failing: str = "", *, pretend: bool = False
+) -> int:
+    """Run a block in which the step `failing` fails. With `pretend`, the others do nothing."""
+    (machine.root / "steps").write_text("")
+    intercept = INTERCEPT.format(failing=failing, otherwise="" if pretend else 'exec env "$@"')
+    block = machine.localized(block.replace("/opt/minikafka/bin/pip", "pip"))
+    done = machine.attempt(SHELLS[shell].split(), f'{intercept}{block}echo "status $?"\n')
+    if printed := re.search(r"(?m)status (\d+)$", done.stdout):
+        assert shell != "script-with-set-e" or printed[1] == "0", "the script has continued"
+        return int(printed[1])
+    assert shell == "script-with-set-e", f"the block has closed the shell:\n{done.stdout}"
+    return done.returncode
+
+
+def steps_of(machine: Machine, block: str, shell: str, *, pretend: bool = False) -> list[str]:
+    """Run a block, which must succeed, and return its steps."""
+    assert status_of(machine, block, shell, pretend=pretend) == 0, block
+    calls = Counter((machine.root / "steps").read_text().split())
+    return [f"{name}#{n}" for name, count in calls.items() for n in range(1, count + 1)]
+
+
+def archive_of(machine: Machine) -> Path:
+    return machine.root / "var/backups/minikafka.tar.gz"
+
+
+def contents(directory: Path) -> dict[str, bytes]:
+    return {file.name: file.read_bytes() for file in directory.iterdir()}
+
+
+@pytest.fixture
+def machine() -> Iterator[Machine]:
+    with machines(1) as (made,):
+        made.borrow_software()
+        made.add_program("/usr/local/bin/pip", ["true"])
+        yield made
+
+
+@pytest.fixture
+async def node(machine: Machine) -> Machine:
+    """A node with two disks, which has written one order before its backup and one after it."""
+    machine.run(SETTINGS + FORMAT + UNIT + ADD_DISK)
+    await write_orders(machine, b"saved")
+    machine.run(BACKUP)
+    await write_orders(machine, b"newer")
+    return machine
+
+
+@pytest.mark.parametrize("shell", ["script-with-set-e", "terminal"])
+async def test_a_failed_backup_keeps_the_archive_and_the_node(node: Machine, shell: str) -> None:
+    steps = steps_of(node, BACKUP, shell)
+    assert {"systemctl#2", "tar#1", "mv#1"} <= set(steps)
+    backups = contents(archive_of(node).parent)
+    await write_orders(node, b"newest")
+    for step in steps:
+        assert status_of(node, BACKUP, shell, step) != 0, step
+        assert contents(archive_of(node).parent) == backups, step
+        assert systemctl.is_running(node.unit), step
+        await assert_orders(node, b"saved", b"newer", b"newest")
+
+
+@pytest.mark.parametrize("shell", ["script-with-set-e", "terminal"])
+async def test_a_failed_restore_keeps_the_newer_data(node: Machine, shell: str) -> None:
+    directories = [node.root / "var/lib/minikafka/data", node.root / "mnt/disk2/minikafka"]
+    for directory in directories:
+        (directory / "newer").touch()
+
+    def undo() -> None:
+        systemctl.stop(node.unit)
+        for directory in directories:
+            if (before := directory.with_suffix(".before")).exists():
+                if directory.exists():
+                    shutil.rmtree(directory)
+                before.rename(directory)
+        node.run("systemctl start minikafka")
+
+    steps = steps_of(node, RESTORE, shell)
+    assert {"tar#3", "mv#4", "systemctl#2"} <= set(steps)
+    await assert_orders(node, b"saved")
+    undo()
+    for step in steps:
+        assert status_of(node, RESTORE, shell, step) != 0, step
+        ages = {(each / "newer").exists() for each in directories if each.exists()}
+        assert ages != {True, False}, f"{step} has left directories of different ages"
+        assert not any(each.with_suffix(".restoring").exists() for each in directories), step
+        if step.startswith(("mv", "systemctl#2")):
+            assert not systemctl.is_running(node.unit), step
+            undo()
+            await assert_orders(node, b"saved", b"newer")
+        else:
+            assert systemctl.is_running(node.unit), step
+            assert all((each / "newer").exists() for each in directories), step
+
+    assert status_of(node, RESTORE, shell, "mv#4") != 0
+    node.run(RESTORE)
+    await assert_orders(node, b"saved")
+
+
+@pytest.mark.parametrize("shell", SHELLS)
+async def test_a_failed_upgrade_leaves_the_node_running(node: Machine, shell: str) -> None:
+    assert steps_of(node, UPGRADE, shell) == ["pip#1", "systemctl#1"]
+    pid = node.unit.with_suffix(".pid").read_text()
+    for step in ("pip#1", "systemctl#1"):
+        assert status_of(node, UPGRADE, shell, step) != 0, step
+        assert node.unit.with_suffix(".pid").read_text() == pid
+        await assert_orders(node, b"saved", b"newer")
+
+
+@pytest.mark.parametrize("shell", SHELLS)
+def test_blocks_that_format_or_move_data_fail_with_each_step(machine: Machine, shell: str) -> None:
+    pages = sorted((ROOT / "docs/operating").glob("*.md"))
+    scripts = [each.text for page in pages for each in blocks(page) if each.language == "bash"]
+    scripts = list(filter(CHANGES_DATA.search, scripts))
+    assert {FORMAT, ADD_DISK, REPLACE_DISK} <= set(scripts)
+    machine.run("touch cluster.env\nmkdir /etc/systemd/system/minikafka.service.d")
+    for script in scripts:
+        for step in steps_of(machine, script, shell, pretend=True):
+            assert status_of(machine, script, shell, step, pretend=True) != 0, f"{step}: {script}"
+
+
+async def test_an_incomplete_archive_is_neither_kept_nor_restored(node: Machine) -> None:
+    saved = archive_of(node).read_bytes()
+    small_disk = 'tar() { (ulimit -f 1; command tar "$@"); }\n'
+    assert status_of(node, small_disk + BACKUP, "script") != 0
+    assert contents(archive_of(node).parent) == {"minikafka.tar.gz": saved}
+
+    archive_of(node).write_bytes(saved[: len(saved) // 2])
+    assert status_of(node, RESTORE, "script") != 0
+    archive_of(node).unlink()
+    assert status_of(node, RESTORE, "script") != 0
+    await assert_orders(node, b"saved", b"newer")
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        "log.dir=/mnt/larger/a/",
+        "log.dirs = /mnt/larger/a, \\\n  /var/lib/minikafka/b\nmetadata.log.dir=/mnt/larger/c",
+        "log.dirs=/var/lib/minikafka/link",
+    ],
+)
+async def test_a_new_machine_gets_every_directory(machine: Machine, settings: str) -> None:
+    machine.run("mkdir /mnt/larger/target\nln -s /mnt/larger/target /var/lib/minikafka/link")
+    machine.run(re.sub("log.dirs=.*", lambda _: settings, SETTINGS) + FORMAT)
+    machine.run(f"chown -R minikafka /mnt/larger\n{UNIT}")
+    await write_orders(machine, b"saved")
+    machine.run(f"{BACKUP}systemctl stop minikafka")
+    machine.run("rm -rf /etc/minikafka /mnt/larger/* /var/lib/minikafka/b")
+    (restoring_settings,) = re.findall(r"`(tar -xzPf .+?)`", (ROOT / "docs" / PAGE).read_text())
+    machine.run(f"{restoring_settings}\n{RESTORE}")
+    await assert_orders(machine, b"saved")
+
+
+async def test_backup_and_restore_follow_the_disk_recipes(machine: Machine) -> None:
+    machine.set_up()
+    written = []
+    for recipe in (ADD_DISK, REPLACE_DISK):
+        machine.run(BACKUP + recipe)
+        written.append(b"%d" % len(written))
+        await write_orders(machine, written[-1])
+        assert status_of(machine, RESTORE, "script") != 0
+        machine.run(BACKUP)
+        await write_orders(machine, b"lost")
+        machine.run(RESTORE)
+        await assert_orders(machine, *written)
+
+    saved = archive_of(machine).read_bytes()
+    machine.run("systemctl stop minikafka\nmv /mnt/disk2/minikafka /mnt/disk2/unmounted")
+    assert status_of(machine, BACKUP, "script") != 0
+    assert archive_of(machine).read_bytes() == saved
+    machine.run("sed -i 's|,/mnt/disk2/minikafka||' /etc/minikafka/server.properties")
+    assert status_of(machine, RESTORE, "script") != 0
