@@ -1,0 +1,1 @@
+"""Follows the operating guide on machines that run real systemd: `make systemd`."""
