@@ -31,6 +31,10 @@ class Listed(NamedTuple):
     first_offset: int
     segment_count: int
 
+    @property
+    def file_name(self) -> str:
+        return f".segments-{self.first_offset}-{self.segment_count}"
+
 
 def find_listed(names: Iterable[str]) -> Listed | None:
     """Return what the inventory among the file `names` of a log says, if there is exactly one."""
@@ -99,4 +103,4 @@ class Inventory:
             self.listed = None
 
     def _path(self, listed: Listed) -> str:
-        return f"{self._directory}/.segments-{listed.first_offset}-{listed.segment_count}"
+        return f"{self._directory}/{listed.file_name}"
