@@ -6,6 +6,7 @@ import socket
 from contextlib import closing
 
 import pytest
+from harness.system_calls import refusing
 
 from minikafka.server.network.port import bind
 
@@ -56,3 +57,10 @@ def test_port_that_is_in_use_on_the_remaining_address_fails():
 async def test_malformed_name_fails_like_an_unknown_one(host):
     with pytest.raises(OSError, match="host name is invalid"):
         await bind(asyncio.Protocol, host, 0)
+
+
+async def test_lack_of_descriptors_is_reported_as_such(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr("socket.socket.__init__", refusing(errno.EMFILE))
+        with pytest.raises(OSError, match="Too many open files"):
+            await bind(asyncio.Protocol, "127.0.0.1", 0)
