@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
@@ -11,6 +11,7 @@ from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.disks import judge_local_disk
 from minikafka.doctor.judging.wording import named, size, some
 from minikafka.doctor.observations import Directory, Host, Obstacle, Probe
+from minikafka.server.raft_runtime.storage import is_sole_voter
 from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
@@ -23,6 +24,15 @@ _CROWDED_BY_CONNECTIONS: Final = 0.5
 problem. minikafka reserves the other file descriptors for log files, and starts rejecting clients
 soon after this fraction is exceeded.
 """
+_ALLOW_A_START: Final = (
+    "controller-address-elsewhere",
+    "controller-address-unreachable",
+    "no-majority",
+    "open-files",
+    "stray-directories",
+    "voter-unreachable",
+)
+"""The problems that do not explain why a node has no process."""
 ANOTHER_CLUSTER: Final = (
     "Mount the volume that belongs to this node, or start the node with the cluster id that is "
     "stored on the volume. If you do not need the data, move the whole directory away. Never "
@@ -46,12 +56,17 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
     for directory in host.directories:
         yield from _access(host, directory)
         yield from _identity(settings, directory, cluster_id, cluster_id_of(host))
-    yield from _missing_metadata(host)
+    yield from _missing_metadata(settings, host)
     yield from _history(settings, host)
     for directory in host.directories:
         yield from _strays(directory)
         yield from judge_local_disk(directory, settings.minikafka_disk_reserve_bytes)
     yield from _open_files(host)
+
+
+def is_closed_port_explained(host: Host, findings: Iterable[Finding]) -> bool:
+    """Return whether one of the findings says why the node accepts no connections."""
+    return any(host.process is not None or each.code not in _ALLOW_A_START for each in findings)
 
 
 def judge_closed_port(host: Host, probe: Probe) -> Finding:
@@ -151,7 +166,7 @@ def _identity(
         yield Finding("another-cluster", problem, ANOTHER_CLUSTER, (path,))
 
 
-def _missing_metadata(host: Host) -> Iterator[Finding]:
+def _missing_metadata(settings: BrokerSettings, host: Host) -> Iterator[Finding]:
     first = host.directories[0]
     is_unformatted = first.meta is None and not first.forbidden and first.damage is None
     if is_unformatted and (cluster_id_of(host) is not None or first.partition_count):
@@ -160,6 +175,18 @@ def _missing_metadata(host: Host) -> Iterator[Finding]:
             f"{first.path} has no meta.properties, although this node has data.",
             "Check that the disk is mounted and that the order of log.dirs has not changed, or "
             "restore the directory from a backup.",
+            (first.path,),
+        )
+    elif (
+        is_unformatted
+        and is_sole_voter(settings)
+        and not settings.minikafka_cluster_creation_enable
+    ):
+        yield Finding(
+            "metadata-missing",
+            f"The node cannot start: {first.path} has no meta.properties, and "
+            "minikafka.cluster.creation.enable=false forbids creating a cluster.",
+            "Check that the disk is mounted. To create a cluster, run `minikafka storage format`.",
             (first.path,),
         )
 

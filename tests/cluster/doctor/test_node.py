@@ -48,6 +48,11 @@ async def test_stopped_node_is_reported_and_its_files_are_unchanged(node: Runnin
     assert state_of(node.directory) == before
 
 
+async def test_unrelated_problem_does_not_hide_that_a_node_is_stopped(node: RunningBroker) -> None:
+    (node.log_dir / f"orders-0.{0:032}-stray").mkdir()
+    assert codes(await examine_at_home(node)) == ["stray-directories", "not-running"]
+
+
 async def test_volume_of_another_cluster_or_node_is_reported(
     node: RunningBroker, shared_broker: RunningBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:

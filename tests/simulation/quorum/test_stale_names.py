@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import closing
+from ipaddress import ip_address
 from math import inf
 
 import pytest
@@ -406,3 +407,22 @@ async def test_doctor_does_not_wait_for_a_hanging_controller_name(world):
     as_user = as_client(ClientConfig.of("b1:9092", {}).security, 1)
     async with asyncio.timeout(5):
         assert await observe_controller_addresses([Address("gone", 9093)], as_user) == []
+
+
+@simulated(3)
+async def test_doctor_does_not_take_a_drifting_clock_for_a_fetch(world, monkeypatch):
+    async def drift():
+        while True:
+            for node in world.nodes:
+                node.machine.wall_offset_s += 0.001
+            await asyncio.sleep(0.1)
+
+    # A simulated address is a name.
+    monkeypatch.setattr("minikafka.doctor.observing.probes.ip_address", lambda _: ip_address(0))
+    world.nodes[2].stop()
+    await asyncio.sleep(10)
+    drifting = asyncio.ensure_future(drift())
+    as_user = as_client(ClientConfig.of("b1:9092", {}).security, 1)
+    found = await observe_controller_addresses([Address("b1", 9092)], as_user)
+    drifting.cancel()
+    assert {each.node_id: each.is_fetching for each in found} == {1: True, 2: True, 3: False}

@@ -254,6 +254,11 @@ def test_directory_faults_are_reported() -> None:
     assert judge_closed_port(machine(formatted), Probe(AT, Obstacle.REFUSED)).code == "not-ready"
 
 
+def test_empty_node_that_may_not_create_a_cluster_is_reported() -> None:
+    settings = load(None, ["minikafka.cluster.creation.enable=false"], {}).settings()
+    assert codes(judge_host(settings, machine(Directory("/empty")), None)) == ["metadata-missing"]
+
+
 def test_unreachable_voter_is_reported_while_the_quorum_has_a_leader() -> None:
     led = Probe(AT, is_controller=True, leader_id=1)
     voters = [Voter(1, led, True), Voter(2, led, False)]
