@@ -5,11 +5,12 @@ import re
 import shlex
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from functools import partial
 from typing import NoReturn
 
 from minikafka.format_options import add_format_options
+from minikafka.runtime.disk import Disk
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, uuid_text
@@ -30,18 +31,27 @@ class _Parser(ArgumentParser):
         raise OptionError(message)
 
 
-def format_if_empty(settings: BrokerSettings, arguments: str, cluster_id: str | None) -> None:
+def format_if_empty(
+    settings: BrokerSettings, arguments: str, cluster_id: str | None, disk: Disk | None = None
+) -> None:
     """Format the node's directories with the options in `arguments`, unless the node has data.
 
     Raises `StorageError` if an option is invalid or unsupported, and `OSError` on I/O errors.
     """
-    if _has_data(settings):
+    with nullcontext(disk) if disk else closing(LocalDisk()) as used:
+        _format_if_empty(settings, arguments, cluster_id, used)
+
+
+def _format_if_empty(
+    settings: BrokerSettings, arguments: str, cluster_id: str | None, disk: Disk
+) -> None:
+    if _has_data(settings, disk):
         _LOG.info("ignoring %s, because the node already has data", FORMAT_VARIABLE)
         return
     with _naming_the_variable():
         options = _options(settings, arguments, cluster_id)
         if options.cluster_id is not None:
-            format_directories(settings, options, partial(_LOG.info, "%s"))
+            format_directories(settings, options, disk, partial(_LOG.info, "%s"))
         elif options.release_version or options.features or options.credentials:
             raise OptionError(
                 "--release-version, --feature and --add-scram need CLUSTER_ID, with the same value "
@@ -78,22 +88,21 @@ def _options(settings: BrokerSettings, arguments: str, cluster_id: str | None) -
     return options
 
 
-def _has_data(settings: BrokerSettings) -> bool:
+def _has_data(settings: BrokerSettings, disk: Disk) -> bool:
     """Return whether any directory is in use. Raises `OSError` if a failed one may be."""
     failure = None
-    with closing(LocalDisk()) as disk:
-        for path in settings.directories:
-            try:
-                if _is_in_use(disk, path, settings.log_dirs):
-                    return True
-            except OSError as error:
-                failure = error
+    for path in settings.directories:
+        try:
+            if _is_in_use(disk, path, settings.log_dirs):
+                return True
+        except OSError as error:
+            failure = error
     if failure is not None:
         raise failure
     return False
 
 
-def _is_in_use(disk: LocalDisk, path: str, log_dirs: Sequence[str]) -> bool:
+def _is_in_use(disk: Disk, path: str, log_dirs: Sequence[str]) -> bool:
     """Return whether a directory is formatted, or holds logs although meta.properties is gone.
 
     Formatting such a directory would keep the node from noticing that its metadata is lost.

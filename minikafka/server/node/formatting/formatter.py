@@ -13,7 +13,7 @@ from minikafka.protocol.records.metadata.user_scram_credential_record import (
 )
 from minikafka.protocol.scram import SCRAM_BY_NUMBER
 from minikafka.runtime.clock import WallClock
-from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties, parse_uuid
@@ -41,7 +41,7 @@ _VOTERS_UNKNOWN: Final = (
 
 
 def format_directories(
-    settings: BrokerSettings, options: Namespace, report: Callable[[str], None]
+    settings: BrokerSettings, options: Namespace, disk: Disk, report: Callable[[str], None]
 ) -> None:
     """Format the node's empty directories, and pass each line about the progress to `report`.
 
@@ -59,11 +59,7 @@ def format_directories(
         initial_credentials(options.credentials, levels[METADATA_VERSION], random_source()),
         initial_voters(settings, options.initial_controllers),
     )
-    disk = LocalDisk()
-    try:
-        _format_empty(settings, options, first, disk, report)
-    finally:
-        disk.close()
+    _format_empty(settings, options, first, disk, report)
 
 
 class _InitialMetadata(NamedTuple):
@@ -91,7 +87,7 @@ def _format_empty(
     settings: BrokerSettings,
     options: Namespace,
     first: _InitialMetadata,
-    disk: LocalDisk,
+    disk: Disk,
     report: Callable[[str], None],
 ) -> None:
     metadata_directory, paths = settings.metadata_directory, settings.directories
@@ -118,7 +114,7 @@ def _format_empty(
         format_directory(disk, path, meta, FirstMetadata(first.records(), voters, wall_ms))
 
 
-def _is_formatted(settings: BrokerSettings, options: Namespace, disk: LocalDisk, path: str) -> bool:
+def _is_formatted(settings: BrokerSettings, options: Namespace, disk: Disk, path: str) -> bool:
     """Return whether the directory is already formatted.
 
     Raises FormatError if the directory belongs to another cluster or node, or if it is formatted
