@@ -65,8 +65,11 @@ class SystemdNotifier:
             self._feed_watchdog()
 
     def keep_alive(self) -> None:
-        """Send a watchdog notification in place of the event loop. Any thread may call this."""
-        if self._watchdog_s:
+        """Send a watchdog notification in place of the event loop. Any thread may call this.
+
+        Nothing is sent during the startup, where a notification would start systemd's timer.
+        """
+        if self._watchdog is not None:
             self._send("WATCHDOG=1")
 
     def stopping(self, text: str) -> None:

@@ -3,7 +3,8 @@ the data of a ZooKeeper-based broker.
 """
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, nullcontext
 
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.server.log.directories.directory import LOCK_FILE
@@ -34,29 +35,45 @@ def stored_properties(path: str) -> dict[str, str]:
         return {}  # The directory is new, or `prepare_storage` reports the error.
 
 
-def require_usable(settings: BrokerSettings) -> None:
+def require_usable(
+    settings: BrokerSettings, watched: Callable[[str], AbstractContextManager[object]] = nullcontext
+) -> None:
     """Raise `StorageError` if a directory holds a ZooKeeper broker's data or cannot be written.
 
     If the node has run before, only its metadata directory must be writable, because the node takes
-    any other directory offline when it fails.
+    any other directory offline when it fails. Each directory is accessed within
+    `watched(path)`, so that the watchdog can name one that stalls.
     """
     metadata = settings.metadata_directory
     paths = list(dict.fromkeys((metadata, *settings.log_dirs)))
-    # A broker that was migrated to KRaft has a metadata log beside its old meta.properties.
-    if not os.access(f"{metadata}/{METADATA_LOG}", os.F_OK):
-        for path in filter(_is_from_zookeeper, paths):
-            raise StorageError(
-                f"{path} holds the data of a broker that used ZooKeeper. The topics' metadata is "
-                "in ZooKeeper, so minikafka cannot serve this data, and has changed nothing. Use "
-                "an empty directory or volume, or migrate to KRaft with Apache Kafka 3.9 first."
-            )
-    for path in [metadata] if is_formatted(metadata) else paths:
-        for blocked in _unwritable(path):
-            raise StorageError(
-                f"cannot write to the data directory {path}: {blocked} is read-only, or this "
-                f"process lacks the permission. Nothing was changed. {_advice(path, blocked)} "
-                "On Kubernetes, set fsGroup in the pod's securityContext."
-            )
+    with watched(metadata):
+        # A broker that was migrated to KRaft has a metadata log beside its old meta.properties.
+        has_metadata_log = os.access(f"{metadata}/{METADATA_LOG}", os.F_OK)
+        has_run = is_formatted(metadata)
+    for path in [] if has_metadata_log else paths:
+        with watched(path):
+            _require_not_from_zookeeper(path)
+    for path in [metadata] if has_run else paths:
+        with watched(path):
+            _require_writable(path)
+
+
+def _require_not_from_zookeeper(path: str) -> None:
+    if _is_from_zookeeper(path):
+        raise StorageError(
+            f"{path} holds the data of a broker that used ZooKeeper. The topics' metadata is "
+            "in ZooKeeper, so minikafka cannot serve this data, and has changed nothing. Use "
+            "an empty directory or volume, or migrate to KRaft with Apache Kafka 3.9 first."
+        )
+
+
+def _require_writable(path: str) -> None:
+    for blocked in _unwritable(path):
+        raise StorageError(
+            f"cannot write to the data directory {path}: {blocked} is read-only, or this "
+            f"process lacks the permission. Nothing was changed. {_advice(path, blocked)} "
+            "On Kubernetes, set fsGroup in the pod's securityContext."
+        )
 
 
 def _advice(path: str, blocked: str) -> str:

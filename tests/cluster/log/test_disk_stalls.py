@@ -26,6 +26,14 @@ def pwrite(*arguments, real=os.pwrite):
     return real(*arguments)
 os.pwrite = pwrite
 """
+HANGING_CREATION = """
+import os, time
+def create(path, *arguments, real=os.open, **options):
+    while str(path).endswith((".lock", ".disk-probe")) and os.path.exists({switch!r}):
+        time.sleep(0.02)
+    return real(path, *arguments, **options)
+os.open = create
+"""
 
 
 def doctor(broker):
@@ -88,3 +96,25 @@ async def test_node_with_blocked_loop_sends_its_clients_away_and_rejoins():
         await eventually(admin.describe_cluster, lambda found: len(found.nodes) == 3)
         async with Admin(f"{node.host}:{node.port}") as direct:
             assert await direct.list_topics()
+
+
+@pytest.mark.slow
+async def test_start_on_a_stalled_disk_names_it_and_waits(tmp_path, monkeypatch, systemd):
+    (switch := tmp_path / "stalled").touch()
+    (tmp_path / "sitecustomize.py").write_text(HANGING_CREATION.format(switch=str(switch)))
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    broker = RunningBroker(tmp_path, TIMEOUT | {"minikafka.metrics.port": str(free_port())})
+    directory, output = broker.log_dir.as_posix(), broker.output_file
+    starting = asyncio.ensure_future(asyncio.to_thread(broker.start))
+    try:
+        await eventually(
+            lambda: output.exists() and f"{directory} has stalled" in output.read_text()
+        )
+        assert doctor(broker)["disk-stalled"]["subjects"] == [directory]
+        switch.unlink()
+        while b"READY=1" not in (message := systemd.recv(4096)):
+            assert message != b"WATCHDOG=1", "it would start systemd's timer too early"
+    finally:
+        switch.unlink(missing_ok=True)
+        await starting
+        broker.stop()
