@@ -86,7 +86,22 @@ class SequenceDiagram:
 
 TRANSCRIPT = {"ms": "time (ms)", "sender": "from", "receiver": "to", "message": "message"}
 
-Chart = Bars | Lines | SequenceDiagram
+
+@dataclass(frozen=True)
+class PathDiagram:
+    """A diagram of the places through which data passes, with one path per method, side by side.
+
+    Each row of the table is one move, with the columns in `MOVES`. The diagram explains a
+    mechanism, and shows no measurements.
+    """
+
+    title: str
+    table: Table
+
+
+MOVES = {"method": "method", "source": "from", "target": "to", "how": "moved by"}
+
+Chart = Bars | Lines | SequenceDiagram | PathDiagram
 
 
 @dataclass(frozen=True)

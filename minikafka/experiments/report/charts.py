@@ -11,7 +11,7 @@ import matplotlib
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from minikafka.experiments.answer import Bars, Chart, Lines, SequenceDiagram
+from minikafka.experiments.answer import Bars, Chart, Lines, PathDiagram, SequenceDiagram
 from minikafka.experiments.table import Table, cell_text
 
 _WIDTH_INCHES: Final = 4.4
@@ -40,6 +40,8 @@ def to_svg(chart: Chart) -> str:
                 height = _draw_lines(axes, chart) + _draw_legend(figure, chart)
             case SequenceDiagram():
                 height = _draw_messages(axes, chart.table)
+            case PathDiagram():
+                height = _draw_paths(axes, chart.table)
         figure.set_size_inches(_WIDTH_INCHES, height)
         output = io.StringIO()
         figure.savefig(
@@ -148,3 +150,27 @@ def _draw_messages(axes: Axes, table: Table) -> float:
     axes.grid(axis="x", color="#bbbbbb")
     axes.spines[:].set_visible(False)
     return 0.9 + 0.36 * len(table.rows)
+
+
+def _draw_paths(axes: Axes, table: Table) -> float:
+    methods, kinds = table.distinct("method"), table.distinct("how")
+    places = list(dict.fromkeys(row[end] for row in table.rows for end in ("source", "target")))
+    box = {"boxstyle": "round", "facecolor": "#f2f2f2", "edgecolor": "#888888"}
+    for x, method in enumerate(methods):
+        moves = table.where(method=method)
+        for place in dict.fromkeys(moves.distinct("source") + moves.distinct("target")):
+            axes.text(
+                x, places.index(place), str(place), ha="center", va="center", bbox=box, fontsize=9
+            )
+        for row in moves.rows:
+            start, end = places.index(row["source"]), places.index(row["target"])
+            color = _COLORS[kinds.index(row["how"])]
+            arrow = {"arrowstyle": "-|>", "color": color, "linewidth": 2}
+            axes.annotate("", (x - 0.3, end - 0.17), (x - 0.3, start + 0.17), arrowprops=arrow)
+            axes.text(x - 0.2, (start + end) / 2, str(row["how"]), va="center", fontsize=9)
+    axes.set_xticks(range(len(methods)), [str(method) for method in methods], fontweight="bold")
+    axes.set(xlim=(-0.5, len(methods) - 0.5), ylim=(len(places) - 0.7, -0.3), yticks=[])
+    axes.xaxis.tick_top()
+    axes.tick_params(length=0)
+    axes.spines[:].set_visible(False)
+    return 0.5 + 0.7 * len(places)

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from minikafka.experiments.answer import Answer, Chart, SequenceDiagram
+from minikafka.experiments.answer import Answer, Bars, Chart, Lines
 from minikafka.experiments.experiment import Environment, Measurement
 from minikafka.experiments.lab.meters import is_busy
 from minikafka.experiments.results import Result, Run
@@ -102,7 +102,7 @@ def _answer(result: Result, answer: Answer) -> Iterator[Block]:
     charts = [
         replace(chart, table=chart.table.relabeled(result.experiment.labels))
         for chart in answer.charts
-        if isinstance(chart, SequenceDiagram) or not math.isnan(chart.table.largest(chart.value))
+        if not isinstance(chart, Bars | Lines) or not math.isnan(chart.table.largest(chart.value))
     ]
     yield from charts[:1]
     for text in (answer.finding, answer.advice):

@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Iterator
 from itertools import product
 from typing import Final
 
-from minikafka.experiments.answer import Answer, Bars, Claim
+from minikafka.experiments.answer import MOVES, Answer, Bars, Chart, Claim, PathDiagram
 from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.file_transfer import CAN_EVICT, METHODS, file_transfer
 from minikafka.experiments.lab.loads import (
@@ -77,7 +77,24 @@ async def broker(options: Options) -> AsyncIterator[Row]:
                 yield {"chunk": chunk, "path": path, **figures}
 
 
-def _charts(calls: Table) -> list[Bars]:
+def _copies() -> PathDiagram:
+    """Return the moves of a file's bytes on their way to the network, for each method."""
+    copying, mapping, sending = METHODS
+    cache, buffer, socket = "page cache", "broker's buffer", "socket buffer"
+    in_memory = {
+        copying: [(cache, buffer, "CPU copy"), (buffer, socket, "CPU copy")],
+        mapping: [(cache, socket, "CPU copy")],
+        sending: [(cache, socket, "reference,\nno copy")],
+    }
+    rows = [
+        dict(zip(MOVES, (method, *move), strict=True))
+        for method, moves in in_memory.items()
+        for move in (("disk", cache, "DMA"), *moves, (socket, "network card", "DMA"))
+    ]
+    return PathDiagram("The two CPU copies that sendfile saves", Table(MOVES, rows))
+
+
+def _charts(calls: Table) -> list[Chart]:
     return [
         Bars(
             "CPU cost of sending from the page cache",
@@ -86,6 +103,7 @@ def _charts(calls: Table) -> list[Bars]:
             "client_cpu",
             "method",
         ),
+        _copies(),
         Bars(
             "Throughput with a warm and a cold cache, 1 MiB per response",
             calls.where(chunk=1_024),
@@ -165,7 +183,9 @@ def explain(calls: Table, broker: Table) -> Answer:
             A complete broker that serves 1 MiB fetches spends {writing} CPU-seconds per GB with
             read and write, {sending} with sendfile, and {encrypting} with TLS.""",
         advice="""Sending a file with the read and write system calls copies each byte twice, and
-            using mmap copies it once. sendfile only passes references to pages. Kafka can use
+            using mmap copies it once. sendfile only passes references to pages, as the diagram
+            below shows. The disk and the network card move their data without the CPU, by direct
+            memory access (DMA). Kafka can use
             sendfile because a batch has the same format on disk and on the network. To benefit from
             it, leave enough memory for the page cache, and make fetches larger with
             `fetch.min.bytes`. On the loopback interface the sender also does some of the receiver's
