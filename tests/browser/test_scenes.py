@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 import pytest
-from long_runs.console.chromium import PATIENT
+from long_runs.console.chromium import PATIENT, PHONE, expect_picture_on_first_screen
 from playwright.sync_api import Page, Route, expect
 
 from minikafka.testing import Cluster
@@ -57,6 +57,8 @@ def expect_widest_tables_to_fit(page: Page) -> None:
         rows[name] = [row]
         expect(table := page.locator(f".{name} .scrolls")).to_contain_text(text)
         assert table.evaluate("each => each.scrollWidth - each.clientWidth") == 0, name
+    page.set_viewport_size(PHONE["viewport"])
+    expect_picture_on_first_screen(page)
     page.unroute_all(behavior="wait")
 
 
@@ -66,8 +68,19 @@ def test_list_starts_with_the_basics_and_marks_a_scene_that_cannot_run(page, url
         ["Keys and partitions", "Committed offsets and lag", "Retention and compaction"]
     )
     expect(page.locator(".scene.unavailable")).to_have_text(
-        re.compile("A broker dies.*needs 4 brokers")
+        [re.compile("A broker dies.*needs 4 brokers"), re.compile("A rack fails.*three racks")]
     )
+
+
+def test_controller_scene_shows_the_epoch_and_leads_to_the_votes(page, url):
+    page.goto(f"{url}#/what-if?name=controller-dies")
+    page.get_by_role("button", name="Start").click()
+    expect(page.locator(".broker .epoch")).to_be_visible()
+    page.get_by_role("link", name="See the votes").click()
+    expect(page.locator(".sequence").first).to_contain_text(re.compile("vote in epoch.*granted"))
+    page.get_by_role("link", name="Back to the scene").click()
+    page.get_by_role("button", name="End the scene").click()
+    expect(page.get_by_role("link", name="Free play")).to_be_visible()
 
 
 def test_keys_scene_lets_the_reader_look_back(page, url):
@@ -96,10 +109,12 @@ def test_keys_scene_lets_the_reader_look_back(page, url):
 
 
 def test_offsets_scene_shows_the_lag_and_repeats_uncommitted_work(page, url, cluster):
+    page.set_viewport_size(PHONE["viewport"])
     start(page, url, "Committed offsets and lag")
     for number, mark in ((2, "3lag 2"), (3, "3lag 5"), (4, "3lag 5"), (5, "8lag 0")):
         advance(page, number)
         expect(page.locator(".mark.reader")).to_have_text(f"committed offset{mark}")
+        expect_picture_on_first_screen(page)
     expect(page.locator(".story")).to_contain_text("processed D, E, F, G and H")
     finish(page, "at-least-once")
     assert "what-if" not in cluster.topics()

@@ -9,8 +9,10 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
+from harness.console_answers import generated
 
 from minikafka.cli.main import main
+from minikafka.console.what_if.runner import ANSWERS
 from minikafka.experiments.answer import Claim, SequenceDiagram
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.report.flame_graph import broker_stacks, flame_graph_svg
@@ -46,6 +48,16 @@ def test_answer_on_partitions_quotes_the_recorded_run_of_the_controller() -> Non
     figures = set(re.findall(r"\d[\d,.]*\d", quoted))
     assert len(figures) == 10
     assert figures <= set(re.findall(r"\d[\d,.]*\d", text_of(STORED["controller"])))
+
+
+def test_the_console_has_the_current_answers() -> None:
+    assert ANSWERS.read_text(encoding="utf-8") == generated(), "see harness/console_answers.py"
+
+
+def test_the_table_of_concepts_leads_to_every_answer() -> None:
+    page = (DOCS.parent / "learning" / "README.md").read_text(encoding="utf-8")
+    table = "".join(line for line in page.splitlines() if line.startswith("|"))
+    assert [name for name in STORED if f"(../answers/{name}.md)" not in table] == []
 
 
 def test_the_index_lists_all_answers() -> None:

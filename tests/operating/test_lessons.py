@@ -65,6 +65,14 @@ def test_replication(tmp_path):
         assert reader.run("minikafka consume orders -e").count("pie") == 3
 
 
+def test_racks(tmp_path):
+    page = "learning/racks.md"
+    with second_terminal(page, tmp_path, {"9090": str(free_port())}) as reader:
+        reader.follow(page, "Place the replicas")
+        reader.follow(page, "Lose a rack", failing=("echo bill",))
+        reader.follow(page, "Bring the rack back")
+
+
 def test_groups(tmp_path):
     page, a, b = "learning/groups.md", f"{MEMBER}a", f"{MEMBER}b"
     section, describe = "Watch a rebalance", "minikafka groups describe billing --members"

@@ -76,7 +76,10 @@ type Replica = {
   isDown: boolean;
   logEnd: Long | null;
   bytes: Long | null;
+  /** What a fenced broker that a scene has cut off reports about itself. */
+  cutOff?: { isLeader: boolean; epoch: number; highWatermark: Long | null; records?: Label[] };
 };
+type Label = { offset: Long; label: string; isRemoved: boolean };
 type Partition = {
   number: number;
   leader: number;
@@ -88,7 +91,7 @@ type Partition = {
   replicationFactor: number;
   replicas: Replica[];
   /** The records in the leader's log. Only scenes provide them. */
-  records?: { offset: Long; label: string; isRemoved: boolean }[];
+  records?: Label[];
 };
 type TopicView = Paged<Partition> & {
   readers: Readers | null;
@@ -299,7 +302,21 @@ type Transactions = Incomplete & {
 type Listing = Paged<string[]> & { refusal: string | null };
 
 type Terms = [term: string, meaning: string][];
-type SceneEntry = { name: string; title: string; summary: string; brokers: number; terms: Terms };
+type SceneEntry = {
+  name: string;
+  title: string;
+  summary: string;
+  missing: { label: string; text: string; command: string } | null;
+  terms: Terms;
+};
+/** A message without a receiver is a note about its sender. */
+type Message = { ms: number; sender: string; receiver: string; message: string };
+type Answer = {
+  question: string;
+  summary: string;
+  blocks: (string | { title: string; messages: Message[] })[];
+};
+type ScenePartition = Partition & { topic: string; probe: string | null };
 type TrackedRecord = {
   name: string;
   acks: "all" | 1;
@@ -314,8 +331,10 @@ type Handover = {
 };
 type Picture = {
   brokers: Broker[];
+  quorumEpoch: number | null;
+  showsRacks: boolean;
   faults: Record<number, string | undefined>;
-  partitions: Partition[];
+  partitions: ScenePartition[];
   readers: Reader[];
   minInSync: number | null;
   letters: TrackedRecord[];
@@ -340,6 +359,7 @@ type Frame = {
 type Playing = Frame & {
   name: string;
   title: string;
+  answerLink: string | null;
   explanation: string[];
   stepCount: number;
   earlier: Frame[];

@@ -185,4 +185,8 @@ def _why_elected(
         cause = f"Broker {before.leader} handed the leadership back to the preferred leader."
     else:
         cause = f"Broker {before.leader} gave up the leadership."
-    return "info", f"{cause} Broker {leader} was in the ISR, so it has every committed record."
+    why = f"{cause} Broker {leader} was in the ISR, so it has every committed record."
+    candidates = [each for each in now.replicas if each in now.isr]
+    if len(candidates) > 1 and leader == candidates[0] != now.replicas[0]:
+        why += " Of the remaining ISR, it comes first in the list of replicas."
+    return "info", why

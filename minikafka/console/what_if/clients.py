@@ -12,7 +12,7 @@ from itertools import count
 from typing import Any, Final, Literal
 
 from minikafka.console.watching.session import Session
-from minikafka_client import BrokerError, ClientError, Consumer, ErrorCode, Producer
+from minikafka_client import BrokerError, ClientError, Consumer, ErrorCode, Producer, TopicPartition
 
 Acks = Literal["all", 1]
 
@@ -28,7 +28,8 @@ class TrackedRecord:
     """A record that the console sends during a failure demonstration, and whose delivery it shows
     to the user.
 
-    `state` is "waiting", "acknowledged", "refused" or "lost".
+    `state` is "waiting", "acknowledged", "refused" or "lost". `old_leader` is set if the producer
+    sent the record to a broker that had already been replaced as the leader.
     """
 
     name: str
@@ -36,6 +37,7 @@ class TrackedRecord:
     state: str = "waiting"
     offset: int | None = None
     is_read: bool = False
+    old_leader: int | None = None
 
 
 @dataclass
@@ -65,6 +67,8 @@ class Clients:
 
     def __init__(self, session: Session, topic: str) -> None:
         self.tracked_records: dict[str, TrackedRecord] = {}
+        self.probes: dict[TopicPartition, str] = {}
+        """The state of the last `probe` of each partition, as in `TrackedRecord.state`."""
         self.load: Load | None = None
         self.has_reader = False
         self._session = session
@@ -73,9 +77,11 @@ class Clients:
         self._tasks: set[asyncio.Task[None]] = set()
         self.groups: list[str] = []
 
-    async def producer(self, acks: Acks, **more: Any) -> Producer:
+    async def producer(self, acks: Acks, bootstrap: str | None = None, **more: Any) -> Producer:
         options = self._session.connection(f"acks-{acks}") | _QUICK | more
-        made: Producer = Producer(self._session.options.bootstrap, acks=acks, **options)
+        made: Producer = Producer(
+            bootstrap or self._session.options.bootstrap, acks=acks, **options
+        )
         return await self._open.enter_async_context(made)
 
     async def consumer(self, name: str, group: str | None = None, **more: Any) -> Consumer:
@@ -93,7 +99,9 @@ class Clients:
         )
         return await self._open.enter_async_context(made)
 
-    def send(self, producer: Producer, acks: Acks, *names: str) -> list[TrackedRecord]:
+    def send(
+        self, producer: Producer, acks: Acks, *names: str, old_leader: int | None = None
+    ) -> list[TrackedRecord]:
         """Start sending one record per name to partition 0, with the name as its value. Return
         immediately with objects that track whether each record has been acknowledged.
         """
@@ -106,9 +114,23 @@ class Clients:
                 tracked.state = "refused"
 
         for name in names:
-            self.tracked_records[name] = TrackedRecord(name, acks)
+            self.tracked_records[name] = TrackedRecord(name, acks, old_leader=old_leader)
             self._spawn(deliver(self.tracked_records[name]))
         return [self.tracked_records[name] for name in names]
+
+    def probe(self, producer: Producer, topic_partition: TopicPartition) -> None:
+        """Start sending a record to a partition, and note in `probes` whether it is accepted."""
+        topic, number = topic_partition
+
+        async def deliver() -> None:
+            try:
+                await producer.send(topic, b"probe", partition=number)
+                self.probes[topic_partition] = "acknowledged"
+            except ClientError:
+                self.probes[topic_partition] = "refused"
+
+        self.probes[topic_partition] = "waiting"
+        self._spawn(deliver())
 
     async def write(self, producer: Producer, *labels: str) -> dict[str, int]:
         """Produce one record for each label, in order. A label is `key:value`, or only a value.

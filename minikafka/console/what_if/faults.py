@@ -35,7 +35,7 @@ FAULT_KINDS: Final = {
         "cut off",
         "Clients can reach the broker, but other nodes cannot. The broker may still believe that "
         "it is a leader, but it cannot commit records without its followers. A producer that "
-        "writes to it waits until it times out.",
+        "writes to it with acks=all gets no acknowledgement.",
     ),
 }
 """Maps each kind of fault to the label that is shown on the affected node and to an explanation for

@@ -45,6 +45,11 @@ TERMS: Final = (
     Term("Compaction", "removing a record once a newer record has the same key.", "compacted"),
     Term("Tombstone", "a record with a key and no value, which marks the key as deleted."),
     Term("Replica", "one broker's copy of a partition."),
+    Term(
+        "Rack",
+        "a set of brokers that can fail together, for example because they share a power supply. "
+        "In a cloud, it is an availability zone.",
+    ),
     Term("Leader", "the one replica of a partition that accepts new records.", "leads?|led"),
     Term("Follower", "a replica that copies records from the leader.", "follows"),
     Term(
@@ -98,6 +103,7 @@ TERMS: Final = (
     Term("Metadata", "the cluster's internal log, which describes the topics, leaders and ISRs."),
     Term("Voter", "a server that stores the metadata and can be elected as the controller."),
     Term("Quorum", "the set of all voters. More than half of them must agree on each change."),
+    Term("Quorum epoch", "a number that increases each time the voters hold an election."),
     Term(
         "Group",
         "a set of consumers that share a topic. Each partition is read by one member.",

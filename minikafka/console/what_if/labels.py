@@ -43,10 +43,26 @@ class LogLabels:
                 stored = await self._read(admin, start, min(high, _MAX_LABELS))
                 earlier = {offset: text for offset, text in self._labels.items() if offset < high}
                 self._removed = earlier.keys() - stored.keys()
-                self._labels = earlier | stored | uncommitted(sent, stored, high)
+                own = [each for each in sent if each.old_leader is None]
+                self._labels = earlier | stored | uncommitted(own, stored, high)
+        return self._as_json(self._labels)
+
+    def describe_old_leader(
+        self, broker: int, high_watermark: int, sent: Iterable[TrackedRecord]
+    ) -> list[Json]:
+        """Return the records of a leader that has been replaced, given its own high watermark.
+
+        Its committed records are also in the new leader's log. The others are those that a producer
+        has `sent` to it.
+        """
+        shared = {offset: text for offset, text in self._labels.items() if offset < high_watermark}
+        own = [each for each in sent if each.old_leader == broker]
+        return self._as_json(shared | uncommitted(own, shared, high_watermark))
+
+    def _as_json(self, labels: Mapping[int, str]) -> list[Json]:
         return [
             {"offset": long(offset), "label": label, "isRemoved": offset in self._removed}
-            for offset, label in sorted(self._labels.items())
+            for offset, label in sorted(labels.items())
         ]
 
     async def _read(self, admin: Admin, offset: int, end: int) -> dict[int, str]:

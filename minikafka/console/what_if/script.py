@@ -4,11 +4,12 @@ demonstrations).
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.console.arguments import Json
 from minikafka.console.what_if.stage import Stage
+from minikafka_client import PartitionInfo
 
 _DIAGRAM_TERMS: Final = "log end, high watermark, acks=all, leader epoch, fenced, voter"
 
@@ -30,6 +31,16 @@ class Step(NamedTuple):
 Steps = AsyncGenerator[Step, None]
 
 
+class Requirement(NamedTuple):
+    """Something that a scene needs and the cluster lacks, as a short label and as a sentence, with
+    the command that starts a suitable cluster.
+    """
+
+    label: str
+    text: str
+    command: str = "minikafka up --faults --console"
+
+
 class Scene(NamedTuple):
     """The definition of a guided scene, which is a step-by-step failure demonstration in the
     console.
@@ -37,7 +48,9 @@ class Scene(NamedTuple):
     `play` acts on the cluster and yields each step after observing its outcome. `step_count`
     returns how many steps `play` will yield for a given cluster. `explanation` holds the paragraphs
     that are shown with the last step. `answer` names the page in docs/answers that measures the
-    same behavior, if there is one. `brokers` is the number of brokers required.
+    same behavior, if there is one. If `answer_link` is set, the steps link to the console's copy of
+    that page with this text. `brokers` is the number of brokers required. `check_racks` receives
+    the rack of each broker and the voters, and returns what else the scene needs.
 
     `prologue` lists the glossary terms that are explained before the first step. The scene's
     diagram uses any other glossary term only after a step has explained it.
@@ -52,6 +65,22 @@ class Scene(NamedTuple):
     explanation: tuple[str, ...]
     brokers: int = 3
     prologue: str = _DIAGRAM_TERMS
+    answer_link: str | None = None
+    check_racks: Callable[[Mapping[int, str | None], Sequence[int]], Requirement | None] | None = (
+        None
+    )
+
+    def missing(self, racks: Mapping[int, str | None], voters: Sequence[int]) -> Requirement | None:
+        """Return what a cluster lacks for this scene, given the rack of each of its brokers."""
+        if self.check_racks and (requirement := self.check_racks(racks, voters)):
+            return requirement
+        if len(racks) >= self.brokers:
+            return None
+        return Requirement(
+            f"needs {self.brokers} brokers, not {len(racks)}",
+            f"This scene needs {self.brokers} brokers.",
+            f"minikafka up --faults --console --brokers {self.brokers}",
+        )
 
 
 def listed(items: list[int] | list[str]) -> str:
@@ -63,3 +92,13 @@ def listed(items: list[int] | list[str]) -> str:
 def brokers(ids: list[int]) -> str:
     """Format broker ids as in "broker 1" or "brokers 1 and 2"."""
     return f"broker{'s' if len(ids) > 1 else ''} {listed(ids)}"
+
+
+def why_elected(partition: PartitionInfo) -> str:
+    """Return a sentence that says why a partition's leader was chosen after a failure."""
+    leader, order = partition.leader, ", ".join(map(str, partition.replicas))
+    chose = f"The controller chose broker {leader}, because it"
+    # A replica that comes earlier in the list may have joined the ISR since the election.
+    if leader != next((each for each in partition.replicas if each in partition.isr), None):
+        return f"{chose} was running and in the ISR."
+    return f"{chose} is the first in the list of replicas ({order}) that is running and in the ISR."

@@ -6,10 +6,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import asdict
 from functools import partial
 from itertools import count
-from typing import Final
+from typing import Any, Final
 
 from minikafka.console.arguments import Json, RequestError, long
 from minikafka.console.reading.entries import records_of
@@ -18,12 +19,14 @@ from minikafka.console.watching.history import TimelineEvent
 from minikafka.console.watching.logs import describe_partitions, replica_offsets
 from minikafka.console.watching.session import Session
 from minikafka.console.watching.topology import Topology
-from minikafka.console.what_if.clients import Clients
+from minikafka.console.what_if.clients import Clients, TrackedRecord
+from minikafka.console.what_if.cut_off import CutOffBrokers, OwnView
 from minikafka.console.what_if.faults import FAULT_KINDS, FaultInjector
 from minikafka.console.what_if.labels import LogLabels
 from minikafka.testing.awaitable import in_thread
 from minikafka.testing.cluster import Cluster
 from minikafka_client import (
+    Admin,
     ClientError,
     LogMark,
     NewTopic,
@@ -35,6 +38,7 @@ from minikafka_client import (
 _POLL_INTERVAL_S: Final = 0.1
 _WAIT_S: Final = 60.0
 _PARTITIONS_SHOWN: Final = 12
+_BY_HAND: Final = "-by-hand"
 
 
 class Stage:
@@ -50,14 +54,19 @@ class Stage:
         if found.quorum is None or len(found.live) < len(cluster.addresses) or found.down:
             raise RequestError("All brokers must be running before a scene can start.")
         names = (f"what-if-{number}" if number > 1 else "what-if" for number in count(1))
-        self.topic = next(name for name in names if name not in found.topics)
+        self.topic = next(n for n in names if found.topics.keys().isdisjoint((n, n + _BY_HAND)))
+        self.second_topic = self.topic + _BY_HAND
+        self.addresses = cluster.addresses
         self.nodes = sorted(cluster.addresses)
+        self.racks = {each.node_id: each.rack for each in found.brokers}
         self.controller = found.quorum.leader_id
         self.voters = sorted(voter.replica_id for voter in found.quorum.voters)
         self.others = [node for node in self.nodes if node != self.controller]
         self.clients = Clients(session, self.topic)
         self.faults = FaultInjector(cluster, session.scope)
         self.handovers: list[Json] = []
+        self.shows_racks = False
+        """Whether the diagram shows the rack of each replica instead of its log."""
         self.readers: list[Json] = []
         """The committed offsets to show in the diagram, as last fetched by `show_offsets`."""
         self.seen = found
@@ -68,7 +77,8 @@ class Stage:
         self._cluster = cluster
         self._labels: dict[TopicPartition, LogLabels] = {}
         self._found = found
-        self._has_topic = False
+        self._cut_off = CutOffBrokers(self.topic, self._connect_to)
+        self._topics: list[str] = []
         self._min_in_sync: int | None = None
 
     def partition(self, number: int = 0) -> PartitionInfo:
@@ -77,15 +87,18 @@ class Stage:
         """
         return self.seen.topic(self.topic).partitions[number]
 
-    async def create_topic(self, replicas: Sequence[Sequence[int]], min_in_sync: int) -> None:
+    async def create_topic(
+        self, replicas: Sequence[Sequence[int]], min_in_sync: int, name: str | None = None
+    ) -> None:
         """Create the failure demonstration's topic and wait until it appears in the metadata.
-        `replicas` lists the broker ids for each partition, with the leader first.
+        `replicas` lists the broker ids for each partition, with the leader first. Pass
+        `second_topic` as `name` to create a further topic.
         """
-        self._min_in_sync, self._has_topic = min_in_sync, True
-        configs = {"min.insync.replicas": min_in_sync, "unclean.leader.election.enable": False}
-        topic = NewTopic(self.topic, configs=configs, assignments=dict(enumerate(replicas)))
-        await (await self._session.admin()).create_topic(topic)
-        await self.until("the topic exists", lambda: self.topic in self.seen.topics)
+        await self._create(name or self.topic, min_in_sync, assignments=dict(enumerate(replicas)))
+
+    async def place_topic(self, partition_count: int) -> None:
+        """Create the demonstration's topic with three replicas, which the controller places."""
+        await self._create(self.topic, 2, partitions=partition_count, replication_factor=3)
 
     async def spread_topic(self, partition_count: int) -> None:
         """Create the failure demonstration's topic with up to three replicas per partition,
@@ -175,6 +188,13 @@ class Stage:
 
         await _wait(what, check)
 
+    async def until_answered(self, tracked_records: Sequence[TrackedRecord]) -> None:
+        """Wait until each of the records has been acknowledged or refused."""
+        await self.until(
+            "the producer has received its responses",
+            lambda: all(each.state != "waiting" for each in tracked_records),
+        )
+
     async def until_log_end(self, offset: int, *nodes: int) -> None:
         """Wait until the given replicas of partition 0 have the given log end offset."""
         topic_partition = TopicPartition(self.topic, 0)
@@ -217,13 +237,20 @@ class Stage:
             [] if self.handovers else self._partitions_of(topology)[:_PARTITIONS_SHOWN]
         )
         partitions = await describe_partitions(session, topology, topic_partitions, None)
-        if load is None:  # A workload writes too many records to label.
-            admin, sent = await session.admin("records"), self.clients.tracked_records.values()
-            for each, partition in zip(topic_partitions, partitions, strict=True):
-                labels = self._labels.setdefault(each, LogLabels(each))
-                partition["records"] = await labels.describe(admin, partition, sent)
+        cut_off = await self._cut_off.views(self.faults.labels, topology.down)
+        for each, partition in zip(topic_partitions, partitions, strict=True):
+            partition |= {"topic": each.topic, "probe": self.clients.probes.get(each)}
+            views = {n: own[each.partition] for n, own in cut_off.items() if each.partition in own}
+            for replica in partition["replicas"]:
+                if view := views.get(replica["broker"]):
+                    replica.update(view.as_json())
+            # A workload writes too many records to label.
+            if load is None and not self.shows_racks:
+                await self._label(each, partition, views)
         return {
             "brokers": describe_brokers(session, topology),
+            "quorumEpoch": topology.quorum and topology.quorum.leader_epoch,
+            "showsRacks": self.shows_racks,
             "faults": dict(self.faults.labels),
             "partitions": partitions,
             "readers": self.readers,
@@ -243,9 +270,10 @@ class Stage:
             "handovers": list(self.handovers),
         }
 
-    async def still(self) -> Json:
+    async def still(self, *log_ends: int) -> Json:
         """Return a JSON snapshot of the brokers, partitions and clients, which the console can show
-        later in place of the live diagram. Retry until every replica has reported its offsets.
+        later in place of the live diagram. Retry until every replica has reported its offsets,
+        and until the replicas have the given `log_ends`, if there are any.
         """
         taken: Json = {}
 
@@ -253,9 +281,10 @@ class Stage:
             taken.update(await self.picture())
             (partition,) = taken["partitions"]
             ends = [each["logEnd"] for each in partition["replicas"]]
-            return None not in (partition["highWatermark"], *ends)
+            is_expected = not log_ends or ends == [long(each) for each in log_ends]
+            return is_expected and None not in (partition["highWatermark"], *ends)
 
-        await _wait("every replica responds", check)
+        await _wait("every replica reports its log", check)
         return taken
 
     def note(self, event: TimelineEvent) -> None:
@@ -269,15 +298,15 @@ class Stage:
         move back any leaders that it displaced from their preferred replicas.
         """
         await self.clients.stop()
-        admin = await self._session.admin()
         try:
             await self.faults.heal_all()
         finally:
             try:
                 await self.clients.close()
             finally:
-                if self._has_topic:
-                    await admin.delete_topic(self.topic, if_exists=True)
+                admin = await self._session.admin()
+                for name in self._topics:
+                    await admin.delete_topic(name, if_exists=True)
         before = self._found.partitions
         moved = [
             topic_partition
@@ -289,8 +318,35 @@ class Stage:
             await admin.elect_leaders(moved)
 
     def _partitions_of(self, topology: Topology) -> list[TopicPartition]:
-        topic = topology.topics.get(self.topic)
-        return [TopicPartition(self.topic, number) for number in topic.partitions] if topic else []
+        topics = [topology.topics[name] for name in self._topics if name in topology.topics]
+        return [TopicPartition(each.name, number) for each in topics for number in each.partitions]
+
+    async def _create(self, name: str, min_in_sync: int, **placement: Any) -> None:
+        self._topics.append(name)
+        self._min_in_sync = self._min_in_sync or min_in_sync
+        configs = {"min.insync.replicas": min_in_sync, "unclean.leader.election.enable": False}
+        admin = await self._session.admin()
+        await admin.create_topic(NewTopic(name, configs=configs, **placement))
+        await self.until("the topic exists", lambda: name in self.seen.topics)
+
+    def _connect_to(self, node: int) -> Admin:
+        return Admin(self.addresses[node], **self._session.connection())
+
+    async def _label(
+        self, topic_partition: TopicPartition, partition: Json, views: Mapping[int, OwnView]
+    ) -> None:
+        """Label the records of a partition, and those of each old leader among its replicas."""
+        labels = self._labels.setdefault(topic_partition, LogLabels(topic_partition))
+        sent, leader = self.clients.tracked_records.values(), partition["leader"]
+        shared = nullcontext(await self._session.admin("records"))
+        # The session's client would keep reading from an old leader, which reports no error.
+        async with self._connect_to(leader) if views and leader >= 0 else shared as admin:
+            partition["records"] = await labels.describe(admin, partition, sent)
+        for replica in partition["replicas"]:
+            if (view := views.get(replica["broker"])) and view.high_watermark is not None:
+                replica["cutOff"]["records"] = labels.describe_old_leader(
+                    replica["broker"], view.high_watermark, sent
+                )
 
 
 async def _wait(what: str, check: Callable[[], Awaitable[bool]]) -> None:

@@ -1,5 +1,6 @@
 """Tests `minikafka up` as a subprocess: starting brokers, restarting a killed one, and stopping."""
 
+import json
 import os
 import re
 import signal
@@ -218,3 +219,23 @@ def test_broker_refuses_a_temporary_directory_with_a_comma(tmp_path: Path) -> No
     )
     assert (done.returncode, "contains a comma" in done.stderr) == (2, True)
     assert list(tmp_path.rglob("*")) == [temporary]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("words", "racks"),
+    [
+        (("--console",), ["A", "B", "C", "A"]),
+        (("--console", "--override", "broker.rack=mine"), ["mine"] * 4),
+        (("--brokers", "4"), [None] * 4),
+    ],
+)
+def test_only_the_console_of_a_test_cluster_brings_racks(
+    start: Callable[..., Up], words: tuple[str, ...], racks: list[str | None]
+) -> None:
+    up = start("--faults", "--port", "0", *words)
+    bootstrap = json.loads(up.wait_for_line('{"event": "ready".*')[0])["bootstrap"]
+    host, _, port = bootstrap.split(",")[0].partition(":")
+    with Peer(host, int(port)) as peer:
+        brokers = peer.call(MetadataRequest(topics=[]), 12).brokers
+    assert {each.node_id: each.rack for each in brokers} == dict(enumerate(racks, 1))

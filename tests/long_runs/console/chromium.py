@@ -47,6 +47,18 @@ def click(scope: Page | Locator, name: str) -> None:
     scope.get_by_role("button", name=name, exact=True).click()
 
 
+def expect_picture_on_first_screen(page: Page) -> None:
+    """Check that a scene's brokers and diagrams are visible in full, without any scrolling."""
+    parts = page.locator(".tiles, .picture > .card:not(:has(.facts))")
+    expect(parts.first).to_be_visible()
+    for part in parts.all():
+        expect(part).to_be_in_viewport(ratio=0.999, timeout=5000)
+    for each in page.locator("html, .picture .scrolls").all():
+        assert each.evaluate("each => each.scrollWidth - each.clientWidth") == 0
+    for rule in page.locator("[data-known~=high-watermark] .rule").all():
+        expect(rule).not_to_have_css("display", "none")
+
+
 @contextmanager
 def window(browser: Browser, **options: Any) -> Iterator[Page]:
     """Open a page in a new profile. A script error or a policy violation fails the test."""

@@ -8,6 +8,7 @@ import sys
 from argparse import Namespace
 from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
+from typing import Final
 
 from minikafka.cli.commands.console.starting import running_console
 from minikafka.cli.exits import OK, ToolError, UsageError
@@ -16,7 +17,11 @@ from minikafka.runtime.parent import Parent, call_when_orphaned, stop_signals
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.http_api import HttpApi
+from minikafka.testing.processes.options import node_configs
 from minikafka.testing.security.options import Security
+
+_RACKS: Final = ("A", "B", "C", "A")
+"""The racks for the console's scene about racks. Each has one voter, so any of them can fail."""
 
 
 def security_of(options: Namespace) -> Security | None:
@@ -64,6 +69,7 @@ def run_with_faults(
             Cluster(
                 brokers,
                 config=config,
+                broker_config=_racks(brokers, config) if has_console else None,
                 security=security,
                 port=port,
                 registry=registry_port is not None,
@@ -80,6 +86,14 @@ def run_with_faults(
     except ClusterError as error:
         raise ToolError(str(error)) from error
     return OK
+
+
+def _racks(brokers: int, config: Mapping[str, str]) -> dict[int, dict[str, str]]:
+    """Return the rack setting of each of four nodes, unless the user has set a rack."""
+    if brokers != len(_RACKS) or "broker.rack" in config:
+        return {}
+    nodes = node_configs(brokers, None, config, None)  # A `node.id` in `config` shifts the ids.
+    return {node: {"broker.rack": rack} for node, rack in zip(nodes, _RACKS, strict=True)}
 
 
 def _listen(cluster: Cluster, port: int) -> HttpApi:

@@ -44,14 +44,24 @@ function condition({ leader, replicas, replicationFactor }, minInSync) {
 }
 
 /**
+ * Return the offset before which a replica's records are known to be committed. A replica that has
+ * missed an election may have other records than the leader, so only its own word counts.
+ * @param {Partition} partition @param {Replica} replica
+ */
+function committedEnd({ epoch, highWatermark }, { cutOff }) {
+  return cutOff && cutOff.epoch !== epoch ? cutOff.highWatermark : highWatermark;
+}
+
+/**
  * Return the labels of the records in one replica. A replica that is longer than the leader's has
- * other records, which it is about to truncate, so it gets no labels.
+ * other records, which it is about to truncate, so it gets no labels unless it brings its own.
  * @param {Partition} partition @param {Replica} replica @param {ReturnType<typeof axis>} scale
  */
-function labels({ leader, replicas, highWatermark, records = [] }, { logEnd }, { at }) {
-  const end = Number(logEnd);
-  if (end > Number(replicas.find((each) => each.broker === leader)?.logEnd ?? end)) return [];
-  return records
+function labels(partition, replica, { at }) {
+  const { leader, replicas, records = [] } = partition;
+  const [end, highWatermark] = [Number(replica.logEnd), committedEnd(partition, replica)];
+  const isLonger = end > Number(replicas.find((each) => each.broker === leader)?.logEnd ?? end);
+  return (replica.cutOff?.records ?? (isLonger ? [] : records))
     .filter(({ offset }) => Number(offset) < end)
     .map(({ offset, label, isRemoved }) => {
       const title = `offset ${offset}${isRemoved ? ", removed" : ""}`;
@@ -62,15 +72,29 @@ function labels({ leader, replicas, highWatermark, records = [] }, { logEnd }, {
 }
 
 /** @param {Partition} partition @param {Replica} replica @returns {[role: string, icon: string]} */
-function roleOf({ leader }, { broker, inSync, isDown }) {
+export function roleOf({ leader }, { broker, inSync, isDown, cutOff }) {
+  if (cutOff) return cutOff.isLeader ? ["old leader", "leader"] : ["cut off", "warn"];
   if (isDown) return ["down", "bad"];
   if (broker === leader) return ["leader", "leader"];
   return inSync ? ["in sync", "good"] : ["out of sync", "warn"];
 }
 
+/**
+ * Tell two leaders of one partition apart.
+ * @param {Partition} partition @param {Replica} replica
+ */
+function claim({ leader, epoch, replicas }, { broker, cutOff }) {
+  if (cutOff?.isLeader) {
+    const mark = count(cutOff.highWatermark);
+    return `broker ${broker} still leads in epoch ${cutOff.epoch}, high watermark ${mark}`;
+  }
+  const hasRival = replicas.some((each) => each.cutOff?.isLeader);
+  return hasRival && broker === leader && `broker ${broker} leads in epoch ${epoch}`;
+}
+
 /** @param {Partition} partition @param {Replica} replica @param {ReturnType<typeof axis>} scale */
 function lane(partition, replica, scale) {
-  const { highWatermark } = partition;
+  const [highWatermark, note] = [committedEnd(partition, replica), claim(partition, replica)];
   const { broker, logEnd } = replica;
   const [role, sign] = roleOf(partition, replica);
   const ends = { "--end": scale.at(logEnd), "--committed": scale.at(highWatermark) };
@@ -87,6 +111,8 @@ function lane(partition, replica, scale) {
       scale.isLabelled && labels(partition, replica, scale),
     ),
     h("span.number", null, logEnd === null ? h("small", null, "unknown") : count(logEnd)),
+    note && h("small.claim", null, note),
+    role === "old leader" && highWatermark && h("i.rule", { "--at": scale.at(highWatermark) }),
   );
 }
 
@@ -183,7 +209,9 @@ export function partitionFigure(partition, minInSync, readers = [], longest = 0)
 
 /** @param {Partition[]} partitions */
 export function legend(partitions) {
-  const isUndetermined = partitions.some((each) => each.highWatermark === null);
+  const isUndetermined = partitions.some((each) =>
+    each.replicas.some((replica) => committedEnd(each, replica) === null),
+  );
   return [
     h("span.key", null, h("i.committed"), "committed"),
     h("span.key", null, h("i.written"), "not committed"),

@@ -3,8 +3,9 @@
 import { h } from "../core/dom.js";
 import { count } from "../core/format.js";
 import { brokerTile } from "./brokers.js";
+import { icon } from "./icons.js";
 import { badge, card, facts, table } from "./panels.js";
-import { legend, partitionFigure } from "./replicas.js";
+import { legend, partitionFigure, roleOf } from "./replicas.js";
 
 /** @typedef {import("../core/dom.js").Child} Child */
 
@@ -12,16 +13,23 @@ import { legend, partitionFigure } from "./replicas.js";
 const TONES = { acknowledged: "good", waiting: "info", refused: "warn" };
 
 /** @param {Picture} picture @param {(node: number) => Child} controls */
-export function nodes({ brokers, faults }, controls) {
+export function nodes({ brokers, faults, quorumEpoch, showsRacks }, controls) {
   const tiles = brokers.map((broker) => {
     const fault = faults[broker.id];
-    return brokerTile(broker, fault && h("p.fault", null, fault), controls(broker.id));
+    return brokerTile(
+      broker,
+      broker.role === "active controller" && h("p.epoch", null, `quorum epoch ${quorumEpoch}`),
+      showsRacks && h("p", null, `rack ${broker.rack}`),
+      fault && h("p.fault", null, fault),
+      controls(broker.id),
+    );
   });
   return h("div.tiles", { key: "nodes" }, tiles);
 }
 
 /** @param {Picture} picture @param {Child} caption */
 export function partitions(picture, caption) {
+  if (picture.showsRacks) return placement(picture, caption);
   const figures = picture.partitions.map((each) =>
     partitionFigure(each, picture.minInSync, picture.readers),
   );
@@ -29,8 +37,65 @@ export function partitions(picture, caption) {
   return figures.length > 0 && card("Logs", [caption, legend(picture.partitions)], all);
 }
 
+/** @param {Partition} partition @param {Replica} replica */
+function replicaBadge(partition, replica) {
+  const [role, sign] = roleOf(partition, replica);
+  const title = `Broker ${replica.broker}, ${role}`;
+  const props = { class: sign === "leader" ? "info" : sign, title, "aria-label": title };
+  return h("span.badge", { role: "img", ...props }, icon(sign), replica.broker);
+}
+
+/**
+ * Show the rack of each replica, with one table per topic.
+ * @param {Picture} picture @param {Child} caption
+ */
+function placement({ brokers, partitions: all }, caption) {
+  const rackOf = new Map(brokers.map(({ id, rack }) => [id, rack]));
+  const racks = [...new Set(rackOf.values())];
+  const row = (/** @type {ScenePartition} */ each) => {
+    const { number, replicas, probe } = each;
+    const cells = racks.map((rack) =>
+      replicas
+        .filter(({ broker }) => rackOf.get(broker) === rack)
+        .map((r) => replicaBadge(each, r)),
+    );
+    const write =
+      probe === "refused" ? badge("bad", "failed") : probe && badge(TONES[probe] ?? "plain", probe);
+    return h(
+      "tr",
+      { key: number },
+      [number, ...cells, write].map((cell) => h("td", null, cell)),
+    );
+  };
+  const hasWrites = all.some((each) => each.probe);
+  const titles = ["Partition", ...racks.map((rack) => `Rack ${rack}`), hasWrites && "Write"];
+  const topics = [...new Set(all.map((each) => each.topic))].map((topic) =>
+    h(
+      "table",
+      { key: topic },
+      h("caption", null, `Topic ${topic}`),
+      h(
+        "thead",
+        null,
+        h(
+          "tr",
+          null,
+          titles.map((title) => h("th", null, title)),
+        ),
+      ),
+      h("tbody", null, all.filter((each) => each.topic === topic).map(row)),
+    ),
+  );
+  const keys = Object.entries({ leader: "leader", good: "in sync", bad: "down" }).map(
+    ([sign, text]) => h("span.sign", null, icon(sign), text),
+  );
+  return (
+    all.length > 0 && card("Replicas", [caption, keys], h("div.placement.scrolls", null, topics))
+  );
+}
+
 /** @param {Picture} picture */
-export function clients({ letters, load, hasReader }) {
+export function records({ letters, hasReader }) {
   const sent = table(
     ["Record", "Sent with", "Producer", hasReader ? "Consumer" : "", "#Offset"],
     letters.map(({ name, acks, state, offset, isRead }) => {
@@ -40,20 +105,24 @@ export function clients({ letters, load, hasReader }) {
     }),
     "",
   );
-  return [
-    letters.length > 0 && card("Records", null, h("div.letters", null, sent)),
+  return letters.length > 0 && card("Records", null, h("div.letters", null, sent));
+}
+
+/** @param {Picture} picture */
+export function workload({ load }) {
+  return (
     load &&
-      card(
-        "Workload",
-        "records written with acks=all",
-        facts(
-          ["Acknowledged", count(load.acknowledged)],
-          ["Waiting", count(load.waiting)],
-          ["Failed", count(load.failed)],
-          ["Read", count(load.read)],
-        ),
+    card(
+      "Workload",
+      "records written with acks=all",
+      facts(
+        ["Acknowledged", count(load.acknowledged)],
+        ["Waiting", count(load.waiting)],
+        ["Failed", count(load.failed)],
+        ["Read", count(load.read)],
       ),
-  ];
+    )
+  );
 }
 
 /** @param {Handover} handover @param {Handover["partitions"][number]} partition */

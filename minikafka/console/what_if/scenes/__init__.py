@@ -9,9 +9,12 @@ from minikafka.console.what_if.scenes.basics import KEYS, OFFSETS, RETENTION
 from minikafka.console.what_if.scenes.commit import COMMIT
 from minikafka.console.what_if.scenes.failures import BROKER_DIES, CONTROLLER_DIES, FREE_PLAY
 from minikafka.console.what_if.scenes.losses import ACKS, MIN_ISR, UNCLEAN
+from minikafka.console.what_if.scenes.racks import RACK_FAILS
+from minikafka.console.what_if.scenes.two_leaders import TWO_LEADERS
 
 _BASICS: Final = (KEYS, OFFSETS, RETENTION)
-_FAILURES: Final = (COMMIT, BROKER_DIES, ACKS, MIN_ISR, UNCLEAN, CONTROLLER_DIES, MEMBER_LEAVES)
-SCENES: Final = {scene.name: scene for scene in (*_BASICS, *_FAILURES, FREE_PLAY)}
+_REPLICATION: Final = (COMMIT, BROKER_DIES, ACKS, TWO_LEADERS, MIN_ISR, UNCLEAN)
+_OTHERS: Final = (CONTROLLER_DIES, RACK_FAILS, MEMBER_LEAVES, FREE_PLAY)
+SCENES: Final = {scene.name: scene for scene in (*_BASICS, *_REPLICATION, *_OTHERS)}
 
 __all__ = ["FREE_PLAY", "SCENES"]

@@ -4,7 +4,7 @@ user's choice fails under load.
 
 from typing import Final
 
-from minikafka.console.what_if.script import Scene, Step, Steps, listed
+from minikafka.console.what_if.script import Scene, Step, Steps, listed, why_elected
 from minikafka.console.what_if.stage import Stage
 
 _PARTITIONS: Final = 4
@@ -51,8 +51,8 @@ async def _broker_dies(stage: Stage) -> Steps:
         "One new leader, three smaller ISRs",
         f"The controller has fenced broker {victim} and removed it from the ISR of "
         f"{_partitions(held)}. Only partition {led} needed a new leader, and its leader epoch has "
-        f"increased. The new leader is broker {stage.partition(led).leader}, which was in sync "
-        "and therefore has every committed record. The producer resent the records that were not "
+        f"increased. {why_elected(stage.partition(led))} Any replica in the ISR would do, since "
+        "each has every committed record. The producer resent the records that were not "
         "acknowledged and continues to write. Kafka does not create new replicas to replace "
         "those of a dead broker.",
         f"Restart broker {victim}",
@@ -74,18 +74,23 @@ async def _broker_dies(stage: Stage) -> Steps:
     )
     yield Step(
         "The leaders are balanced again",
-        f"Broker {victim} leads partition {led} again, with a new leader epoch. With three "
-        "replicas, any one broker can fail without losing an acknowledged record.",
+        f"Broker {victim} leads partition {led} again, with a new leader epoch. The controller "
+        "chose it because it is the first in the list of replicas and is back in the ISR. With "
+        "three replicas, any one broker can fail without losing an acknowledged record.",
     )
 
 
 async def _controller_dies(stage: Stage) -> Steps:
     await _start_load(stage, 3)
-    old = stage.controller
+    await stage.until("there is a controller", lambda: stage.seen.quorum)
+    first = stage.seen.quorum
+    assert first is not None, "the wait above ends only when there is a quorum"
+    old = first.leader_id
     yield Step(
         "The controller decides, and the quorum stores its decisions",
         f"Brokers {listed(stage.voters)} are also the voters of the quorum, and they have elected "
-        f"broker {old} as the controller. The controller's decisions take effect once a majority "
+        f"broker {old} as the controller, in quorum epoch {first.leader_epoch}. The "
+        "controller's decisions take effect once a majority "
         "of the voters has stored them. Records do not pass through the controller, because "
         "producers and consumers connect directly to the leaders.",
         "Kill the controller",
@@ -99,9 +104,12 @@ async def _controller_dies(stage: Stage) -> Steps:
     await _until_flowing(stage)
     yield Step(
         f"Broker {quorum.leader_id} has taken over",
-        f"The two remaining voters form a majority and have elected broker {quorum.leader_id}. "
-        "The new controller already had the metadata, so it did not need to load anything. It "
-        f"fenced broker {old} and elected new leaders for that broker's partitions. The other "
+        f"The two remaining voters form a majority and have elected broker {quorum.leader_id}, "
+        f"which raised the quorum epoch from {first.leader_epoch} to {quorum.leader_epoch}. A "
+        "voter votes once per epoch, for the first candidate that asks and whose metadata is at "
+        "least as recent as its own. The new controller therefore had every earlier decision. It "
+        f"fenced broker {old}, and gave each partition that this broker led to the first replica "
+        "in its list that is running and in the ISR. The other "
         "leaders kept working throughout. If a second voter failed now, there would be no "
         "majority, and failed leaders could not be replaced.",
         f"Restart broker {old}",
@@ -110,7 +118,7 @@ async def _controller_dies(stage: Stage) -> Steps:
     await stage.until("the broker is unfenced", lambda: old in stage.seen.live)
     yield Step(
         "The old controller returns as a voter",
-        f"Broker {old} has learned about the newer election and now copies the metadata from the "
+        f"Broker {old} has seen the higher quorum epoch and now copies the metadata from the "
         "new controller. It does not become the controller again, because any voter can do that "
         "job equally well.",
     )
@@ -157,6 +165,7 @@ CONTROLLER_DIES: Final = Scene(
         "Three voters tolerate one failure, and five tolerate two. Without a majority, no leader "
         "can be replaced and no topic can be changed.",
     ),
+    answer_link="See the votes of an election, message by message",
 )
 FREE_PLAY: Final = Scene(
     "free-play",

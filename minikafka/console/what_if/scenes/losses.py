@@ -7,16 +7,8 @@ link never causes a broker to be fenced.
 
 from typing import Final
 
-from minikafka.console.what_if.clients import TrackedRecord
-from minikafka.console.what_if.script import Scene, Step, Steps, brokers, listed
+from minikafka.console.what_if.script import Scene, Step, Steps, brokers, listed, why_elected
 from minikafka.console.what_if.stage import Stage
-
-
-async def _until_answered(stage: Stage, tracked_records: list[TrackedRecord]) -> None:
-    await stage.until(
-        "the producer has received its responses",
-        lambda: all(s.state != "waiting" for s in tracked_records),
-    )
 
 
 async def _until_out_of_sync(stage: Stage, follower: int) -> None:
@@ -28,8 +20,8 @@ async def _acks(stage: Stage) -> Steps:
     clients, links = stage.clients, [(leader, follower) for follower in followers]
     await stage.create_topic([[leader, *followers]], min_in_sync=len(followers))
     acks_one, acks_all = await clients.producer(1), await clients.producer("all")
-    await _until_answered(stage, clients.send(acks_one, 1, "A"))
-    await _until_answered(stage, clients.send(acks_all, "all", "B"))
+    await stage.until_answered(clients.send(acks_one, 1, "A"))
+    await stage.until_answered(clients.send(acks_all, "all", "B"))
     yield Step(
         "Two producers",
         "One producer sends with acks=1 and the other with acks=all. Each has written a record "
@@ -41,14 +33,14 @@ async def _acks(stage: Stage) -> Steps:
 
     for link in links:
         await stage.faults.block_link(*link)
-    await _until_answered(stage, clients.send(acks_one, 1, "C", "D"))
+    await stage.until_answered(clients.send(acks_one, 1, "C", "D"))
     waiting = clients.send(acks_all, "all", "E")
     await stage.until_log_end(5, leader)
     before = await stage.still()
     await stage.inject_fault(leader, "kill")
     await stage.until("another broker is the leader", lambda: stage.partition().leader in followers)
     await stage.faults.heal(*links)
-    await _until_answered(stage, waiting)
+    await stage.until_answered(waiting)
     yield Step(
         "Just before the leader died",
         "Only the leader has C, D and E, so none of them is committed. C and D were sent with "
@@ -60,8 +52,8 @@ async def _acks(stage: Stage) -> Steps:
     lost = await stage.mark_lost()
     yield Step(
         f"Lost: {listed(lost)}",
-        f"Broker {stage.partition().leader} is now the leader, and it never received these "
-        "records. The producer with acks=all resent E, which got offset 2, the former offset of "
+        f"{why_elected(stage.partition())} This new leader never received C, D and E. "
+        "The producer with acks=all resent E, which got offset 2, the former offset of "
         f"C. No producer will resend {listed(lost)}, and no error was reported. We only know "
         "about the loss because we read the log.",
         f"Restart broker {leader}",
@@ -87,7 +79,7 @@ async def _min_isr(stage: Stage) -> Steps:
     acks_one, acks_all = await clients.producer(1), await clients.producer("all")
     impatient = await clients.producer("all", delivery_timeout_ms=2500)
     await clients.start_reader()
-    await _until_answered(stage, clients.send(acks_all, "all", "A"))
+    await stage.until_answered(clients.send(acks_all, "all", "A"))
     step = Step(
         "All replicas are in sync",
         "With acks=all, the leader waits for the replicas in the ISR, and the ISR shrinks when "
@@ -99,13 +91,13 @@ async def _min_isr(stage: Stage) -> Steps:
         await stage.inject_fault(follower, "stop")
         await _until_out_of_sync(stage, follower)
         if len(stage.partition().isr) > 1:
-            await _until_answered(stage, clients.send(acks_all, "all", "B"))
+            await stage.until_answered(clients.send(acks_all, "all", "B"))
             step = Step(
                 "Two replicas are enough", "Two replicas are in sync, so B is committed as before."
             )
-    await _until_answered(stage, clients.send(impatient, "all", "X"))
+    await stage.until_answered(clients.send(impatient, "all", "X"))
     (accepted,) = clients.send(acks_one, 1, "Y")
-    await _until_answered(stage, [accepted])
+    await stage.until_answered([accepted])
     yield Step(
         "The leader rejects writes",
         "Only the leader is left in the ISR. It rejected X with NOT_ENOUGH_REPLICAS on every "
@@ -116,7 +108,7 @@ async def _min_isr(stage: Stage) -> Steps:
     )
     for follower in followers:
         await stage.restore(follower)
-    await _until_answered(stage, clients.send(acks_all, "all", "Z"))
+    await stage.until_answered(clients.send(acks_all, "all", "Z"))
     await stage.until("the consumer has read all records", lambda: accepted.is_read)
     yield Step(
         "Writes succeed again",
@@ -130,7 +122,7 @@ async def _unclean(stage: Stage) -> Steps:
     (leader, follower), clients = stage.others[:2], stage.clients
     await stage.create_topic([[leader, follower]], min_in_sync=1)
     producer = await clients.producer("all")
-    await _until_answered(stage, clients.send(producer, "all", "A", "B"))
+    await stage.until_answered(clients.send(producer, "all", "A", "B"))
     yield Step(
         "Two replicas in sync",
         "Both replicas have A and B. This topic has min.insync.replicas=1, which is Kafka's "
@@ -139,7 +131,7 @@ async def _unclean(stage: Stage) -> Steps:
         "Block the follower and send more records",
     )
     await stage.faults.block_link(leader, follower)
-    await _until_answered(stage, clients.send(producer, "all", "C", "D", "E"))
+    await stage.until_answered(clients.send(producer, "all", "C", "D", "E"))
     yield Step(
         "The leader continues alone",
         f"Broker {follower} could not fetch and was removed from the ISR. C, D and E were then "
@@ -158,14 +150,14 @@ async def _unclean(stage: Stage) -> Steps:
     )
     await stage.elect(unclean=True)
     await stage.until("the follower is the leader", lambda: stage.partition().leader == follower)
-    await _until_answered(stage, clients.send(await clients.producer("all"), "all", "F"))
+    await stage.until_answered(clients.send(await clients.producer("all"), "all", "F"))
     lost = await stage.mark_lost()
     yield Step(
         f"Available again, without {listed(lost)}",
-        f"Broker {follower} is the leader, so its log is now authoritative. The high watermark "
+        f"The controller chose broker {follower}, because it is the only replica that is running. "
+        "Its log is now authoritative. The high watermark "
         f"has moved back, and the new record F has offset {clients.tracked_records['F'].offset}, "
-        "the "
-        f"former offset of C. {listed(lost)} are lost although they were committed.",
+        f"the former offset of C. {listed(lost)} are lost although they were committed.",
         f"Restart broker {leader}",
     )
     await stage.restore(leader)

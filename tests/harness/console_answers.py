@@ -1,0 +1,39 @@
+"""Copies the measured answers to which scenes link into the console. `make answers` runs it."""
+
+import json
+
+from harness.project_files import ROOT
+from minikafka.console.what_if.runner import ANSWERS
+from minikafka.console.what_if.scenes import SCENES
+from minikafka.experiments.answer import SequenceDiagram
+from minikafka.experiments.catalogue import EXPERIMENTS
+from minikafka.experiments.report.page import Heading, page_of
+from minikafka.experiments.results import Result, load_results
+
+
+def _answer(result: Result) -> dict[str, object]:
+    """Return the text and the diagrams of a page, up to its first heading."""
+    page, blocks = page_of(result), []
+    for block in page.blocks:
+        if isinstance(block, Heading):
+            break
+        if isinstance(block, SequenceDiagram):
+            blocks.append({"title": block.title, "messages": list(block.table.rows)})
+        elif isinstance(block, str):
+            blocks.append(block.replace("`", ""))
+    origin = (
+        f"These messages were recorded in a simulation with minikafka {result.run.version}, and "
+        f"not in your cluster. To record them again, run: minikafka bench run {page.name}"
+    )
+    return {"question": page.title, "summary": page.summary, "blocks": [*blocks, origin]}
+
+
+def generated() -> str:
+    results = load_results(EXPERIMENTS, ROOT / "docs/answers/runs")
+    stored = {each.experiment.name: each for each in results}
+    linked = [scene for scene in SCENES.values() if scene.answer_link]
+    return json.dumps({each.name: _answer(stored[each.answer]) for each in linked}) + "\n"
+
+
+if __name__ == "__main__":
+    ANSWERS.write_text(generated(), encoding="utf-8")
