@@ -1,6 +1,6 @@
 """The exception that experiments and reports raise."""
 
-from minikafka.extras import install_hint
+from minikafka.extras import package_hint
 
 
 class ExperimentError(Exception):
@@ -9,6 +9,5 @@ class ExperimentError(Exception):
 
 def missing_extra(package: str) -> ExperimentError:
     """Return an error that explains how to install a missing package of the `bench` extra."""
-    return ExperimentError(
-        f"{package} is not installed; this command needs {install_hint('bench')}"
-    )
+    hint = package_hint("bench", package)
+    return ExperimentError(f"{package} is not installed, and this command needs it: {hint}")

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from minikafka.experiments.errors import missing_extra
 from minikafka.extras import REQUIREMENTS, install_hint
 
 ROOT = Path(__file__).parents[2]
@@ -27,6 +28,14 @@ def test_hint_installs_the_requirements_of_the_extra(extra):
     name, _, command = install_hint(extra).partition(": ")
     assert name == f"the extra minikafka[{extra}]"
     assert shlex.split(command) == ["pip", "install", *declared(extra)]
+
+
+@pytest.mark.parametrize("package", ["matplotlib", "py-spy"])
+def test_an_experiment_asks_only_for_the_package_that_it_lacks(package):
+    *command, requirement = shlex.split(str(missing_extra(package)).partition(": ")[2])
+    assert command == ["pip", "install"]
+    assert requirement.startswith(package)
+    assert requirement in declared("bench")
 
 
 def test_no_instruction_installs_minikafka_from_an_index():
