@@ -1,4 +1,4 @@
-"""Generates the tables in docs/reference/protocol.md from the API tables and schemas."""
+"""Generates the table of APIs in docs/reference/protocol.md, and a table of the other schemas."""
 
 from __future__ import annotations
 
