@@ -159,8 +159,10 @@ def test_every_finding_code_is_documented() -> None:
     codes = set(re.findall(r'Finding\(\s*"([a-z-]+)"', source))
     codes |= {each.name.lower().replace("_", "-") for each in Obstacle}
     page = (PROJECT / "docs/reference/doctor.md").read_text()
-    first_cells = re.findall(r"(?m)^\| (`.*?`) \|", page)
-    assert set(re.findall(r"`(.*?)`", " ".join(first_cells))) == codes
+    listed = " ".join(re.findall(r"(?m)^\| [^`|]+ \| (`.*`) \|$", page))
+    assert sorted(re.findall(r"`(.*?)`", listed)) == sorted(codes)
+    explained = " ".join(re.findall(r"(?m)^\| (`.*?`) \|", page))
+    assert set(re.findall(r"`(.*?)`", explained)) <= codes
 
 
 @pytest.mark.parametrize(
