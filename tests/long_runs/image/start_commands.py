@@ -1,7 +1,7 @@
 """What the Kafka modules of testcontainers do to start a broker.
 
 Each module starts a shell that waits for a script, and then copies that script into the container.
-The steps follow the sources of testcontainers-python, -java, -go and -node.
+The steps follow the sources of testcontainers-python, -java, -go, -node and -dotnet.
 """
 
 from typing import NamedTuple
@@ -99,6 +99,8 @@ STARTS = {
     ),
     "java-apache": Start(_JAVA, (_ADVERTISE_JAVA, "/etc/kafka/docker/run"), _RUNNING),
     "java-confluent": Start(_JAVA, (_ADVERTISE_JAVA, f"{_STEPS}/run"), _RUNNING),
+    "dotnet-apache": Start(_JAVA, (_ADVERTISE_JAVA + ",", "exec /etc/kafka/docker/run"), _RUNNING),
+    "dotnet-confluent": Start(_JAVA, (_ADVERTISE_JAVA + ",", f"exec {_STEPS}/run"), _RUNNING),
     "go": Start(
         _KRAFT,
         (

@@ -67,6 +67,23 @@ def test_an_ordinary_environment_needs_no_translation():
     assert not has_variables(["HOME", "PATH", "MINIKAFKA_BOOTSTRAP_SERVER"])
 
 
+def test_only_the_variable_of_the_advertised_listeners_may_end_with_a_comma():
+    listeners = "PLAINTEXT://localhost:9092"
+    variables = {"KAFKA_ADVERTISED_LISTENERS": f"{listeners},"}
+    # Confluent's start script writes the settings into a file, and keeps the variables.
+    for file in (None, translated(variables).values):
+        found = translated(variables, file=file)
+        assert (found.values["advertised.listeners"], found.ignored) == (listeners, [])
+    for variables, file in (
+        ({"KAFKA_ADVERTISED_LISTENERS": f"{listeners},,"}, None),
+        ({"KAFKA_ADVERTISED_LISTENERS": ","}, None),
+        ({"KAFKA_LISTENERS": f"{listeners},"}, None),
+        (IMAGE, {"advertised.listeners": f"{listeners},"}),
+    ):
+        with pytest.raises(SettingError, match="Unable to parse"):
+            BrokerSettings.parse(translated(variables, file=file).values)
+
+
 def test_sources_take_precedence_in_order_and_the_losers_are_named():
     variables = {
         "KAFKA_CFG_NUM_PARTITIONS": "1",

@@ -3,13 +3,15 @@ settings.
 """
 
 from collections.abc import Mapping
-from typing import Protocol
+from typing import Final, Protocol
 
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import IN_IMAGE, is_image_variable
 from minikafka.server.settings.keys.listeners import LISTENERS, Listener, parse_protocol_map
 from minikafka.server.settings.kinds import parse_list
 from minikafka.text.properties import join_continued_lines
+
+_ADVERTISED: Final = "KAFKA_ADVERTISED_LISTENERS"
 
 
 class Files(Protocol):
@@ -62,6 +64,9 @@ class Draft:
             for name, text in environ.items()
             if is_image_variable(name)
         }
+        if advertised := self.variables.get(_ADVERTISED, "").removesuffix(","):
+            # Testcontainers for .NET ends the list with a comma, which older images accepted.
+            self.variables[_ADVERTISED] = advertised
         self.unused = set(self.variables)
         self.given: dict[str, str] = {}
         self.values: dict[str, str] = {}
