@@ -13,6 +13,10 @@ class NotReadyError(ClusterError):
     """
 
 
+class NotStartedError(ClusterError, AttributeError):
+    """The test cluster has not been started, so it lacks an attribute that the caller needs."""
+
+
 class WaitTimeout(AssertionError):
     """The condition that a test waited for was not met before the timeout.
 

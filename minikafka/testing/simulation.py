@@ -189,6 +189,7 @@ class Simulation:
                 raise WaitTimeout(
                     f"after {timeout_s:g} s, group {group!r} has not finished {lag} of the "
                     f"{len(records)} records in topic {topic!r}"
+                    + ("" if offsets else "; it has no offsets at all, so check its name")
                 )
             await asyncio.sleep(_POLL_S)
 

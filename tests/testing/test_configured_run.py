@@ -65,6 +65,61 @@ def test_it(kafka, at_import, worker_id):
     socket.create_connection(("127.0.0.1", int(os.environ["FIXED"]))).close()
     pathlib.Path(f"{worker_id}.address").write_text(at_import)
 """
+HARD_CODED = """
+import asyncio, os, pytest
+from minikafka.testing import ClusterError, connect
+from minikafka_client import Producer
+
+def send(address=f"127.0.0.1:{os.environ['FIXED']}"):
+    with connect(Producer, address) as producer:
+        producer.send("orders", b"x")
+
+@pytest.fixture
+def looks_first(kafka):
+    kafka.topics()
+
+@pytest.fixture(scope="session")
+def address(kafka_session):
+    return kafka_session.bootstrap
+
+def test_needs_no_fixture():
+    send()
+
+def test_does_not_inspect(kafka, kafka_topic):
+    send()
+
+def test_warns(looks_first, kafka, kafka_topic, kafka_producer):
+    kafka_producer.send(kafka_topic, b"x")
+    kafka.assert_values(kafka_topic, ["x"])
+
+def test_broken_program(kafka):
+    send()
+    kafka.assert_values("orders", [])
+
+class TestOwnProducer:
+    @pytest.fixture
+    def kafka_producer(self):
+        return send
+
+    def test_every_inspection_fails(self, kafka, kafka_producer):
+        named = (
+            kafka.records, kafka.group, kafka.leader, kafka.coordinator, kafka.wait_for_records,
+            kafka.wait_for_group, kafka.wait_until_consumed, kafka.assert_no_records,
+            lambda name: asyncio.run(kafka.aio.records(name)),
+        )
+        fault = kafka.faults.observe("Produce")
+        plain = (kafka.topics, kafka.clients, kafka.controller, kafka.events, fault.wait)
+        for call, *arguments in (*((each, "orders") for each in named), *zip(plain)):
+            with pytest.raises(ClusterError, match="minikafka_env"):
+                call(*arguments)
+
+def test_passes_the_address(kafka, address):
+    send(address)
+    kafka.assert_values("orders", ["x"])
+
+def test_the_address_is_still_known(kafka, kafka_producer):
+    assert kafka.topics() == {}
+"""
 APART = """
 import pytest
 
@@ -184,6 +239,19 @@ def test_xdist_workers_get_own_clusters_and_share_the_fixed_port(project):
     assert len(addresses - {f"127.0.0.1:{port}"}) == 2
     assert f"the workers shared the cluster on port {port}" in output
     assert project.leftovers() == []
+
+
+def test_xdist_worker_may_not_inspect_a_cluster_whose_address_nobody_has_read(project):
+    port = free_port()
+    project.environment["FIXED"] = str(port)
+    flags = (f"--minikafka-port={port}", "--minikafka-env=HOST={host}", "-p", "xdist.plugin", "-n1")
+    output = project.run(*project.pytest(*flags, project.write("test_it.py", HARD_CODED)), code=1)
+    assert "1 failed, 6 passed, 1 warning" in output, output
+    failure, warning = output.split("warnings summary")
+    assert "_ test_broken_program _" in failure
+    assert "test_it.py::test_warns" in warning
+    for text in (failure, warning):
+        assert all(way in text for way in (str(port), "minikafka_env", "kafka.bootstrap", "-n 0"))
 
 
 def test_marker_does_not_apply_to_wider_scoped_fixtures(project):

@@ -12,6 +12,8 @@ WITH_OWN_TEST = (
     "test_orders.py",
     "test_secured.py",
     "test_billing.py",
+    "test_delays.py",
+    "runner.py",
     "app.py",
     "test_app.py",
     "FailoverTest.java",

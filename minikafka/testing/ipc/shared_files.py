@@ -1,6 +1,6 @@
-"""Files that all processes of a test cluster write to: the event log and the counters.
+"""Files that all processes of a test cluster write to: the event log, notes and counters.
 
-Both rely on atomic appends, so they stay intact when a node is killed. Appends are not atomic on
+They rely on atomic appends, so they stay intact when a node is killed. Appends are not atomic on
 Windows, so they need a mutex there. The test process holds it while it pauses a node, so that a
 paused node cannot have it.
 """
@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import groupby
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from minikafka.runtime.children import atomic_appends
 from minikafka.runtime.system import OPEN_FLAGS
@@ -28,7 +28,7 @@ class Event(NamedTuple):
         time_s: The time of the event in seconds since the start or the last reset.
         node: The id of the node that reported the event, or None for an action of the test.
         kind: The category: "fault", "time", "state", "election", "broker", "topic", "group",
-            "queue", "error", "connection" or "log".
+            "queue", "offset", "error", "connection" or "log".
         text: A description of what happened.
     """
 
@@ -42,17 +42,97 @@ class Event(NamedTuple):
         return f"{self.time_s:8.3f}s  {source:<7} {self.kind:<9} {self.text}"
 
 
+class _SharedFile:
+    """A file of msgpack values to which several processes append."""
+
+    def __init__(self, directory: str, name: str) -> None:
+        flags = real_os.O_RDWR | real_os.O_CREAT | real_os.O_APPEND | OPEN_FLAGS
+        self._directory = directory
+        self._path = f"{directory}/{name}"
+        self._descriptor = real_os.open(self._path, flags, 0o600)
+
+    def append(self, value: object) -> None:
+        with atomic_appends(self._directory):
+            real_os.write(self._descriptor, pack(value))
+
+    def values(self) -> list[Any]:
+        size, unpacker = self.size(), new_unpacker()
+        # Other threads move the position of the descriptor that is used for appending.
+        descriptor = real_os.open(self._path, real_os.O_RDONLY | OPEN_FLAGS)
+        try:
+            unpacker.feed(real_os.read(descriptor, size))
+        finally:
+            real_os.close(descriptor)
+        return list(unpacker)
+
+    def size(self) -> int:
+        if self._descriptor < 0:
+            raise ClusterError("the cluster is closed")
+        return real_os.fstat(self._descriptor).st_size
+
+    def clear(self) -> None:
+        with atomic_appends(self._directory):
+            real_os.ftruncate(self._descriptor, 0)
+
+    def close(self) -> None:
+        descriptor, self._descriptor = self._descriptor, -1
+        real_os.close(descriptor)
+
+
+class ClientNotes:
+    """What the nodes have noticed about clients. Notes explain a failure, but are not events.
+
+    They survive a reset and the death of a node. The pytest plugin clears them before each test.
+    """
+
+    def __init__(self, directory: str) -> None:
+        self._file = _SharedFile(directory, "notes")
+        self._clears = _SharedFile(directory, "notes-cleared")  # It grows with each `clear`.
+        self._clears_seen = 0
+        self._noted: set[tuple[str, bool]] = set()
+
+    def put(self, key: tuple[object, ...], value: object) -> None:
+        """Replace the note with this key, unless the notes have reached 8 MiB."""
+        if self._file.size() < _LOG_MAX_BYTES:
+            self._file.append((key, value))
+
+    def read(self) -> dict[tuple[Any, ...], Any]:
+        """Return the latest note for each key."""
+        return dict(self._file.values())
+
+    def add_client(self, client_id: str, *, is_working: bool = False) -> None:
+        """Note that a client is connected, and whether it does more than prepare to work."""
+        if (clears := self._clears.size()) != self._clears_seen:
+            self._clears_seen, self._noted = clears, set()
+        if (client_id, is_working) not in self._noted:
+            self._noted.add((client_id, is_working))
+            self._file.append((("working" if is_working else "connected", client_id), None))
+
+    def clients(self) -> dict[str, bool]:
+        """Return, for the id of each client that was connected, whether it has worked."""
+        notes = self.read()
+        ids = (key[1] for key in notes if key[0] in ("connected", "working"))
+        return {client_id: ("working", client_id) in notes for client_id in ids}
+
+    def clear(self) -> None:
+        self._file.clear()
+        self._clears.append(None)
+
+    def close(self) -> None:
+        self._file.close()
+        self._clears.close()
+
+
 class EventLog:
     """One process's handle on the event log file that all processes of a test cluster append to.
 
     The list `start_log` holds the lines that the brokers logged during startup. `clear` does not
-    change that list.
+    change that list, or the `notes` that accompany the log.
     """
 
     def __init__(self, directory: str, node: int | None = None) -> None:
-        flags = real_os.O_RDWR | real_os.O_CREAT | real_os.O_APPEND | OPEN_FLAGS
-        self._directory = directory
-        self._descriptor = real_os.open(f"{directory}/events", flags, 0o600)
+        self._file = _SharedFile(directory, "events")
+        self.notes = ClientNotes(directory)
         self._node = node
         self._began_s = monotonic_s()
         self._is_full = False
@@ -64,7 +144,7 @@ class EventLog:
 
         Raises ClusterError if the cluster is closed.
         """
-        was_full, self._is_full = self._is_full, self._size() >= _LOG_MAX_BYTES
+        was_full, self._is_full = self._is_full, self._file.size() >= _LOG_MAX_BYTES
         if self._node is None or not self._is_full:
             self._append(kind, text)
         elif not was_full:
@@ -77,11 +157,9 @@ class EventLog:
 
         Events that happened before the monotonic time `since_s` are left out.
         """
-        unpacker = new_unpacker()
-        unpacker.feed(self._content())
         events = [
             Event(max(0.0, at_s - self._began_s), *rest)
-            for at_s, *rest in unpacker
+            for at_s, *rest in self._file.values()
             if at_s >= since_s
         ]
         return sorted(events, key=lambda event: event.time_s)
@@ -93,38 +171,19 @@ class EventLog:
         self.start_log = [each._replace(time_s=0.0) for each in self.read() if each.kind == "log"]
         self.clear()
         for each in self.start_log:
-            self._write((0.0, *each[1:]))
+            self._file.append((0.0, *each[1:]))
 
     def clear(self) -> None:
         """Empty the event log. The times of new events are measured from this call."""
-        with atomic_appends(self._directory):
-            real_os.ftruncate(self._descriptor, 0)
+        self._file.clear()
         self._began_s = monotonic_s()
 
     def close(self) -> None:
-        descriptor, self._descriptor = self._descriptor, -1
-        real_os.close(descriptor)
+        self._file.close()
+        self.notes.close()
 
     def _append(self, kind: str, text: str) -> None:
-        self._write((monotonic_s(), self._node, kind, text))
-
-    def _write(self, fields: tuple[object, ...]) -> None:
-        with atomic_appends(self._directory):
-            real_os.write(self._descriptor, pack(fields))
-
-    def _content(self) -> bytes:
-        size = self._size()
-        # Other threads move the position of the descriptor that is used for appending.
-        descriptor = real_os.open(f"{self._directory}/events", real_os.O_RDONLY | OPEN_FLAGS)
-        try:
-            return real_os.read(descriptor, size)
-        finally:
-            real_os.close(descriptor)
-
-    def _size(self) -> int:
-        if self._descriptor < 0:
-            raise ClusterError("the cluster is closed")
-        return real_os.fstat(self._descriptor).st_size
+        self._file.append((monotonic_s(), self._node, kind, text))
 
 
 def format_events(events: Sequence[Event], *, whole: bool = False) -> str:

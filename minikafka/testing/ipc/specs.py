@@ -14,6 +14,9 @@ CLIENTS: Final = "clients"
 affects.
 """
 
+FIXTURE_CLIENTS: Final = ("kafka_producer", "kafka_consumer", "kafka_admin")
+"""The client ids of the client fixtures."""
+
 QueuePartition = tuple[str, str, int]
 """A tuple of share group id, topic name and partition index."""
 Peer = int | str

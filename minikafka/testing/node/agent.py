@@ -39,6 +39,7 @@ from minikafka.testing.node.positions import Positions
 from minikafka.testing.node.queues import Queues
 from minikafka.testing.node.request_faults import RequestFaults
 from minikafka.testing.node.security import ClientListeners, SecurityMetadata
+from minikafka.testing.node.start_offsets import StartOffsets
 
 _WAIT_S: Final = 0.25
 """The longest time that a command waits. A node runs one command at a time, so a longer wait would
@@ -133,7 +134,8 @@ class Agent:
 
     def _intercept(self, dispatcher: BrokerDispatcher) -> Interceptor:
         services, connections = dispatcher.services, ConnectionTracker()
-        positions = Positions(services.replicas)
+        starts = StartOffsets(self._events)
+        positions = Positions(services.replicas, starts)
         self._clock.replicas = services.replicas
         self._metadata = Metadata(self._broker, services, self._events)
         self._listener.attach(services)
@@ -159,7 +161,7 @@ class Agent:
             api_versions=self._spec.api_versions,
             faults=self._request_faults,
             left_over=self._left_over,
-            filters=(connections.filter, self._groups.filter, positions.filter),
+            filters=(connections.filter, self._groups.filter, starts.filter, positions.filter),
         ).intercept
 
     # -- commands that work at any time -----------------------------------------------------------

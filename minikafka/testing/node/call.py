@@ -36,7 +36,7 @@ class Call:
         is_refused: Whether to send the error response in `refusal` instead of processing the
             request.
         edits: Functions that modify the decoded response.
-        observers: Functions to call when the response is ready.
+        observers: Functions to call with the decoded response when it is ready.
         send: The function that sends the encoded response to the client.
     """
 
@@ -52,7 +52,7 @@ class Call:
         self.is_refused = False
         self.refusal: Any = None
         self.edits: list[Callable[[Any], None]] = []
-        self.observers: list[Callable[[], None]] = []
+        self.observers: list[Callable[[Any], None]] = []
         self.send: Callable[[bytes], None] = lambda data: exchange.answer((data,))
 
     def decode_response(self, data: bytes) -> Any:

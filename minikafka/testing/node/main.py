@@ -44,7 +44,7 @@ def run_node(control: socket.socket, fields: Any, conditions: Mapping[str, Any])
     gc.enable()
     raise_descriptor_limit()
     loop = NodeLoop()
-    loop.network = Network(spec)
+    loop.network = Network(spec, events.notes)
 
     def exit_on_failure(name: str, error: BaseException) -> None:
         events.add("broker", f"exits: {error!r}")

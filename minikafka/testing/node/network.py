@@ -16,6 +16,7 @@ from typing import Any
 
 from minikafka.runtime.fast_loop import FastLoop
 from minikafka.server.settings.keys.listeners import parse_protocol_map
+from minikafka.testing.ipc.shared_files import ClientNotes
 from minikafka.testing.ipc.specs import CLIENTS, NODE_LISTENERS, LinkFault, NodeSpec, Peer
 from minikafka.testing.node.relay import Relay
 
@@ -23,7 +24,8 @@ from minikafka.testing.node.relay import Relay
 class Network:
     """Tracks the connections of a test node, and applies the injected network faults to them."""
 
-    def __init__(self, spec: NodeSpec) -> None:
+    def __init__(self, spec: NodeSpec, notes: ClientNotes) -> None:
+        self._notes = notes
         self._node = spec.node_id
         self.protocols = parse_protocol_map(spec.config["listener.security.protocol.map"])
         self.node_by_port = spec.node_by_port
@@ -83,6 +85,15 @@ class Network:
             if relay.client_id is not None and relay.has_socket and not relay.is_dormant
         ]
 
+    def note_clients(self) -> None:
+        """Note the clients that are connected now, although they may have been silent for long."""
+        for relay in self._client_relays.values():
+            # A network fault can keep a client with TLS from ever revealing its id.
+            is_known = relay.client_id is not None or bool(self._faults)
+            if is_known and relay.has_socket and not relay.is_dormant:
+                # A consumer may be waiting for a fetch that it sent before the notes were cleared.
+                self._notes.add_client(relay.client_id or "", is_working=not relay.only_produces)
+
     def has_spared(self) -> bool:
         """Return whether any producer connection that was kept open during an earlier cluster reset
         is still open.
@@ -117,10 +128,14 @@ class Network:
             self._relays.pop(relay, None)
             if self._client_relays.get(relay.address) is relay:
                 del self._client_relays[relay.address]
+                if relay.client_id is None:  # For example, its TLS handshake has failed.
+                    self._notes.add_client("")
             return
         self._relays[relay] = None
         if relay.peer == CLIENTS:
             self._client_relays[relay.address] = relay
+            if relay.client_id is not None and relay.has_socket and not relay.is_dormant:
+                self._notes.add_client(relay.client_id)
         inward, outward = self._matching(self._faults + self._holds, relay.peer, relay.client_id)
         relay.outward.set_faults(outward)
         relay.inward.set_faults(inward)

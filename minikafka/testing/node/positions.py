@@ -19,6 +19,7 @@ from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.testing.ipc.shared_files import increment
 from minikafka.testing.ipc.specs import Rewind
 from minikafka.testing.node.call import Call, PartitionKey
+from minikafka.testing.node.start_offsets import StartOffsets
 
 
 class _Reader:
@@ -35,7 +36,8 @@ class _Reader:
 class Positions:
     """Tracks the fetch positions of the consumers that are connected to one node."""
 
-    def __init__(self, replicas: ReplicaManager) -> None:
+    def __init__(self, replicas: ReplicaManager, starts: StartOffsets) -> None:
+        self._starts = starts
         self._replicas = replicas
         self._readers: dict[ClientConnection, _Reader] = {}
         self._rewinds: list[Rewind] = []
@@ -88,6 +90,8 @@ class Positions:
             if entry.timestamp < 0
         }
         self._readers[connection].looked_up |= asked
+        rewound = [each.partition for each in self._refused if each.client == call.client_id]
+        self._starts.look_up(call, rewound)
         if self._refused:
             call.edits.append(partial(self._answer_offsets, call.client_id, asked))
 
@@ -98,14 +102,14 @@ class Positions:
                 return
         stale = {}
         for topic_partition, entry in call.partition_entries():
-            if topic_partition not in reader.offsets and not self._leads(topic_partition):
-                continue
-            if topic_partition not in reader.offsets and self._is_stale(
-                reader, topic_partition, entry.fetch_offset
-            ):
-                stale[topic_partition] = entry
-            else:
-                reader.offsets[topic_partition] = entry.fetch_offset
+            if topic_partition not in reader.offsets:
+                if not self._leads(topic_partition):
+                    continue
+                if self._is_stale(reader, topic_partition, entry.fetch_offset):
+                    stale[topic_partition] = entry
+                    continue
+                self._starts.begin(call, topic_partition, entry.fetch_offset)
+            reader.offsets[topic_partition] = entry.fetch_offset
         if stale:
             call.refuse_partitions(stale, ErrorCode.OFFSET_OUT_OF_RANGE)
 

@@ -145,6 +145,12 @@ def two_clusters_sections(pool: ClusterPool, item: pytest.Item) -> Iterator[tupl
 
     A test that passes gets no note, because it may use two clusters on purpose.
     """
+    if pool.objection and (own := pool.cluster_of(item)) and not own.guard.is_address_read:
+        text = (
+            "With xdist, the events are those of the worker's own cluster. Code that uses a fixed "
+            "port reaches another one. To see its events, run pytest with -n 0."
+        )
+        yield "Two Kafka clusters", text
     if not pool.is_lending_separate_cluster:
         return
     chosen = "the one that its kafka marker or kafka_cluster selected"

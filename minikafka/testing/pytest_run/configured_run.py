@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from minikafka.testing.address_guard import as_the_kit
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.pytest_run.options import with_free_ports
 from minikafka.testing.pytest_run.pool import ClusterPool
@@ -22,8 +23,10 @@ class ConfiguredRun:
 
     def __init__(self, config: pytest.Config, pool: ClusterPool) -> None:
         self._pool = pool
-        self._port = pool.run.cluster.get("port")
+        self._port = pool.run.fixed_port
         if _is_xdist_worker():
+            if self._port and not pool.run.exports_port:
+                pool.objection = _objection(self._port)
             pool.run = pool.run._replace(cluster=with_free_ports(pool.run.cluster))
         try:
             self._cluster = pool.share()
@@ -36,7 +39,8 @@ class ConfiguredRun:
         environment variables that contain it.
         """
         names = ", ".join(self._pool.run.env)
-        return f"minikafka: {self._cluster.bootstrap}" + (f" ({names})" if names else "")
+        with as_the_kit():
+            return f"minikafka: {self._cluster.bootstrap}" + (f" ({names})" if names else "")
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self) -> None:
@@ -67,6 +71,15 @@ class ConfiguredRun:
                 f"minikafka: the workers shared the cluster on port {self._port}; "
                 "fixtures and minikafka_env used a separate cluster in each worker"
             )
+
+
+def _objection(port: int) -> str:
+    return (
+        f"this test inspects the cluster of its xdist worker, but code that uses the fixed port "
+        f"{port} reaches another cluster, which all workers share. Let your code read the address "
+        "from a variable that you name in minikafka_env, or pass it kafka.bootstrap, or run pytest "
+        "without xdist (-n 0)."
+    )
 
 
 def _is_xdist_worker() -> bool:

@@ -1,13 +1,14 @@
-"""Builds the sections with cluster events for the report of a failed test."""
+"""Builds the sections with cluster events for the report of a failed or interrupted test."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from minikafka.testing.defaults import DEFAULTS
-from minikafka.testing.ipc.shared_files import Event, EventLog, format_events
-from minikafka.testing.running import EVENTS_OF_ERROR, RUNNING
+from minikafka.testing.ipc.shared_files import format_events
+from minikafka.testing.ipc.specs import FIXTURE_CLIENTS
+from minikafka.testing.running import RUNNING, History, attached_histories
 
 if TYPE_CHECKING:
     from minikafka.testing.cluster import Cluster
@@ -22,27 +23,41 @@ def sections(
     `since_s`, and any cluster that was closed because `error` was raised in its `with` block.
     `left_open` maps a client id to the test that left that client connected.
     """
-    for log, (cluster, bootstrap) in list(RUNNING.items()):
+    for cluster, running in list(RUNNING.items()):
         if cluster is own:
-            yield from _section("", _with_start(log, log.read()), left_open)
-        elif events := log.read(since_s):
-            yield from _section(f" ({bootstrap})", _with_start(log, events), left_open)
-    for bootstrap, events in getattr(error, "__dict__", {}).get(EVENTS_OF_ERROR, ()):
-        yield from _section(f" ({bootstrap})", events, left_open)
-
-
-def _with_start(log: EventLog, events: Sequence[Event]) -> list[Event]:
-    return [*log.start_log, *(each for each in events if each not in log.start_log)]
+            yield from _section("", running.history(), left_open)
+        elif running.nodes.events.read(since_s):
+            yield from _section(f" ({running.bootstrap})", running.history(since_s), left_open)
+    for history in attached_histories(error):
+        yield from _section(f" ({history.bootstrap})", history, left_open)
 
 
 def _section(
-    suffix: str, events: Sequence[Event], left_open: Mapping[str, str]
+    suffix: str, history: History, left_open: Mapping[str, str]
 ) -> Iterator[tuple[str, str]]:
-    if events:
-        event_text = " ".join(each.text for each in events).replace(",", " ").replace(":", " ")
-        lines = [format_events(events, whole=DEFAULTS.whole_log)] + [
-            f"{test} left the client {client!r} open"
-            for client, test in left_open.items()
-            if f" {client} " in f" {event_text} "
-        ]
+    events = history.events
+    event_text = " ".join(each.text for each in events).replace(",", " ").replace(":", " ")
+    lines = [format_events(events, whole=DEFAULTS.whole_log)] if events else []
+    lines += [
+        f"{test} left the client {client!r} open"
+        for client, test in left_open.items()
+        if f" {client} " in f" {event_text} "
+    ]
+    lines += _remarks_on_clients(history)
+    if lines:
         yield f"Kafka cluster events{suffix}", "\n".join(lines)
+
+
+def _remarks_on_clients(history: History) -> Iterator[str]:
+    own = {name: used for name, used in history.clients.items() if name not in FIXTURE_CLIENTS}
+    if not own:
+        besides = ", apart from the test kit's fixtures" if history.clients else ""
+        yield (
+            f"No client connected to {history.bootstrap} during this test{besides}. "
+            "If your code should have, check that it ran and that it uses this address."
+        )
+    elif idle := sorted(name or "a client without an id" for name in own if not own[name]):
+        yield (
+            f"{', '.join(idle)} connected, but neither sent nor requested records during this "
+            "test. A producer may need a flush, and a consumer must subscribe and poll."
+        )

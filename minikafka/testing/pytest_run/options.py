@@ -23,9 +23,19 @@ class RunOptions(NamedTuple):
         """Whether tests can reach the cluster without a fixture, through an environment variable or
         a fixed port.
         """
+        return any((self.env, self.fixed_port, self.cluster.get("registry_port")))
+
+    @property
+    def fixed_port(self) -> int:
+        """The first fixed port of a client listener, or 0 if there is none."""
         listeners = self.cluster.get("listeners", {}).values()
-        ports = (self.cluster.get("port"), self.cluster.get("registry_port"))
-        return any((self.env, *ports, *(each["port"] for each in listeners)))
+        ports = (self.cluster.get("port"), *(each["port"] for each in listeners))
+        return next(filter(None, ports), 0)
+
+    @property
+    def exports_port(self) -> bool:
+        """Whether an environment variable that the plugin sets contains a broker's port."""
+        return any("{bootstrap}" in each or "{port}" in each for each in self.env.values())
 
     @property
     def exports_registry(self) -> bool:

@@ -10,6 +10,23 @@ from pathlib import Path
 
 from testing.projects import ASYNC, CLIENTS, PLAIN, ROOT, Project, documented_files
 
+DJANGO_SETTINGS = (
+    'TEST_RUNNER = "runner.KafkaRunner"\nKAFKA_BOOTSTRAP_SERVERS = "nowhere.invalid:1"'
+)
+DJANGO_TESTS = """
+from django.conf import settings
+from django.test import SimpleTestCase
+from minikafka_client.blocking import Producer
+
+class Orders(SimpleTestCase):
+    def test_a_record_is_stored(self):
+        with Producer(settings.KAFKA_BOOTSTRAP_SERVERS) as producer:
+            self.assertEqual(producer.send(type(self).__name__, b"tea").offset, 0)
+
+class Payments(Orders):
+    pass
+"""
+
 
 def check(python: str, wheel: Path, directory: Path) -> None:
     subprocess.run([python, "-m", "venv", "--without-pip", directory / ".venv"], check=True)
@@ -45,6 +62,14 @@ def check(python: str, wheel: Path, directory: Path) -> None:
         pip("install", "--no-compile", package)
         pytest(example)
     pip("install", "--no-compile", "fastapi", "httpx2")
+    pip("install", "--no-compile", "django")
+    project.write("settings.py", DJANGO_SETTINGS)
+    project.write("shop.py", DJANGO_TESTS)
+    for processes in (1, 2):
+        words = ("test", "shop", "--settings=settings", f"--parallel={processes}")
+        assert "Ran 2 tests" in project.run(project.python, "-m", "django", *words)
+        assert project.leftovers() == []
+        sys.stdout.write(f"{python}: django {' '.join(words)}: passed\n")
     (directory / "pytest.ini").unlink()  # It would take precedence.
     project.write("pyproject.toml", documented_files()["pyproject.toml"])
     pytest("test_app.py")
