@@ -10,13 +10,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from minikafka.records.batch import CONTROL_BIT, HEADER_BYTES, TRANSACTIONAL_BIT
-from minikafka.records.control import EndTransactionMarker
+from minikafka.records.batch import CONTROL_BIT, TRANSACTIONAL_BIT
 from minikafka.runtime.jobs import restarting
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
 from minikafka.server.log.formats.blocks import Block
-from minikafka.server.log.formats.markers import read_marker
+from minikafka.server.log.formats.markers import MARKER_BYTES, read_marker
 from minikafka.server.log.formats.segment_files import TRANSACTION_INDEX_SUFFIX
 from minikafka.server.log.formats.transaction_index import AbortedEntries, AbortedTransaction
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
@@ -33,7 +32,6 @@ _LOG = logging.getLogger("minikafka.log")
 _ALWAYS_EXPIRED_MS = -(2**64)
 """With this expiration, only the producers with an open transaction are loaded and take memory."""
 _ENTRIES_PER_STEP = 256
-_MARKER_BYTES = 78
 
 
 def find_aborted(
@@ -108,7 +106,7 @@ class TransactionIndexRebuilder(NamedTuple):
             return (yield from self.verifier.read_intact(segment, position))
         except CorruptLogError:
             header = yield from segment.header_at(position)
-            if header.is_control or header.size_bytes == _MARKER_BYTES:
+            if header.is_control or header.size_bytes == MARKER_BYTES:
                 raise
         yield from self.verifier.check_headers(segment, position, position + 1)
         return (yield from segment.read_block(position, position + 1))
@@ -169,20 +167,16 @@ def _follow_transactions(block: Block, ongoing: dict[int, int]) -> list[AbortedT
     with an open transaction to its first offset, oldest first.
     """
     aborted = []
-    markers: dict[bytes, EndTransactionMarker | None] = {}  # Most markers are identical.
     for _, header, batch in block.batches():
         producer_id, offset = header.producer_id, header.base_offset
         if not header.attributes & CONTROL_BIT:
             if header.attributes & TRANSACTIONAL_BIT and producer_id >= 0:
                 ongoing.setdefault(producer_id, offset)
-        elif producer_id in ongoing:
-            body = bytes(batch[HEADER_BYTES:])
-            marker = markers[body] = markers.get(body) or read_marker(header, batch)
-            if marker is not None:
-                first = ongoing.pop(producer_id)
-                if not marker.committed:
-                    stable = next(iter(ongoing.values()), offset + 1)
-                    aborted.append(AbortedTransaction(producer_id, first, offset, stable))
+        elif producer_id in ongoing and (marker := read_marker(header, batch)) is not None:
+            first = ongoing.pop(producer_id)
+            if not marker.committed:
+                stable = next(iter(ongoing.values()), offset + 1)
+                aborted.append(AbortedTransaction(producer_id, first, offset, stable))
     return aborted
 
 
