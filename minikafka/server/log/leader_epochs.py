@@ -86,6 +86,11 @@ class LeaderEpochs:
         above = bisect_right(self._starts, offset)
         return self._epochs[above - 1] if above else NO_EPOCH
 
+    def next_start(self, offset: int, limit: int) -> int:
+        """Return the first offset after `offset` at which an epoch starts, but at most `limit`."""
+        above = bisect_right(self._starts, offset)
+        return min(self._starts[above], limit) if above < len(self._starts) else limit
+
     def truncate_from_end(self, end_offset: int) -> None:
         """Remove the leader epochs that start at or after `end_offset`, the new log end offset."""
         while self._starts and self._starts[-1] >= end_offset:

@@ -7,19 +7,46 @@ damaged and the read fails. Reads trust the data that this process wrote itself.
 
 import weakref
 from contextlib import suppress
+from struct import Struct
+from typing import NamedTuple
 
-from minikafka.records.batch import has_valid_crc
+from minikafka.records.batch import (
+    HEADER_BYTES,
+    LOG_OVERHEAD_BYTES,
+    MAGIC,
+    has_valid_crc,
+    read_header,
+    walk,
+)
+from minikafka.records.crc_chain import RESTART, is_intact_chain, write_link
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.blocks import Block
-from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 
 WRONG_CRC = "the batch does not match its CRC"
+
+_MINIMUM_LENGTH = HEADER_BYTES - LOG_OVERHEAD_BYTES
+_unpack_checked = Struct(">qiibI2xi30xi").unpack_from
+"""Decodes the base offset, length, leader epoch, magic, CRC, last offset delta and record count."""
+
+
+class _Run(NamedTuple):
+    """The batches from a block's start to the position `end`, whose headers are right.
+
+    `is_intact` is true if the block's data holds them completely and they match their CRCs. `empty`
+    lists where in that data the batches without records begin.
+    """
+
+    end: int
+    last_offset: int
+    is_intact: bool
+    empty: list[int]
 
 
 class BatchVerifier:
@@ -44,11 +71,11 @@ class BatchVerifier:
         """
         position, stop = start, min(start + size, segment.verified.preexisting_bytes)
         while (position := segment.verified.first_unverified(position)) < stop:
-            block = yield from self._read_ordered(segment, position, stop)
-            position = yield from _check_crcs(segment, block, start)
-            if position < block.end:
+            block, run = yield from self._read_ordered(segment, position, stop)
+            position = yield from _accept_intact(segment, block, run, start)
+            if position < run.end:
                 return position - start
-            del block  # Otherwise every paused read of a wide fetch would hold its headers.
+            del block, run  # Otherwise every paused read of a wide fetch would hold its data.
         return size
 
     def check_headers(self, segment: Segment, start: int, end: int) -> Steps[None]:
@@ -57,64 +84,98 @@ class BatchVerifier:
         """
         position, stop = start, min(end, segment.verified.preexisting_bytes)
         while (position := segment.verified.first_unverified(position)) < stop:
-            position = (yield from self._read_ordered(segment, position, stop)).end
+            position = (yield from self._read_ordered(segment, position, stop))[1].end
 
     def read_intact(self, segment: Segment, start: int) -> Steps[Block]:
         """Read and check the block at `start`, even if it has been verified before.
 
         The block ends before a batch with a wrong CRC. Raises the errors of `intact_size`.
         """
-        block = yield from self._read_ordered(segment, start, segment.size)
-        end = yield from _check_crcs(segment, block, start)
+        block, run = yield from self._read_ordered(segment, start, segment.size, decode=True)
+        end = yield from _accept_intact(segment, block, run, start)
         return block._replace(end=end, headers=[each for each in block.headers if each[0] < end])
-
-    def _read_ordered(self, segment: Segment, start: int, stop: int) -> Steps[Block]:
-        yield  # Pause first, because one request can ask for thousands of unverified ranges.
-        block = yield from segment.read_block(start, stop)
-        headers = block.headers
-        if block.end < segment.size:
-            # The following batch can reveal a wrong offset in the last one.
-            with suppress(CorruptLogError):
-                headers = [*headers, (block.end, (yield from segment.header_at(block.end)))]
-        self.require_order(segment, block._replace(headers=headers), segment.base_offset)
-        return block
 
     def require_order(self, segment: Segment, block: Block, next_offset: int) -> None:
         """Do the checks of `check_headers` on a block, which must not begin below `next_offset`."""
-        epochs, end_offset = self._epochs, self.end_offset(segment)
-        for at, header in block.headers:
-            offset = header.base_offset
-            if offset < next_offset:
-                reason = f"offset {offset} follows offset {next_offset - 1}"
-            elif at == block.end:
-                break
-            elif (next_offset := offset + header.last_offset_delta + 1) > end_offset:
-                reason = f"the batch at offset {offset} is out of order"
-            elif 0 <= (epoch := epochs.at(offset)) != header.partition_leader_epoch:
+        self._check(segment, block, block.end, next_offset)
+
+    def _read_ordered(
+        self, segment: Segment, start: int, stop: int, *, decode: bool = False
+    ) -> Steps[tuple[Block, _Run]]:
+        yield  # Pause first, because one request can ask for thousands of unverified ranges.
+        block = yield from segment.read_block(start, stop, decode=decode)
+        run = self._check(segment, block, block.end if decode else stop, segment.base_offset)
+        following = None
+        if run.end < segment.size:
+            # The following batch can reveal a wrong offset in the last one.
+            with suppress(CorruptLogError):
+                following = yield from segment.header_at(run.end)
+        if following is not None and following.base_offset <= run.last_offset:
+            raise _overlap_error(segment, run.end, following.base_offset, run.last_offset)
+        return block, run
+
+    def _check(self, segment: Segment, block: Block, stop: int, next_offset: int) -> _Run:
+        """Check the batches in a block's data that begin before the position `stop`.
+
+        Raises `CorruptLogError` for a wrong offset or epoch. This loop is most of the time of
+        `bench.aged --only catch-up`, so it builds no headers and looks up each epoch only once.
+        """
+        start, data, epochs = block.start, block.data, self._epochs
+        end_offset, last_offset = self.end_offset(segment), next_offset - 1
+        epoch, epoch_end = NO_EPOCH, next_offset
+        chain, last_crc, empty = bytearray(data), 0, []
+        at, size = 0, len(data)
+        stop_at = min(stop - start, size - HEADER_BYTES + 1)
+        while at < stop_at:
+            offset, length, batch_epoch, magic, crc, delta, count = _unpack_checked(data, at)
+            end = at + (LOG_OVERHEAD_BYTES + length)
+            if (magic != MAGIC or length < _MINIMUM_LENGTH or delta < 0 or end > size) and at:
+                break  # The next block starts here, and `read_block` judges its first header.
+            if offset <= last_offset:
+                raise _overlap_error(segment, start + at, offset, last_offset)
+            last_offset = offset + delta
+            if last_offset >= epoch_end:
+                if last_offset >= end_offset:
+                    reason = f"the batch at offset {offset} is out of order"
+                    raise segment.mark_damaged(NoBatchError(start + at, reason))
+                epoch, epoch_end = epochs.at(offset), epochs.next_start(offset, end_offset)
+            if batch_epoch != epoch and epoch >= 0:
                 reason = (
-                    f"the batch has leader epoch {header.partition_leader_epoch}, but its offset "
-                    f"belongs to epoch {epoch}"
+                    f"the batch has leader epoch {batch_epoch}, but its offset belongs to epoch "
+                    f"{epoch}"
                 )
-            else:
-                continue
-            raise segment.mark_damaged(NoBatchError(at, reason))
+                raise segment.mark_damaged(NoBatchError(start + at, reason))
+            if not count:
+                empty.append(at)
+            write_link(chain, at, last_crc, RESTART)
+            at, last_crc = end, crc
+        return _Run(start + at, last_offset, is_intact_chain(chain, at, last_crc), empty)
 
 
-def _check_crcs(segment: Segment, block: Block, required: int) -> Steps[int]:
-    """Mark the batches of an ordered block as verified up to the first wrong CRC, and return where
-    they end. Raises `CorruptLogError` if the wrong one is at the position `required`.
+def _overlap_error(segment: Segment, at: int, offset: int, previous: int) -> CorruptLogError:
+    return segment.mark_damaged(NoBatchError(at, f"offset {offset} follows offset {previous}"))
+
+
+def _accept_intact(segment: Segment, block: Block, run: _Run, required: int) -> Steps[int]:
+    """Mark the batches of a run as verified up to the first wrong CRC, and return where they end.
+
+    Raises `CorruptLogError` if the wrong one is at the position `required`.
     """
-    if len(block.data) < (size := block.end - block.start):
-        yield from segment.warm(block.start, size)
-        block = block._replace(data=segment.open_file().pread(size, block.start))
-    end = next((at for at, _, batch in block.batches() if not has_valid_crc(batch)), block.end)
-    if end == required:
-        raise segment.mark_damaged(NoBatchError(end, WRONG_CRC))
-    for at, header in block.headers:
-        if not header.record_count:
-            note_if_empty_marker(segment, at, header)
-    segment.verified.add(block.start, end)
-    return end
+    start, size = block.start, run.end - block.start
+    if len(block.data) < size:
+        yield from segment.warm(start, size)
+        size = size if has_valid_crc(segment.open_file().pread(size, start)) else 0
+    elif not run.is_intact:
+        view = memoryview(block.data)[:size]
+        batches = ((at, view[at : at + header.size_bytes]) for at, header in walk(view))
+        size = next((at for at, batch in batches if not has_valid_crc(batch)), size)
+    if start + size == required:
+        raise segment.mark_damaged(NoBatchError(required, WRONG_CRC))
+    for at in run.empty:
+        if at < size:
+            note_if_empty_marker(segment, start + at, read_header(block.data, at))
+    segment.verified.add(start, start + size)
+    return start + size
 
 
 def verify_if_read_again(segment: Segment, position: int, size: int) -> Steps[None]:
