@@ -147,6 +147,7 @@ class BatchHeader(NamedTuple):
 
 _tuple_new = tuple.__new__
 unpack_header = HEADER.unpack_from
+_unpack_length = Struct(">8xi").unpack_from
 _stamp = Struct(">qii").pack_into
 
 
@@ -205,11 +206,11 @@ def in_groups(buffer: Buffer, batch_count: int) -> Iterator[Buffer]:
     """
     view = memoryview(buffer)
     while len(view) > batch_count * HEADER_BYTES:
-        end = 0
+        end, last_start = 0, len(view) - HEADER_BYTES
         for _ in range(batch_count):
-            length = int.from_bytes(view[end + 8 : end + LOG_OVERHEAD_BYTES])
+            (length,) = _unpack_length(view, end)
             end += LOG_OVERHEAD_BYTES + length
-            if length < _MINIMUM_LENGTH or end >= len(view):
+            if length < _MINIMUM_LENGTH or end > last_start:
                 yield view
                 return
         yield view[:end]

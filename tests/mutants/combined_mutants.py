@@ -234,6 +234,23 @@ def leave_gaps_unrecorded(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Gaps, "add", lambda *_: None)
 
 
+def open_index_in_the_middle_of_a_run(patch: pytest.MonkeyPatch) -> None:
+    """Let a follower open the transaction index before the producer state reaches the log end."""
+    write_run, track = PartitionLog._write_run, PartitionLog._track_producer
+
+    def open_and_track(log: Any, header: Any, base_offset: int, batch: memoryview) -> bool:
+        if header.is_control and (index := log.segments.active.transaction_index).exists:
+            log._disk.open(index.path, create=False).close()
+        return track(log, header, base_offset, batch)
+
+    def write(log: PartitionLog, *arguments: Any) -> None:
+        with pytest.MonkeyPatch.context() as inner:
+            inner.setattr(PartitionLog, "_track_producer", open_and_track)
+            write_run(log, *arguments)
+
+    patch.setattr(PartitionLog, "_write_run", write)
+
+
 def never_check_logs(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(LogChecker, "start", lambda *_: None)
 
@@ -431,6 +448,12 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "legitimate gap not recorded": mutant(
         leave_gaps_unrecorded, "compaction, lose replicas", NO_FALSE_ALARM, topology="1+3"
+    ),
+    "disk call in the middle of a follower's run": mutant(
+        open_index_in_the_middle_of_a_run,
+        "transactor, no descriptors",
+        "a failed append",
+        topology="1+3",
     ),
     "logs never checked": mutant(never_check_logs, "damage segments", UNREPAIRED, topology="1+3"),
     "damaged replica keeps its roles": mutant(

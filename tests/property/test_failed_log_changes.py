@@ -80,11 +80,12 @@ async def lead(process: Process, *, size: int) -> None:
 
 
 async def follow(process: Process, *, first: int, size: int) -> None:
-    """Replicate three epochs with an aborted transaction, starting at the offset `first`."""
+    """Replicate four epochs with an abort in the middle, starting at the offset `first`."""
     made = [
         batch(size=size),
         batch(producer=(3, 0, 0), transactional=True),
         marker(3, 0, committed=False),
+        batch(producer=(4, 0, 0), transactional=True),
     ]
     for number, each in enumerate(made):
         assign_offsets(each, first + number, 5 + number)
@@ -92,7 +93,10 @@ async def follow(process: Process, *, first: int, size: int) -> None:
         if process.log.log_end_offset <= first:
             process.log.append_replicated(b"".join(made), NOW_MS)
     finally:
-        assert process.log.leader_epochs.latest_start < process.log.log_end_offset
+        log = process.log
+        assert log.leader_epochs.latest_start < log.log_end_offset
+        # This holds even after an error that takes the directory offline.
+        assert (4 in log.producers.entries) == (log.log_end_offset > first)
 
 
 async def roll(process: Process) -> None:
@@ -122,7 +126,7 @@ CHANGES: dict[str, Callable[[Process], Awaitable[None]]] = {
     "append": partial(lead, size=10),
     "append that rolls": partial(lead, size=700),
     "replicate": partial(follow, first=12, size=10),
-    "replicate after a gap": partial(follow, first=14, size=700),
+    "replicate after a gap": partial(follow, first=14, size=650),
     "roll": roll,
     "truncate the active segment": lambda process: process.directory.truncate_log("t", 0, 9),
     "truncate several segments": lambda process: process.directory.truncate_log("t", 0, 5),

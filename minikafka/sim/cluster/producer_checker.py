@@ -1,4 +1,4 @@
-"""Checks a log's producer state against its files after each recovery and truncation.
+"""Checks a log's producer state after each recovery, truncation and failed copy of batches.
 
 Clients notice a wrong state only if they happen to retry the affected batch.
 """
@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
-from minikafka.records.batch import BatchHeader
+from minikafka.protocol.types import Buffer
+from minikafka.records.batch import BatchHeader, walk
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.partition_log import PartitionLog
@@ -22,7 +23,9 @@ _GUARANTEE: Final = "the producer state matches the log"
 def watch_producer_state(
     findings: Findings, has_expired: Callable[[BatchHeader], bool]
 ) -> Iterator[None]:
-    """While the `with` block runs, check each log that a broker opens or truncates."""
+    """While the `with` block runs, check each log that a broker opens, truncates or fails to
+    extend as a follower.
+    """
 
     def add_and_check(add: Any, self: LogDirectory, log: PartitionLog) -> None:
         add(self, log)
@@ -37,11 +40,44 @@ def watch_producer_state(
             raise
         _check(self, findings, has_expired)
 
+    def follow_and_check(
+        append: Any, self: PartitionLog, batches: Buffer, *args: Any, **named: Any
+    ) -> Any:
+        start = self.log_end_offset
+        try:
+            return append(self, batches, *args, **named)
+        except OSError:
+            _check_run(self, batches, start, findings)
+            raise
+
     with (
         wrap(LogDirectory, "add", add_and_check),
         wrap(PartitionLog, "truncate_to", truncate_and_check),
+        wrap(PartitionLog, "append_replicated", follow_and_check),
     ):
         yield
+
+
+def _check_run(log: PartitionLog, batches: Buffer, start: int, findings: Findings) -> None:
+    """Check that a failed append at the offset `start` has tracked exactly the batches it kept."""
+    kept = range(start, log.log_end_offset)
+    headers = [header for _, header in walk(batches) if header.producer_id >= 0]
+    last = {header.producer_id: header for header in headers if header.base_offset in kept}
+    for header in headers:
+        entry = log.producers.entries.get(header.producer_id)
+        if header is not last.get(header.producer_id):
+            is_right = entry is None or entry.last_offset < log.log_end_offset
+        elif header.is_control:
+            is_right = not header.record_count or bool(entry and entry.transaction_first_offset < 0)
+        else:
+            is_right = header.base_sequence < 0 or bool(
+                entry and entry.last_offset == header.last_offset
+            )
+        message = (
+            f"{log.directory}: a failed append has left the log end at {log.log_end_offset}, but "
+            f"the state of producer {header.producer_id} disagrees at offset {header.base_offset}"
+        )
+        findings.require(is_right, _GUARANTEE, message)
 
 
 def _check(

@@ -12,6 +12,7 @@ from minikafka.server.log.segments.index_file import IndexFile, Window
 MAX_RELATIVE_OFFSET = 2**31 - 1
 _NOT_LOADED = "the indexes must be loaded"
 _NO_TIME_ENTRY = TimeEntry(NO_TIMESTAMP, -1)
+_tuple_new = tuple.__new__  # This skips the Python function that constructs a named tuple.
 
 
 class TruncationPoint(NamedTuple):
@@ -97,7 +98,7 @@ class SegmentIndexes:
             self.first_timestamp = timestamp
         largest = self.largest
         if timestamp > largest.timestamp:
-            largest = self.largest = TimeEntry(timestamp, last_offset)
+            largest = self.largest = _tuple_new(TimeEntry, (timestamp, last_offset))
         if position - self._entry_position > interval:
             self._entry_position = position
             offsets, times = self.offsets, self.times

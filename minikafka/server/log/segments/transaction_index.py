@@ -293,9 +293,14 @@ class TransactionIndex:
     # -- changing ---------------------------------------------------------------------------------
 
     def append(self, transaction: AbortedTransaction) -> None:
+        """Add an entry and write it. After an `OSError`, it stays in memory, as with `add`."""
+        self.add(transaction)
+        self.write_missing()
+
+    def add(self, transaction: AbortedTransaction) -> None:
         """Add an entry after its abort marker has been written to the log.
 
-        If the write raises `OSError`, the entry stays in memory until `write_missing` succeeds.
+        This does no I/O. The entry stays in memory until `write_missing` succeeds.
         """
         data = encode_aborted(transaction)
         if self._outlines:
@@ -308,7 +313,6 @@ class TransactionIndex:
                 del recent.data[:ENTRY_BYTES]
         self._unwritten += data
         self._crc, self._end_offset = crc32c(data, self._crc), transaction.last_offset + 1
-        self.write_missing()
 
     def replace(self, entries: AbortedEntries, trust: Trust = Trust.CHECKSUMMED) -> bool:
         """Replace the entries in memory, and return whether they differ. Call `write` next."""
