@@ -2,6 +2,9 @@
 
 The script calls `minikafka` each time the user presses Tab. The candidates come from the commands'
 argument parsers, so they always match the installed version.
+
+Generated completion scripts would avoid running `minikafka` at each Tab, but each shell would need
+a generator, and an upgrade would outdate the scripts.
 """
 
 from __future__ import annotations

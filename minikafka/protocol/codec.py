@@ -7,6 +7,9 @@ Code that handles many messages of one type should keep the compiled function fr
 `decoder(cls, version)` or `encoder(cls, version)`. Malformed bytes, values that cannot be encoded
 and unknown versions always raise ProtocolError. A broker decodes what clients send with
 `limited_decoder` or `decode_in_steps`, which limit the number of elements.
+
+Generated source for each version would add tens of thousands of lines to the repository. Reading
+Kafka's JSON schemas at startup would be slower, and mypy would not know the messages' types.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ the process therefore copies every module that it has not imported yet into an u
 file, and later imports the modules from there. Extension modules are kept open instead of being
 copied.
 
+Importing everything once the broker is idle would cost several megabytes of memory. A finder that
+reads `.pyc` files without searching would save only 7 % of a start's instructions.
+
 See docs/design/platforms.md#upgrading-a-running-process.
 """
 

@@ -2,6 +2,9 @@
 
 A filter is a list of comparisons. It has no functions and no regular expressions, and is never
 evaluated as code, so its cost is proportional to the size of a record.
+
+Code would run with the console's credentials. Filtering in the browser would transfer every record,
+and JavaScript would round 64-bit numbers.
 """
 
 from __future__ import annotations

@@ -7,6 +7,10 @@ The loop calls Winsock's `select` through `ctypes`, because `WSAPoll` does not r
 connection attempts before Windows 10 version 2004. The loop overrides two private members of the
 standard library, `_select` and `_clock_resolution`.
 
+The proactor loop is no alternative. Its transports hold 64 KiB per connection, and keep filling a
+`BufferedProtocol` that has paused reading, which would violate the memory limits. It also lacks
+`add_reader`, with which the broker limits the connections that it accepts.
+
 See docs/design/platforms.md#event-loop.
 """
 

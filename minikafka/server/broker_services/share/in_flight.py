@@ -7,6 +7,10 @@ structure. A change splits the ranges at both of its ends, and merges neighbors 
 state. Several operations scan all ranges, whose number is bounded by the limit on in-flight
 records.
 
+Kafka keeps one entry per record once the states in a batch differ, which would run Python code for
+every record. tests/property/test_share_partition_model.py checks the ranges against that simpler
+design.
+
 See docs/design/coordinators.md#in-flight-records.
 """
 

@@ -9,6 +9,9 @@ the leader epochs. It truncates the log at the first torn or corrupt batch and d
 segments. The removed data is saved next to the log (see `cut_files`). Damage below the recovery
 point is not a torn write, so recovery leaves it in place and continues after it (see
 `loss_detection`).
+
+Recovery does not continue after a torn tail, because an ordinary power failure would then leave
+gaps, where a follower should fetch the rest again.
 """
 
 import logging
