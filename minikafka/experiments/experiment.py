@@ -36,6 +36,10 @@ class Environment(Enum):
     ANY_CLUSTER = "This was measured in real time, with the brokers and the SDK on one machine."
     THIS_MACHINE = "This was measured in real time, between processes on one machine."
     TEST_KIT = "This was measured in real time, with faults injected by `minikafka.testing`."
+    ORDER = (
+        "This ran on a real broker, with faults injected by `minikafka.testing`. The result "
+        "depends on the order of the requests, not on the speed of the machine."
+    )
     CPU_TIME = (
         "Only CPU time and memory were measured. Other programs can raise the CPU time by "
         "competing for the processor's caches, but far less than they raise the elapsed time."

@@ -48,8 +48,8 @@ class Result:
     def was_disturbed(self) -> bool:
         """Whether the experiment measures in real time, and the machine was busy."""
         environments = {each.environment for each in self.experiment.measurements}
-        in_real_time = environments - {Environment.SIMULATION, Environment.CPU_TIME}
-        return bool(in_real_time) and is_busy(self.run.other_load_cores)
+        undisturbed = {Environment.SIMULATION, Environment.CPU_TIME, Environment.ORDER}
+        return bool(environments - undisturbed) and is_busy(self.run.other_load_cores)
 
     def refuted(self) -> list[Claim]:
         """Return the claims that this run contradicts. A disturbed run contradicts none."""

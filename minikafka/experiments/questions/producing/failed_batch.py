@@ -44,7 +44,7 @@ async def _send_batches(cluster: SimulatedCluster) -> list[Row]:
 
 
 @measurement(
-    Environment.TEST_KIT,
+    Environment.ORDER,
     {
         "error": "error for B",
         "idempotence": "idempotence",
