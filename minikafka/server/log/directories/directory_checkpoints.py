@@ -7,9 +7,13 @@ cleaner-offset-checkpoint           the first dirty offset of each log that may 
 
 The files identify a log only by its name. Three rules tie each entry to the right log:
 
-1. The entries are replaced durably before a new or moved log takes the name.
-2. The entries are lowered durably before the log is truncated.
-3. The entries stay until the log is deleted, even while the log is not open.
+1. The entries are replaced durably before a new or moved log takes the name. Finishing a move, or
+   reusing a name immediately, blocks the event loop for up to four flushes.
+2. The entries are lowered durably before the log is truncated, and periodic writes cannot raise
+   them meanwhile. Opening a log lowers them if they lie beyond the recovered data.
+3. The entries stay until the log is deleted, even if it is missing or fails to open. A directory
+   with an unrecovered log is not marked as clean. A deleted log's entries are removed in the
+   background, so that deletion needs no free space, and its `-delete` directory stays until then.
 
 All but the high watermarks have a checksum. Kafka and earlier releases drop it when they write a
 file. If the checksums show that neither has used the directory since, a log that contradicts these
