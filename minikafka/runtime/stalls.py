@@ -9,6 +9,9 @@ used since the previous one, so SIGSTOP and a suspended machine add almost nothi
 progress grows by at most one interval per sample, because a computation that delays the watchdog
 also delays the probe.
 
+A time limit for each disk call would turn the flush of a large segment on a slow volume into a
+failover.
+
 See docs/design/disks.md#stalled-disks.
 """
 

@@ -10,6 +10,10 @@ A broker with a full disk uses the same request to give up its roles. It assigns
 its partition can spare to `NO_SPACE`, and assigns it back when that no longer applies
 (docs/design/disks.md#full-brokers). In the same way, it assigns a damaged replica to `DAMAGED`
 until that is repaired (docs/design/replication.md#stepping-aside).
+
+A full directory is not reported as failed, because it would stay offline with all of its replicas
+until the broker restarts. A new request or field for it would not work with Kafka's controllers, or
+during a rolling upgrade.
 """
 
 from __future__ import annotations

@@ -19,6 +19,9 @@ All but the high watermarks have a checksum. Kafka and earlier releases drop it 
 file. If the checksums show that neither has used the directory since, a log that contradicts these
 files is damaged (docs/design/replication.md#checkpoint-checksums).
 
+Kafka would not update a file for each partition, and each periodic checkpoint would then need one
+fsync per log.
+
 See docs/design/log.md#checkpoints.
 """
 

@@ -9,6 +9,9 @@ A change that involves several files has three phases:
 An operation that fails stays in the queue. Readers already see the complete change, and the log
 accepts no other change and no flush until the queue is empty.
 
+Recovering the log from its files instead would need space and descriptors, so nothing could be read
+or freed during a shortage.
+
 See docs/design/log.md#atomic-changes.
 """
 

@@ -13,6 +13,9 @@ snapshot at the log end offset, and flushed data. `resumption` reads them after 
   every 2 s. This bounds recovery under load. Counting batches means that large batches cause few
   extra flushes.
 
+Smaller segments would also shorten recovery, but they would change retention and the number of
+files, and would not help existing topics.
+
 See docs/design/log.md#snapshots.
 """
 
