@@ -2,7 +2,7 @@
 
 check FILE.jsonl[.gz]…   Check the codecs against test vectors. Print the first differences, then
                          `N passed, N failed`. Exit with status 1 if any vector failed.
-table                    Print the APIs, as in docs/reference/protocol.md, and the other schemas.
+table                    Print the versions of all APIs, records and headers.
 show CLASS VERSION       Print the generated decoder and encoder of a message.
 """
 

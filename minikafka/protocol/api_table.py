@@ -1,4 +1,4 @@
-"""Generates the table of APIs in docs/reference/protocol.md, and a table of the other schemas."""
+"""Generates the tables of APIs and other schemas that `python -m minikafka.protocol` prints."""
 
 from __future__ import annotations
 
