@@ -20,6 +20,7 @@ from harness.waiting import wait_until
 import minikafka_client as sdk
 from minikafka_client import blocking
 from minikafka_client.blocking import Admin, Producer, ShareConsumer
+from minikafka_client.producer.key_hashes import murmur2
 from minikafka_client.schema_registry import SchemaRegistry
 from minikafka_client.schema_registry.avro import AvroDeserializer, AvroSerializer
 
@@ -333,6 +334,39 @@ def test_undelivered_records_reach_a_callback_that_may_block(stage):
         producer.post(stage.topic, bytes(2_000_000), key=b"huge")
         producer.flush()
         assert failed == [(b"huge", sdk.BrokerError, 1)]
+
+
+def test_a_posted_record_is_unaffected_by_later_changes_of_its_arguments(stage):
+    failed, key, value = [], bytearray(b"key"), bytearray(b"value")
+    headers = [("name", header := bytearray(b"header"))]
+    with Producer(stage.bootstrap, on_undelivered=failed.append) as producer:
+        for size in (0, 2_000_000):
+            producer.post(
+                stage.topic, value + bytes(size), key=key, headers=headers, timestamp_ms=7
+            )
+        key[0] = value[0] = header[0] = 0
+        headers.clear()
+    (stored,), (lost,) = stage.records(), failed
+    assert (stored.key, stored.value, stored.headers) == (b"key", b"value", (("name", b"header"),))
+    assert lost[:6] == (stage.topic, b"key", b"value" + bytes(size), [("name", b"header")], None, 7)
+
+
+def test_keys_that_are_queued_together_get_their_own_partitions(stage):
+    class Unhashable(bytes):
+        __hash__ = None
+
+    def post_all(*_):  # The loop thread runs this, so it cannot empty the queue meanwhile.
+        futures.extend(producer.submit(topic, b"", key=key) for key in [Unhashable(b"k"), *keys])
+
+    topic, futures = Stage(stage.bootstrap, partitions=7).topic, []
+    keys = [b"key-%d" % number for number in range(200)]
+    with Producer(stage.bootstrap) as producer:
+        producer.send(topic, b"")
+        producer._driver.thread.loop.call_soon_threadsafe(post_all)
+        wait_until(lambda: len(futures) > len(keys), what="the records to be queued")
+        assert isinstance(futures[0].exception(), sdk.ConfigError)
+        partitions = [future.result().partition for future in futures[1:]]
+    assert partitions == [(murmur2(key) & 0x7FFFFFFF) % 7 for key in keys]
 
 
 def test_a_slow_callback_for_undelivered_records_limits_posting():
