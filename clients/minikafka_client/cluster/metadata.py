@@ -11,6 +11,9 @@ list of brokers, it first waits for 30 seconds. While a listed broker is unreach
 does not read the partition, and logs why.
 
 This module does no I/O. Times are event loop times in seconds.
+
+Discarding an epoch after a timeout would not do, because a client that keeps asking one isolated
+broker would return to a former leader.
 """
 
 from collections.abc import Iterable

@@ -2,6 +2,9 @@
 
 Anything that could later make a whole batch fail must be detected here, where the error reaches the
 caller and affects no other record.
+
+Records without keys, and values of equal size, have no fast paths. Small records of that kind would
+cost a half to a fifth as much with them, but neither saves anything on `bench.sdk`.
 """
 
 from __future__ import annotations

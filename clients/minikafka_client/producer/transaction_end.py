@@ -6,6 +6,9 @@ KIP-588). If the cluster's `transaction.version` is below 2, it fails after a ti
 
 An expired transactional id is not fatal. Treating it as fatal would stop a fenced producer from
 returning, but also a producer that was merely idle, because both get the same error.
+
+A new epoch after every abort would be simpler, but the transaction log does not store the previous
+epoch, so a coordinator that moves answers a retried InitProducerId with `PRODUCER_FENCED`.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 The parser accepts what the specification and Java's parser accept, which is more than fastavro
 does. An invalid logical type is ignored, and a default is validated only when it is used.
+
+The SDK does not use Apache's `avro` package, which is pure Python and slower than fastavro, on
+whose notation for unions existing programs rely.
 """
 
 from __future__ import annotations

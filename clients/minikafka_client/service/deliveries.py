@@ -6,6 +6,9 @@ its database is down, each failure uses up a delivery too.
 
 This module does no I/O, and times are in seconds.
 
+Retrying a record without releasing it after the backoff would save deliveries, but keep the record
+from workers that can handle it.
+
 See docs/design/sdk.md#delivery-attempts.
 """
 
