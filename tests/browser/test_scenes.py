@@ -40,7 +40,7 @@ def finish(page: Page, explanation: str) -> None:
 
 
 def expect_widest_tables_to_fit(page: Page) -> None:
-    """Show the widest rows of the slower scenes in the current one, on a small laptop's screen."""
+    """Show the widest rows of the slower scenes in the current one, on a laptop and a phone."""
     kept = {"before": "B", "after": "B", "wasStopped": False}
     handover = {"assignor": "cooperative-sticky", "leaver": "A", "partitions": [kept] * 6}
     letter = {"name": "hello", "acks": "all", "state": "lost", "offset": "0", "isRead": False}
@@ -58,7 +58,8 @@ def expect_widest_tables_to_fit(page: Page) -> None:
         expect(table := page.locator(f".{name} .scrolls")).to_contain_text(text)
         assert table.evaluate("each => each.scrollWidth - each.clientWidth") == 0, name
     page.set_viewport_size(PHONE["viewport"])
-    expect_picture_on_first_screen(page)
+    for table in page.locator(".picture .scrolls").all():
+        assert table.evaluate("each => each.scrollWidth - each.clientWidth") == 0
     page.unroute_all(behavior="wait")
 
 

@@ -42,6 +42,9 @@ FAULT_KINDS: Final = {
 the user.
 """
 
+_Key = int | tuple[int | str, int]
+"""Identifies a fault by its node, or by the two ends of its link. A string is a client id."""
+
 
 class FaultInjector:
     """Injects faults into the nodes and network links of a test cluster for one failure
@@ -55,7 +58,7 @@ class FaultInjector:
         self.labels: dict[int, str] = {}
         self._cluster = cluster
         self._scope = scope
-        self._faults: dict[int | tuple[int, int], Fault] = {}
+        self._faults: dict[_Key, Fault] = {}
         self._lock = asyncio.Lock()
 
     async def inject_fault(self, node: int, how: str) -> None:
@@ -81,7 +84,15 @@ class FaultInjector:
             (leader, follower), lambda: self._cluster.faults.cut(leader, peers=follower)
         )
 
-    async def heal(self, *keys: int | tuple[int, int]) -> None:
+    async def block_client(self, client_id: str, node: int) -> None:
+        """Block the traffic between the clients with an id and a node, until
+        `heal((client_id, node))` is called.
+        """
+        await self._begin(
+            (client_id, node), lambda: self._cluster.faults.cut(node, client=client_id)
+        )
+
+    async def heal(self, *keys: _Key) -> None:
         """Remove the faults of the given nodes or links.
 
         When the cluster's last fault is removed, this waits until all replicas are in sync.
@@ -104,7 +115,7 @@ class FaultInjector:
         await self._run_shielded(lambda: None)
         await self.heal(*self._faults)
 
-    async def _begin(self, key: int | tuple[int, int], begin: Callable[[], Fault]) -> None:
+    async def _begin(self, key: _Key, begin: Callable[[], Fault]) -> None:
         await self._run_shielded(lambda: self._faults.update({key: begin()}))
 
     async def _run_shielded(self, call: Callable[[], None]) -> None:

@@ -282,7 +282,9 @@ class Stage:
             (partition,) = taken["partitions"]
             ends = [each["logEnd"] for each in partition["replicas"]]
             is_expected = not log_ends or ends == [long(each) for each in log_ends]
-            return is_expected and None not in (partition["highWatermark"], *ends)
+            high = partition["highWatermark"]
+            is_known = None not in (high, *ends) and len(partition["records"]) >= int(high)
+            return is_expected and is_known
 
         await _wait("every replica reports its log", check)
         return taken

@@ -166,8 +166,8 @@ def _draw_paths(axes: Axes, table: Table) -> float:
             start, end = places.index(row["source"]), places.index(row["target"])
             color = _COLORS[kinds.index(row["how"])]
             arrow = {"arrowstyle": "-|>", "color": color, "linewidth": 2}
-            axes.annotate("", (x - 0.3, end - 0.17), (x - 0.3, start + 0.17), arrowprops=arrow)
-            axes.text(x - 0.2, (start + end) / 2, str(row["how"]), va="center", fontsize=9)
+            axes.annotate("", (x - 0.07, end - 0.17), (x - 0.07, start + 0.17), arrowprops=arrow)
+            axes.text(x, (start + end) / 2, str(row["how"]), va="center", fontsize=9)
     axes.set_xticks(range(len(methods)), [str(method) for method in methods], fontweight="bold")
     axes.set(xlim=(-0.5, len(methods) - 0.5), ylim=(len(places) - 0.7, -0.3), yticks=[])
     axes.xaxis.tick_top()

@@ -2,21 +2,27 @@
 two leaders.
 """
 
-from typing import Final
+from typing import Any, Final
 
 from minikafka.console.what_if.script import Scene, Step, Steps, listed, why_elected
 from minikafka.console.what_if.stage import Stage
 
-_DAY_MS: Final = 86_400_000
+_STRANDED: Final = "stranded-producer"
+"""The client id of the producers that end up on the old leader's side of the split."""
+_PATIENT: Final[dict[str, Any]] = {
+    "client_id": _STRANDED,
+    "request_timeout_ms": 3_600_000,
+    "delivery_timeout_ms": 86_400_000,
+}
+"""The options of those producers, which must not give up while the user reads."""
 
 
 async def _play(stage: Stage) -> Steps:
     old, clients = stage.others[-1], stage.clients
     followers = [node for node in stage.nodes if node != old][:2]
     await stage.create_topic([[old, *followers]], min_in_sync=2)
-    # A periodic refresh at the wrong moment would tell these producers about the new leader.
-    acks_one = await clients.producer(1, metadata_max_age_ms=_DAY_MS)
-    acks_all = await clients.producer("all", metadata_max_age_ms=_DAY_MS)
+    acks_one = await clients.producer(1, **_PATIENT)
+    acks_all = await clients.producer("all", **_PATIENT)
     await stage.until_answered(clients.send(acks_one, 1, "A"))
     await stage.until_answered(clients.send(acks_all, "all", "B"))
     first = stage.partition().leader_epoch
@@ -24,33 +30,29 @@ async def _play(stage: Stage) -> Steps:
         "One leader",
         f"Broker {old} leads the partition in leader epoch {first}. One producer has sent A with "
         "acks=1, and another has sent B with acks=all. All three replicas have both records. Next, "
-        f"the network will split: the producers will still reach broker {old}, but the other "
-        "brokers and the controller will not.",
+        f"the network will split: broker {old} and both producers will be on one side, and the "
+        "other brokers and the controller on the other.",
         f"Cut off broker {old}",
         await stage.still(2, 2, 2),
     )
 
-    # A producer finds the new leader once a request times out. So run the next three steps now and
-    # keep snapshots to show later.
+    links = [(_STRANDED, node) for node in stage.nodes if node != old]
+    for link in links:
+        await stage.faults.block_client(*link)
     await stage.inject_fault(old, "cut")
     await stage.until("another broker is the leader", lambda: stage.partition().leader in followers)
-    elected, split = stage.partition(), await stage.still(2, 2, 2)
+    elected = stage.partition()
     new = elected.leader
-    await stage.until_answered(clients.send(acks_one, 1, "C", old_leader=old))
-    (kept,) = clients.send(acks_all, "all", "D", old_leader=old)
-    accepted = await stage.still(4, 2, 2)
-    informed = await clients.producer("all", stage.addresses[new])
-    await stage.until_answered(clients.send(informed, "all", "E"))
-    diverged = await stage.still(4, 3, 3)
-
     yield Step(
         "Two leaders",
         f"The controller no longer heard from broker {old}, so it fenced that broker and started "
         f"leader epoch {elected.leader_epoch}. {why_elected(elected)} This news cannot reach "
         f"broker {old}, which is still running and still acts as the leader of epoch {first}.",
         "Send to the old leader",
-        split,
+        await stage.still(2, 2, 2),
     )
+    await stage.until_answered(clients.send(acks_one, 1, "C", old_leader=old))
+    (kept,) = clients.send(acks_all, "all", "D", old_leader=old)
     yield Step(
         "The old leader accepts records, but cannot commit them",
         f"Both producers still write to broker {old}. It acknowledged C at once, as acks=1 asks. "
@@ -59,17 +61,20 @@ async def _play(stage: Stage) -> Steps:
         "high watermark stays at 2, and D, which was sent with acks=all, is not acknowledged. The "
         "producer keeps D and waits.",
         "Send to the new leader",
-        accepted,
+        await stage.still(4, 2, 2),
     )
+    informed = await clients.producer("all", stage.addresses[new])
+    await stage.until_answered(clients.send(informed, "all", "E"))
     yield Step(
         "Only the new leader can commit",
-        f"A third producer has found broker {new} and sent E with acks=all. The other follower "
-        "fetched E, so it is committed and acknowledged. The logs now disagree: offset 2 holds C "
-        f"on broker {old}, and E on broker {new}. No consumer can see this conflict, because C is "
-        "not committed.",
+        f"On the other side, a third producer has sent E to broker {new} with acks=all. The "
+        "remaining follower fetched E, so it is committed and acknowledged. The logs now "
+        f"disagree: offset 2 holds C on broker {old}, and E on broker {new}. No consumer can see "
+        "this conflict, because C is not committed.",
         "Heal the network",
-        diverged,
+        await stage.still(4, 3, 3),
     )
+    await stage.faults.heal(*links)
     await stage.restore(old)
     await stage.until_answered([kept])
     await stage.until_log_end(4, old, *followers)
