@@ -11,10 +11,10 @@ from minikafka.server.node.stall_guard import StallGuard
 from minikafka.server.settings.broker import BrokerSettings
 
 
-def new_guard(phase):
+def new_guard(phase, log_dirs="/data"):
     status, watchdog = NodeStatus(), SimpleNamespace(report=lambda log: log())
     status.enter(phase)
-    settings = BrokerSettings.parse({"log.dirs": "/data"})
+    settings = BrokerSettings.parse({"log.dirs": log_dirs})
     return StallGuard(settings, status, watchdog, None, None), status
 
 
@@ -37,3 +37,14 @@ async def test_hung_loop_is_logged_and_left_to_the_service_manager(phase, line_c
     for now_s in range(20):
         guard.observe(Sample(now_s, 1, loop_location="spin", working=["/data"]))
     assert caplog.messages == ["the event loop has been blocked for 10 s in spin"] * line_count
+
+
+async def test_opening_node_names_a_hanging_directory_without_probing_any(caplog):
+    guard, _ = new_guard(Phase.OPENING, "/data,/other")
+    hanging = DiskCall("lock", "/data/.lock")
+    slow_calls = [DiskCall("stat", "/other") for _ in range(60)]
+    for step, call in enumerate(slow_calls + [hanging] * 60):
+        assert not guard.observe(Sample(step / 4, 0.25, loop_location="open", loop_call=call))
+    (line,) = caplog.messages
+    assert line.startswith("the disk of /data has stalled")
+    assert line.endswith("this node waits until the disk responds")
