@@ -1,6 +1,7 @@
 """A node whose system calls fail starts, or says why it cannot and leaves its data alone."""
 
 import errno
+from contextlib import closing
 from random import Random
 
 import pytest
@@ -38,14 +39,19 @@ async def start_and_write(settings, **options):
         await broker.stop()
 
 
+def format_with_options(settings):
+    with closing(LocalDisk()) as disk:
+        format_if_empty(settings, "--feature share.version=1", None, disk)
+
+
 async def test_directory_that_cannot_be_examined_is_not_formatted(settings, tmp_path):
-    format_if_empty(settings, "--feature share.version=1", None)
+    format_with_options(settings)
     identity = (tmp_path / "meta.properties").read_bytes()
     with failing_stat("meta.properties", errno.EIO):
         with pytest.raises(StartError, match=r"meta\.properties"):
             await start_and_write(settings)
         with pytest.raises(OSError, match=r"meta\.properties"):
-            format_if_empty(settings, "--feature share.version=1", None)
+            format_with_options(settings)
         with pytest.raises(OSError, match=r"meta\.properties"):
             LocalFiles().exists(f"{tmp_path}/meta.properties")
     assert (tmp_path / "meta.properties").read_bytes() == identity

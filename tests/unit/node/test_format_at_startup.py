@@ -26,7 +26,8 @@ STATIC = CONTROLLER | {"controller.quorum.voters": "1@a:9093"}
 
 def formatted(directory, values, arguments, cluster_id=None):
     settings = BrokerSettings.parse(values | {"log.dirs": str(directory)})
-    format_if_empty(settings, arguments, cluster_id)
+    with closing(LocalDisk()) as disk:
+        format_if_empty(settings, arguments, cluster_id, disk)
     return stored_properties(str(directory))
 
 

@@ -5,13 +5,12 @@ import re
 import shlex
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import contextmanager
 from functools import partial
 from typing import NoReturn
 
 from minikafka.format_options import add_format_options
 from minikafka.runtime.disk import Disk
-from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, uuid_text
 from minikafka.server.node.formatting.creation import PlannedQuorum, configured_quorum
@@ -32,19 +31,12 @@ class _Parser(ArgumentParser):
 
 
 def format_if_empty(
-    settings: BrokerSettings, arguments: str, cluster_id: str | None, disk: Disk | None = None
+    settings: BrokerSettings, arguments: str, cluster_id: str | None, disk: Disk
 ) -> None:
     """Format the node's directories with the options in `arguments`, unless the node has data.
 
     Raises `StorageError` if an option is invalid or unsupported, and `OSError` on I/O errors.
     """
-    with nullcontext(disk) if disk else closing(LocalDisk()) as used:
-        _format_if_empty(settings, arguments, cluster_id, used)
-
-
-def _format_if_empty(
-    settings: BrokerSettings, arguments: str, cluster_id: str | None, disk: Disk
-) -> None:
     if _has_data(settings, disk):
         _LOG.info("ignoring %s, because the node already has data", FORMAT_VARIABLE)
         return
