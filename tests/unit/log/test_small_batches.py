@@ -1,10 +1,12 @@
 """Compares the code that handles many small batches at once with plain code that takes each."""
 
+from bisect import bisect_left
 from collections.abc import Iterator
 from itertools import accumulate
 from pathlib import Path
 from random import Random
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from unit.log.making import NOW_MS, batch, marker, open_log
@@ -27,6 +29,7 @@ from minikafka.server.log.formats import markers
 from minikafka.server.log.formats.batches import NoBatchError, check_header
 from minikafka.server.log.formats.markers import MARKER_BYTES, read_marker
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segments import empty_markers
 from minikafka.server.log.segments import segment as segment_module
 from minikafka.server.log.segments.verified_ranges import VerifiedRanges
 from minikafka.sim.disk import SimDisk
@@ -133,6 +136,18 @@ def test_impossible_header_is_refused_despite_a_right_crc(field):
     rewrite_crc(memoryview(wrong)[: header.size_bytes])
     assert verify(log, first + wrong) is None
     assert log.segments.active.verified.first_unverified(0) == len(first)
+
+
+def test_empty_markers_of_a_block_are_noted_together_and_only_once(monkeypatch):
+    header = read_header(marker(7, 0, committed=True))._replace(record_count=0)
+    data = b"".join(encode_batch(header._replace(base_offset=n), b"") for n in range(300))
+    log = new_log()
+    log.append_replicated(data, NOW_MS)
+    monkeypatch.setattr(empty_markers, "bisect_left", search := Mock(wraps=bisect_left))
+    assert verify(log, data) == len(data)
+    assert search.call_count == 2  # Each insertion copies all the known positions.
+    run_to_completion(log.reader.verifier.read_intact(log.segments.active, 61))
+    assert log.segments.active.empty_markers == tuple(range(0, len(data), 61))
 
 
 def test_chain_detects_every_flipped_bit_and_equal_flips_in_two_batches():

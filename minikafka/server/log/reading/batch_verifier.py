@@ -25,7 +25,7 @@ from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.blocks import Block
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.log_state import LogState
-from minikafka.server.log.segments.empty_markers import note_if_empty_marker
+from minikafka.server.log.segments.empty_markers import note_empty_markers
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 
@@ -171,9 +171,8 @@ def _accept_intact(segment: Segment, block: Block, run: _Run, required: int) -> 
         size = next((at for at, batch in batches if not has_valid_crc(batch)), size)
     if start + size == required:
         raise segment.mark_damaged(NoBatchError(required, WRONG_CRC))
-    for at in run.empty:
-        if at < size:
-            note_if_empty_marker(segment, start + at, read_header(block.data, at))
+    empty = [(start + at, read_header(block.data, at)) for at in run.empty if at < size]
+    note_empty_markers(segment, empty)
     segment.verified.add(start, start + size)
     return start + size
 

@@ -6,6 +6,7 @@ because their log may never be compacted again (docs/design/replication.md#offli
 """
 
 from bisect import bisect_left
+from collections.abc import Iterable
 
 from minikafka.records.batch import (
     HEADER_BYTES,
@@ -29,10 +30,17 @@ def as_data_batch(header: BatchHeader) -> bytes:
 
 def note_if_empty_marker(segment: Segment, position: int, header: BatchHeader) -> None:
     """Add the `position` of a batch to `segment.empty_markers` if it is an empty marker."""
-    if header.is_control and not header.record_count:
+    note_empty_markers(segment, [(position, header)])
+
+
+def note_empty_markers(segment: Segment, batches: Iterable[tuple[int, BatchHeader]]) -> None:
+    """Like `note_if_empty_marker`, for the (position, header) pairs of all empty batches in a byte
+    range, in order. This copies the known positions only once.
+    """
+    if found := [at for at, header in batches if header.is_control and not header.record_count]:
         known = segment.empty_markers
-        low, high = bisect_left(known, position), bisect_left(known, position + 1)
-        segment.empty_markers = (*known[:low], position, *known[high:])
+        low, high = bisect_left(known, found[0]), bisect_left(known, found[-1] + 1)
+        segment.empty_markers = (*known[:low], *found, *known[high:])
 
 
 def without_empty_markers(segment: Segment, position: int, size: int) -> bytes | FileRegion:
