@@ -2,6 +2,9 @@
 
 Each record is stored as a timestamp and a payload. The payload is the key, value and headers, which
 `send` has already encoded.
+
+Compressing in a thread would keep a single huge record from blocking the event loop, but every
+batch would need another state in which it can expire, move or be aborted.
 """
 
 from __future__ import annotations

@@ -3,4 +3,8 @@
 `records` builds the dead letters, and `writer` decides what to write and retries. `topics` checks,
 creates and appends to dead-letter topics, and `originals` reads the failed records for groups that
 ask for copies.
+
+Kafka 4.4 gives up on a dead letter after five attempts. The group then continues, but loses failed
+records during an outage, when they are hardest to reconstruct. Permanent failures are not retried,
+because a typo in a group config would stop a group that continues in Kafka.
 """
