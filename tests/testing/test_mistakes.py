@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import runpy
 import signal
 import subprocess
@@ -10,7 +11,7 @@ from contextlib import closing
 
 import pytest
 from aiokafka import AIOKafkaConsumer
-from confluent_kafka import TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from harness.waiting import wait_until
 from testing.foreign_clients import PATIENCE_S, next_message
 from testing.projects import Project
@@ -25,6 +26,7 @@ REPORTED = """
 import pytest, signal
 from concurrent.futures import ThreadPoolExecutor
 from minikafka.testing import Cluster, WaitTimeout, connect
+from minikafka.testing.running import RUNNING
 from minikafka_client import Producer
 
 @pytest.fixture(scope="class")
@@ -52,6 +54,20 @@ def test_no_flush(kafka):
 def test_own_cluster():
     with Cluster():
         assert False
+
+@pytest.fixture(scope="class")
+def mine():
+    with Cluster() as cluster:
+        yield cluster
+
+class TestOwnFixture:
+    def test_unused_fixture(self, mine): assert False
+
+    def test_refused(self, kafka):
+        for cluster in RUNNING:
+            cluster.event_log.add("broker", "is not idle")
+        kafka.event_log.add("error", "SaslHandshake of shop: ILLEGAL_SASL_STATE")
+        test_no_flush(kafka)
 
 class TestEarlierClient:
     def test_passes(self, silent): pass
@@ -84,6 +100,10 @@ continue
 kafka.wait_for_records("none", timeout=1.2)
 kafka_producer.send(kafka_topic, b"x")
 continue
+"""
+ENTERS_PUDB = """
+def test_it(pytestconfig):
+    pytestconfig.hook.pytest_enter_pdb(config=pytestconfig)
 """
 HANGS_IN_A_WORKER = """
 import pathlib
@@ -215,6 +235,27 @@ def test_a_misspelt_name_is_called_missing(filled, clients):
     assert filled.wait_for_group("biling", 0).state == "Dead"
 
 
+def test_a_timeout_mentions_the_records_of_an_open_transaction(filled):
+    with pytest.raises(WaitTimeout) as raised:
+        filled.wait_for_records("t", 2, timeout=0)
+    assert not hasattr(raised.value, "__notes__")
+    producer = Producer({"bootstrap.servers": filled.bootstrap, "transactional.id": "shop"})
+    producer.init_transactions(PATIENCE_S)
+    producer.begin_transaction()
+    producer.produce("t", b"x")
+    assert producer.flush(PATIENCE_S) == 0
+    with pytest.raises(WaitTimeout, match="ignores 1 of the topic's records, because a trans"):
+        filled.wait_for_records("t", 2, timeout=0)
+
+
+def test_pudb_can_still_announce_its_prompt(tmp_path):
+    project = Project(tmp_path)
+    project.write("pytest_pudb.py", "")
+    file = project.write("test_it.py", ENTERS_PUDB)
+    project.write("conftest.py", 'pytest_plugins = ["pytest_pudb"]')
+    assert "1 passed" in project.run(*project.pytest(file))
+
+
 def test_an_unstarted_cluster_says_so():
     cluster = Cluster()
     for use in (
@@ -248,21 +289,24 @@ def output(tmp_path_factory):
 
 
 def test_the_report_says_whether_a_client_connected(output):
-    parts = output.partition("short test summary")[0].replace("TestEarlierClient.", "")
+    parts = re.sub(r"Test\w+\.", "", output.partition("short test summary")[0])
     reports = dict(part.split(" ", 1) for part in parts.split("_ test_")[1:])
     assert {name for name in reports if "No client connected" in reports[name]} == {
         "only_fixtures",
         "own_cluster",
+        "unused_fixture",
     }, output
     assert {name for name in reports if "neither sent nor" in reports[name]} == {
         "no_flush",
         "connected_earlier",
+        "refused",
     }, output
     assert "shop connected, but" in reports["no_flush"]
+    assert {name for name in reports if "Unless the events" in reports[name]} == {"refused"}
 
 
 def test_time_in_the_debugger_does_not_count(output):
-    assert "6 failed, 2 passed" in output, output
+    assert "8 failed, 2 passed" in output, output
     assert "timed out after 1.2 s" in output
     assert "To wait longer, raise `timeout=`, which overrides --minikafka-timeout" in output
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Iterator, Mapping
+from typing import TYPE_CHECKING, Final
 
 from minikafka.testing.defaults import DEFAULTS
 from minikafka.testing.ipc.shared_files import format_events
@@ -13,27 +13,39 @@ from minikafka.testing.running import RUNNING, History, attached_histories
 if TYPE_CHECKING:
     from minikafka.testing.cluster import Cluster
 
+_OBSTACLES: Final = ("error", "connection", "fault")
+"""The kinds of events that may explain why a client did no work."""
+
 
 def sections(
-    error: BaseException | None, own: Cluster | None, since_s: float, left_open: Mapping[str, str]
+    error: BaseException | None,
+    own: Cluster | None,
+    fixtures: Collection[object],
+    since_s: float,
+    left_open: Mapping[str, str],
 ) -> Iterator[tuple[str, str]]:
     """Yield a (title, text) report section for each cluster that is relevant to a failed test.
 
-    The relevant clusters are the test's `own` cluster, any other running cluster with events since
-    `since_s`, and any cluster that was closed because `error` was raised in its `with` block.
+    The relevant clusters are the test's `own` cluster, those among the values of its `fixtures`,
+    any other running cluster with events since `since_s`, and any cluster that was closed because
+    `error` was raised in its `with` block.
     `left_open` maps a client id to the test that left that client connected.
     """
     for cluster, running in list(RUNNING.items()):
+        suffix = f" ({running.bootstrap})"
         if cluster is own:
             yield from _section("", running.history(), left_open)
+        elif any(cluster is each for each in fixtures):
+            yield from _section(suffix, running.history(since_s), left_open)
         elif running.nodes.events.read(since_s):
-            yield from _section(f" ({running.bootstrap})", running.history(since_s), left_open)
+            # The cluster may belong to other tests, so nobody had to connect to it.
+            yield from _section(suffix, running.history(since_s), left_open, expects_clients=False)
     for history in attached_histories(error):
         yield from _section(f" ({history.bootstrap})", history, left_open)
 
 
 def _section(
-    suffix: str, history: History, left_open: Mapping[str, str]
+    suffix: str, history: History, left_open: Mapping[str, str], *, expects_clients: bool = True
 ) -> Iterator[tuple[str, str]]:
     events = history.events
     event_text = " ".join(each.text for each in events).replace(",", " ").replace(":", " ")
@@ -43,7 +55,8 @@ def _section(
         for client, test in left_open.items()
         if f" {client} " in f" {event_text} "
     ]
-    lines += _remarks_on_clients(history)
+    if expects_clients:
+        lines += _remarks_on_clients(history)
     if lines:
         yield f"Kafka cluster events{suffix}", "\n".join(lines)
 
@@ -57,7 +70,9 @@ def _remarks_on_clients(history: History) -> Iterator[str]:
             "If your code should have, check that it ran and that it uses this address."
         )
     elif idle := sorted(name or "a client without an id" for name in own if not own[name]):
+        was_hindered = any(each.kind in _OBSTACLES for each in history.events)
+        opening = "Unless the events above explain that, a" if was_hindered else "A"
         yield (
             f"{', '.join(idle)} connected, but neither sent nor requested records during this "
-            "test. A producer may need a flush, and a consumer must subscribe and poll."
+            f"test. {opening} producer may need a flush, and a consumer must subscribe and poll."
         )
