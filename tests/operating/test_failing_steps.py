@@ -51,8 +51,8 @@ def status_of(
     (machine.root / "steps").write_text("")
     intercept = INTERCEPT.format(failing=failing, otherwise="" if pretend else 'exec env "$@"')
     block = machine.localized(block.replace("/opt/minikafka/bin/pip", "pip"))
-    done = machine.attempt(SHELLS[shell].split(), f'{intercept}{block}echo "status $?"\n')
-    if printed := re.search(r"(?m)status (\d+)$", done.stdout):
+    done = machine.attempt(SHELLS[shell].split(), f'{intercept}{block}echo "block: $?"\n')
+    if printed := re.search(r"(?m)block: (\d+)$", done.stdout):
         assert shell != "script-with-set-e" or printed[1] == "0", "the script has continued"
         return int(printed[1])
     assert shell == "script-with-set-e", f"the block has closed the shell:\n{done.stdout}"
@@ -183,6 +183,7 @@ async def test_an_incomplete_archive_is_neither_kept_nor_restored(node: Machine)
         "log.dir=/mnt/larger/a/",
         "log.dirs = /mnt/larger/a, \\\n  /var/lib/minikafka/b\nmetadata.log.dir=/mnt/larger/c",
         "log.dirs=/var/lib/minikafka/link",
+        "log.dirs=/mnt/larger/a/logs,/mnt/larger/a-b\nmetadata.log.dir=/mnt/larger/a",
     ],
 )
 async def test_a_new_machine_gets_every_directory(machine: Machine, settings: str) -> None:
@@ -195,6 +196,26 @@ async def test_a_new_machine_gets_every_directory(machine: Machine, settings: st
     (restoring_settings,) = re.findall(r"`(tar -xzPf .+?)`", (ROOT / "docs" / PAGE).read_text())
     machine.run(f"{restoring_settings}\n{RESTORE}")
     await assert_orders(machine, b"saved")
+
+
+async def test_an_archive_of_the_earlier_guide_is_restored_if_it_is_complete(
+    machine: Machine,
+) -> None:
+    machine.set_up()
+    await write_orders(machine, b"saved")
+    saving = "tar -czf /var/backups/minikafka.tar.gz -C /var/lib/minikafka data -C /etc/ minikafka"
+    machine.run(f"systemctl stop minikafka\n{saving}\nsystemctl start minikafka")
+    await write_orders(machine, b"lost")
+    machine.run(RESTORE)
+    await assert_orders(machine, b"saved")
+    machine.run(ADD_DISK)
+    assert status_of(machine, RESTORE, "script") != 0
+
+
+async def test_a_backup_that_cannot_clean_up_starts_the_node(node: Machine) -> None:
+    node.run("mkdir /var/backups/minikafka.tar.gz.new")
+    assert status_of(node, BACKUP, "script-with-set-e") != 0
+    assert systemctl.is_running(node.unit)
 
 
 async def test_backup_and_restore_follow_the_disk_recipes(machine: Machine) -> None:
