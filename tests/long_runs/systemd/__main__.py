@@ -5,14 +5,13 @@ in namespaces of their own, so they can contact nothing else, and no machine out
 """
 
 import os
-import subprocess
 import sys
 from pathlib import Path
 
 from long_runs.systemd import image
 
 
-def main() -> int:
+def main() -> None:
     if sys.platform != "linux" or os.geteuid() != 0:
         sys.exit("make systemd needs root on Linux, for namespaces and mounts")
     os.umask(0o022)  # The machines' users must be able to read what the host writes.
@@ -22,8 +21,9 @@ def main() -> int:
     scenarios = [Path(__file__).with_name(name) for name in ("one_node.py", "secured_cluster.py")]
     pytest = [sys.executable, "-m", "pytest", "--verbose", "--timeout=3600"]
     unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
-    return subprocess.call([*unshare, *pytest, *scenarios, *sys.argv[1:]])
+    # After Ctrl-C, a waiting parent would kill pytest before it has removed the machines' disks.
+    os.execvp(unshare[0], [*unshare, *pytest, *scenarios, *sys.argv[1:]])
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

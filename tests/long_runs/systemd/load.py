@@ -1,5 +1,6 @@
 """An application that writes to `orders` without a pause, and accounts for every record."""
 
+import sys
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -41,11 +42,14 @@ def under_load(laptop: Machine, properties: str) -> Iterator[Command]:
     earlier = laptop.run(reading).splitlines()
     laptop.write("load.py", _PROGRAM)
     load = laptop.reader.start(f"/opt/minikafka/bin/python load.py {properties} 2> load.log")
-    assert_writes_continue(load)
-    yield load
-    assert_writes_continue(load)
-    laptop.run("touch stop")
-    assert load.wait() == 0, laptop.run("cat load.log")
+    try:
+        assert_writes_continue(load)
+        yield load
+        assert_writes_continue(load)
+        laptop.run("touch stop")
+        assert load.wait() == 0
+    finally:
+        sys.stdout.write(f"The application's log:\n{laptop.run('cat load.log')}\n")
     assert sorted(laptop.run(reading).splitlines()) == sorted(earlier + load.lines)
     laptop.run("rm stop")
 

@@ -180,7 +180,7 @@ def test_only_those_with_credentials_get_in(cluster: Cluster) -> None:
     cluster.build()
     node, laptop = cluster.nodes[1], cluster.laptop
     assert node.run(f"ps -o user:9= -p {node.service('MainPID')}") == "minikafka"
-    assert node.run("runuser -u minikafka -- find /etc/minikafka -writable") == ""
+    assert node.run("runuser -u minikafka -- env -C / find /etc/minikafka -writable") == ""
     for secret in ("/etc/minikafka/node.pem", "/var/lib/minikafka", "alice.password"):
         node.reader.run(f"runuser -u nobody -- test -r {secret}", status=1)
     assert node.run("ls /etc/minikafka").split() == [
