@@ -81,7 +81,13 @@ def test_contradicted_claim_causes_a_warning_above_the_answer() -> None:
 
 @pytest.mark.parametrize(
     ("name", "cores", "warns"),
-    [("acks", 1.5, True), ("acks", 0.1, False), ("quorum", 1.5, False), ("controller", 1.5, False)],
+    [
+        ("acks", 1.5, True),
+        ("acks", 0.1, False),
+        ("quorum", 1.5, False),
+        ("controller", 1.5, False),
+        ("failed-batch", 1.5, False),
+    ],
 )
 def test_busy_machine_causes_a_warning_only_for_real_time_measurements(
     name: str, cores: float, warns: bool
