@@ -4,8 +4,9 @@ The `observing` package collects data without changing anything, and stores it i
 `observations`. The `judging` package turns that data into `findings` without performing I/O. The
 `examination` module runs both steps, and `trial_start` reads a stopped node's files as it would.
 
-Producing, consuming and joining a group would be the most reliable test, but it needs permissions,
-leaves data behind, and creates `__consumer_offsets` with settings that may be the wrong ones.
+The doctor does not produce, consume or join a group. That would be the most reliable test, but it
+needs permissions, leaves data behind, and creates `__consumer_offsets` with settings that may be
+the wrong ones.
 """
 
 from minikafka.doctor.examination import examine_addresses, examine_cluster

@@ -10,10 +10,10 @@ them deny the cached epoch, it discards that epoch with a warning. If a replica 
 list of brokers, it first waits for 30 seconds. While a listed broker is unreachable, the client
 does not read the partition, and logs why.
 
-This module does no I/O. Times are event loop times in seconds.
+A timeout alone never discards an epoch, because a client that keeps asking one isolated broker
+would then return to a former leader.
 
-Discarding an epoch after a timeout would not do, because a client that keeps asking one isolated
-broker would return to a former leader.
+This module does no I/O. Times are event loop times in seconds.
 """
 
 from collections.abc import Iterable

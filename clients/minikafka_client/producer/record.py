@@ -3,8 +3,8 @@
 Anything that could later make a whole batch fail must be detected here, where the error reaches the
 caller and affects no other record.
 
-Records without keys, and values of equal size, have no fast paths. Small records of that kind would
-cost a half to a fifth as much with them, but neither saves anything on `bench.sdk`.
+There are no fast paths for records without keys or for values of equal size. Such paths would make
+small records of that kind two to five times cheaper, but save nothing on `bench.sdk`.
 """
 
 from __future__ import annotations

@@ -4,10 +4,10 @@ A share group delivers each record only a limited number of times. If the proces
 record that it holds loses one delivery. If the handler fails for every record, for example because
 its database is down, each failure uses up a delivery too.
 
-This module does no I/O, and times are in seconds.
+A failed record is released after its backoff. Retrying it in the same worker would save deliveries,
+but keep the record from workers that can handle it.
 
-Retrying a record without releasing it after the backoff would save deliveries, but keep the record
-from workers that can handle it.
+This module does no I/O, and times are in seconds.
 
 See docs/design/sdk.md#delivery-attempts.
 """

@@ -3,8 +3,8 @@
 A filter is a list of comparisons. It has no functions and no regular expressions, and is never
 evaluated as code, so its cost is proportional to the size of a record.
 
-Code would run with the console's credentials. Filtering in the browser would transfer every record,
-and JavaScript would round 64-bit numbers.
+If filters were code, they would run with the console's credentials. The server applies them,
+because the browser would have to receive every record, and JavaScript would round 64-bit numbers.
 """
 
 from __future__ import annotations

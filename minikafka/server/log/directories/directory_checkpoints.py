@@ -19,8 +19,8 @@ All but the high watermarks have a checksum. Kafka and earlier releases drop it 
 file. If the checksums show that neither has used the directory since, a log that contradicts these
 files is damaged (docs/design/replication.md#checkpoint-checksums).
 
-Kafka would not update a file for each partition, and each periodic checkpoint would then need one
-fsync per log.
+There is no separate file for each partition, because Kafka would not update it, and each periodic
+checkpoint would need one fsync per log.
 
 See docs/design/log.md#checkpoints.
 """

@@ -4,7 +4,8 @@
 creates and appends to dead-letter topics, and `originals` reads the failed records for groups that
 ask for copies.
 
-Kafka 4.4 gives up on a dead letter after five attempts. The group then continues, but loses failed
-records during an outage, when they are hardest to reconstruct. Permanent failures are not retried,
-because a typo in a group config would stop a group that continues in Kafka.
+A temporary failure is retried without limit. Kafka 4.4 gives up after five attempts, which lets the
+group continue, but loses failed records during an outage, when they are hardest to reconstruct. A
+permanent failure is not retried, because a typo in a group config would stop a group that continues
+in Kafka.
 """
