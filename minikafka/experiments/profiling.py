@@ -69,11 +69,11 @@ async def profile(load: Load, duration_s: int) -> str:
 
     Raises `ExperimentError` if py-spy is missing or records nothing, or if the system is not Linux.
     """
+    if sys.platform != "linux":
+        raise ExperimentError("profiling is supported only on Linux")
     py_spy = shutil.which("py-spy", path=sysconfig.get_path("scripts")) or shutil.which("py-spy")
     if py_spy is None:
         raise missing_extra("py-spy")
-    if sys.platform != "linux":
-        raise ExperimentError("profiling is supported only on Linux")
     with NamedTemporaryFile("r", encoding="utf-8") as samples:
         # py-spy starts the brokers, because attaching to a running process usually requires root.
         # It must not pause them for each sample, or their idle threads would wake up and be
