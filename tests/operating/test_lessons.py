@@ -19,12 +19,17 @@ ANY_PORT = {
 
 @contextmanager
 def second_terminal(page, directory, replace=None):
-    """Run the `minikafka up` at the top of a page, and yield a reader of that cluster."""
+    """Run the `minikafka up` at the top of a page, and yield a reader of that cluster.
+
+    As in a real terminal, the commands know only the first broker unless they name another.
+    """
     with Reader(directory, "unused", replace=ANY_PORT | (replace or {})) as first:
         first.follow(page, "", background=("minikafka up",), skip=("minikafka topics", "printf"))
         (up,) = first.started.values()
         bootstrap = re.search(r'(?:listens on |"bootstrap": ")([\d.:,]+)', "".join(up.lines))[1]
-        with Reader(directory, bootstrap, replace=replace) as second:
+        default, *others = bootstrap.split(",")
+        named = {f"localhost:{port}": address for port, address in enumerate(others, 9093)}
+        with Reader(directory, default, replace=(replace or {}) | named) as second:
             yield second
 
 
