@@ -212,8 +212,10 @@ class Stage:
         """Find the records that were acknowledged to the producer but are missing from partition 0,
         mark them as lost, and return their names.
         """
-        topic_partition, admin = TopicPartition(self.topic, 0), await self._session.admin("records")
-        batches = await admin.read_batches(topic_partition, 0)
+        await self.until("the partition has a leader", lambda: self.partition().leader >= 0)
+        # The session's client may still read from a former leader, whose high watermark lags.
+        async with self._connect_to(self.partition().leader) as admin:
+            batches = await admin.read_batches(TopicPartition(self.topic, 0), 0)
         stored = {record.value for batch in batches for record in records_of(batch)}
         tracked_records = self.clients.tracked_records.values()
         lost = [
