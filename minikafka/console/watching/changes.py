@@ -93,8 +93,8 @@ def _of_fencing(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
     for broker in sorted(set(old.live) - set(new.live)):
         cause = "It had stopped responding, and the" if broker in old.unresponsive else "The"
         why = (
-            f"{cause} controller no longer counts it as running. Clients are not directed to it, "
-            f"and it cannot serve its {counted(old.replica_counts[broker], 'replica')}."
+            f"{cause} controller no longer counts it as running, so clients are not directed to "
+            f"its {counted(old.replica_counts[broker], 'replica')}."
         )
         yield TimelineEvent("bad", f"Broker {broker} is fenced.", why)
     for broker in sorted(set(new.live) - set(old.live)):

@@ -100,5 +100,5 @@ def why_elected(partition: PartitionInfo) -> str:
     chose = f"The controller chose broker {leader}, because it"
     # A replica that comes earlier in the list may have joined the ISR since the election.
     if leader != next((each for each in partition.replicas if each in partition.isr), None):
-        return f"{chose} was running and in the ISR."
-    return f"{chose} is the first in the list of replicas ({order}) that is running and in the ISR."
+        return f"{chose} was still in the ISR."
+    return f"{chose} is the first in the list of replicas ({order}) that is still in the ISR."

@@ -45,9 +45,10 @@ async def _play(stage: Stage) -> Steps:
     new = elected.leader
     yield Step(
         "Two leaders",
-        f"The controller no longer heard from broker {old}, so it fenced that broker and started "
-        f"leader epoch {elected.leader_epoch}. {why_elected(elected)} This news cannot reach "
-        f"broker {old}, which is still running and still acts as the leader of epoch {first}.",
+        f"The controller no longer heard from broker {old}, so it fenced that broker, removed it "
+        f"from the ISR and started leader epoch {elected.leader_epoch}. {why_elected(elected)} "
+        f"This news cannot reach broker {old}, which is still running and still acts as the leader "
+        f"of epoch {first}.",
         "Send to the old leader",
         await stage.still(2, 2, 2),
     )
@@ -98,10 +99,10 @@ TWO_LEADERS: Final = Scene(
     lambda _: 5,
     (
         "Two brokers can act as the leader, but only the one with the higher leader epoch can "
-        "commit. The old one would need a fetch from every replica in its ISR, and the new leader "
-        "is one of those.",
+        "commit. The old one would need a fetch from every replica in its ISR. That includes the "
+        "new leader, which no longer fetches from it.",
         "With acks=all, an acknowledged record is on every replica in the ISR, so the new leader "
-        "has it. The producer resends any other record. With acks=1, the old leader acknowledges "
-        "records that it will later truncate.",
+        "has it. The producer resends any other record, or reports an error. With acks=1, the old "
+        "leader acknowledges records that it will later truncate.",
     ),
 )
