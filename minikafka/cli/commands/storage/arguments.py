@@ -59,7 +59,7 @@ examples:
 Format the directories of a node. A node formats empty directories at its first
 start, so you need this only to choose feature levels, to create the first
 SCRAM users, to start a dynamic quorum with several voters, to replace one of
-several disks, or if minikafka.cluster.creation.enable is false.
+several disks, or if the node's settings forbid creating a cluster.
 
 examples:
   # Use the same id, from random-uuid, on all nodes of a cluster.
