@@ -13,7 +13,8 @@ from minikafka.experiments.results import Result, load_results
 
 def _answer(result: Result) -> dict[str, object]:
     """Return the text and the diagrams of a page, up to its first heading."""
-    page, blocks = page_of(result), []
+    page = page_of(result)
+    blocks: list[object] = []
     for block in page.blocks:
         if isinstance(block, Heading):
             break
@@ -31,8 +32,8 @@ def _answer(result: Result) -> dict[str, object]:
 def generated() -> str:
     results = load_results(EXPERIMENTS, ROOT / "docs/answers/runs")
     stored = {each.experiment.name: each for each in results}
-    linked = [scene for scene in SCENES.values() if scene.answer_link]
-    return json.dumps({each.name: _answer(stored[each.answer]) for each in linked}) + "\n"
+    linked = {s.name: stored[s.answer] for s in SCENES.values() if s.answer and s.answer_link}
+    return json.dumps({name: _answer(result) for name, result in linked.items()}) + "\n"
 
 
 if __name__ == "__main__":
