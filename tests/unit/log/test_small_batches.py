@@ -6,7 +6,6 @@ from itertools import accumulate
 from pathlib import Path
 from random import Random
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 from unit.log.making import NOW_MS, batch, marker, open_log
@@ -143,9 +142,15 @@ def test_empty_markers_of_a_block_are_noted_together_and_only_once(monkeypatch):
     data = b"".join(encode_batch(header._replace(base_offset=n), b"") for n in range(300))
     log = new_log()
     log.append_replicated(data, NOW_MS)
-    monkeypatch.setattr(empty_markers, "bisect_left", search := Mock(wraps=bisect_left))
+    searches = []
+
+    def counted_search(positions, position):
+        searches.append(position)
+        return bisect_left(positions, position)
+
+    monkeypatch.setattr(empty_markers, "bisect_left", counted_search)
     assert verify(log, data) == len(data)
-    assert search.call_count == 2  # Each insertion copies all the known positions.
+    assert len(searches) == 2  # Each insertion copies all the known positions.
     run_to_completion(log.reader.verifier.read_intact(log.segments.active, 61))
     assert log.segments.active.empty_markers == tuple(range(0, len(data), 61))
 
