@@ -213,7 +213,7 @@ class Stage:
         mark them as lost, and return their names.
         """
         await self.until("the partition has a leader", lambda: self.partition().leader >= 0)
-        # The session's client may still read from a former leader, whose high watermark lags.
+        # The session's client could read from an old leader that has not noticed the election.
         async with self._connect_to(self.partition().leader) as admin:
             batches = await admin.read_batches(TopicPartition(self.topic, 0), 0)
         stored = {record.value for batch in batches for record in records_of(batch)}

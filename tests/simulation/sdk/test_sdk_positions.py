@@ -258,3 +258,17 @@ async def test_a_failed_task_does_not_return_a_record_that_a_seek_has_skipped(wo
         with pytest.raises(ValueError, match="the handler fails"):
             await asyncio.create_task(skip_and_fail())
         assert await read(consumer) == [2]
+
+
+@simulated(3, {"min.insync.replicas": "1"})
+async def test_raw_batches_are_not_read_from_a_former_leader(world):
+    await world.create([1, 2])
+    await write(world, A)
+    async with Admin(world.bootstrap) as reader, Admin(world.bootstrap) as operator:
+        assert len(await reader.read_batches(A, 0)) == 1
+        await operator.alter_partition_reassignments({A: [2, 1]})
+        await operator.elect_leaders([A])
+        await write(world, A)
+        world.network.cut("b1", "b2")
+        await write(world, A)
+        assert len(await reader.read_batches(A, 0)) == 3
