@@ -130,6 +130,18 @@ async def test_retention_reuses_no_offset_if_the_new_segment_is_lost(is_only_cop
         assert not node.names("lost-") + node.names(".skipped")
 
 
+@pytest.mark.parametrize("is_only_copy", [False, True])
+async def test_an_index_that_outlasts_its_deleted_segment_is_no_loss(is_only_copy):
+    """The old index returns if the power failure loses the file that had just replaced it."""
+    node = await emptied(is_checkpointed=True)
+    node.disk.open("/d/t-0/00000000000000000000.index").close()
+    node.disk.fsync_dir_now("/d/t-0")
+    cut(node, is_only_copy=is_only_copy)
+    assert (node.log.log_start_offset, node.log.log_end_offset) == (3, 3)
+    assert not node.log.damage
+    assert not node.names("lost-") + node.names(".skipped")
+
+
 async def test_segments_that_an_operator_has_deleted_can_be_restored():
     """The inventory then looks as if retention had emptied the log."""
     node = await emptied(is_checkpointed=True)

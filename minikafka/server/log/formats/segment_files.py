@@ -86,7 +86,7 @@ class SegmentFiles:
         """Add the suffix `.deleted` to the segment's files, and yield each new path.
 
         If the disk has no space for the longer name, the file is removed immediately instead. The
-        offset index goes first, so that an index without a `.log` file always shows a loss.
+        offset index goes first, so that an index without a `.log` file shows a loss.
         """
         for path in map(self.path, (INDEX_SUFFIX, LOG_SUFFIX, *KINDS[2:])):
             try:

@@ -66,7 +66,9 @@ def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> li
     """Return the names of the missing `.log` files that have left a trace."""
     logs = set(offsets_of(names, LOG_SUFFIX))
     limit = max([expected.flushed_end, *logs])
-    missing = {at for at in offsets_of(names, INDEX_SUFFIX) if at < limit} - logs
+    # A power failure can leave an index of a segment that the inventory shows to be deleted.
+    start = listed.first_offset if (listed := find_listed(names)) else 0
+    missing = {at for at in offsets_of(names, INDEX_SUFFIX) if start <= at < limit} - logs
     first_offset = _first_offset(names, expected)
     if first_offset is not None and first_offset < min(logs | missing, default=limit):
         missing.add(first_offset)
