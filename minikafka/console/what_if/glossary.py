@@ -55,7 +55,7 @@ TERMS: Final = (
     Term(
         "Controller", "the server that chooses the leaders. Here, one of the brokers has this role."
     ),
-    Term("Log end", "the offset that a replica's next record will get."),
+    Term("Log end", "the offset that a log's next record will get."),
     Term(
         "Fetch",
         "to request records from a broker. Brokers never push records.",
