@@ -22,7 +22,7 @@ def main() -> None:
     pytest = [sys.executable, "-m", "pytest", "--verbose", "--timeout=3600"]
     unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
     # After Ctrl-C, a waiting parent would kill pytest before it has removed the machines' disks.
-    os.execvp(unshare[0], [*unshare, *pytest, *scenarios, *sys.argv[1:]])
+    os.execvp(unshare[0], [*unshare, *pytest, *map(str, scenarios), *sys.argv[1:]])
 
 
 if __name__ == "__main__":
