@@ -142,6 +142,19 @@ async def test_an_index_that_outlasts_its_deleted_segment_is_no_loss(is_only_cop
     assert not node.names("lost-") + node.names(".skipped")
 
 
+async def test_an_inventory_beyond_all_segments_does_not_hide_a_loss():
+    """`rm DIRECTORY/*` leaves the inventory, which is newer than the backup that follows."""
+    node = Node()
+    node.replicate(0)
+    node.log.roll(NOW_MS)
+    node.replicate(1)
+    await node.stop(clean=True)
+    node.disk.rename("/d/t-0/.segments-0-2", "/d/t-0/.segments-1000-2")
+    node.disk.unlink(segment(0))
+    node.start()
+    assert node.log.damage
+
+
 async def test_segments_that_an_operator_has_deleted_can_be_restored():
     """The inventory then looks as if retention had emptied the log."""
     node = await emptied(is_checkpointed=True)

@@ -68,6 +68,8 @@ def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> li
     limit = max([expected.flushed_end, *logs])
     # A power failure can leave an index of a segment that the inventory shows to be deleted.
     start = listed.first_offset if (listed := find_listed(names)) else 0
+    if start > max(logs, default=start):  # An older backup has replaced the inventory's segments.
+        start = 0
     missing = {at for at in offsets_of(names, INDEX_SUFFIX) if start <= at < limit} - logs
     first_offset = _first_offset(names, expected)
     if first_offset is not None and first_offset < min(logs | missing, default=limit):
