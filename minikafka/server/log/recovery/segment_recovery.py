@@ -13,7 +13,7 @@ from minikafka.server.log.producers.snapshots import is_resumable
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
 from minikafka.server.log.recovery.loss_detection import is_cut_short, next_intact_batch
 from minikafka.server.log.recovery.resumption import restore_indexes, restore_transaction_index
-from minikafka.server.log.segments.empty_markers import note_if_empty_marker
+from minikafka.server.log.segments.empty_markers import note_empty_markers
 from minikafka.server.log.segments.gaps import mark_offsets_lost
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
@@ -280,7 +280,7 @@ class SegmentRecovery:
         if self._epoch > epochs.latest:
             epochs.assign(self._epoch, header.base_offset)
         if not header.record_count:
-            note_if_empty_marker(segment, segment.size, header)
+            note_empty_markers(segment, [(segment.size, header)])
         segment.batch_appended(
             self._end_offset - 1, header.max_timestamp, len(batch), self._index_interval_bytes
         )

@@ -28,14 +28,10 @@ def as_data_batch(header: BatchHeader) -> bytes:
     )
 
 
-def note_if_empty_marker(segment: Segment, position: int, header: BatchHeader) -> None:
-    """Add the `position` of a batch to `segment.empty_markers` if it is an empty marker."""
-    note_empty_markers(segment, [(position, header)])
-
-
 def note_empty_markers(segment: Segment, batches: Iterable[tuple[int, BatchHeader]]) -> None:
-    """Like `note_if_empty_marker`, for the (position, header) pairs of all empty batches in a byte
-    range, in order. This copies the known positions only once.
+    """Add the positions of the empty markers among `batches` to `segment.empty_markers`.
+
+    `batches` has the (position, header) pairs of all empty batches in a byte range, in order.
     """
     if found := [at for at, header in batches if header.is_control and not header.record_count]:
         known = segment.empty_markers
