@@ -60,10 +60,7 @@ def test_directory_of_an_earlier_release_opens(release: str, tmp_path: Path) -> 
     [
         ("cba1dfb", 30),
         ("d23e514", 33),
-        ("5cb98d4d", 33),
-        ("2569cba1", 33),
-        ("152faf0a", 33),
-        ("58778690", 33),
+        *((release, 33) for release in RELEASES[RELEASES.index("5cb98d4d") :]),
     ],
 )
 async def test_rolling_upgrade_under_load_loses_nothing(
