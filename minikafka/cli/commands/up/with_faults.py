@@ -89,7 +89,9 @@ def run_with_faults(
 
 
 def _racks(brokers: int, config: Mapping[str, str]) -> dict[int, dict[str, str]]:
-    """Return the rack setting of each of four nodes, unless the user has set a rack."""
+    """Return each node's rack setting. Only a cluster of four brokers gets racks, and only if the
+    user has set none.
+    """
     if brokers != len(_RACKS) or "broker.rack" in config:
         return {}
     nodes = node_configs(brokers, None, config, None)  # A `node.id` in `config` shifts the ids.
