@@ -59,7 +59,10 @@ def _advance(world: World, name: str, positions: dict[Log, int], record: AnyReco
     """Check that a record is the next one after the reader's position, and move the position."""
     if entry := world.ledger.read(name, record):
         position = positions.get(entry.log, 0)
-        if entry.offset < position:
+        # As in Kafka, a leader can reject the position because it has deleted it, and fail before
+        # its followers learn that. The reset then leads to the successor's earlier log start.
+        was_deleted = position < world.cluster.partitions.log(entry.log.key).deleted_end
+        if entry.offset < position and not was_deleted:
             world.findings.violate(IN_ORDER, f"{name} got {entry} at position {position}")
         world.ledger.check_passed(name, entry.log, range(position, entry.offset))
         positions[entry.log] = entry.offset + 1

@@ -90,6 +90,22 @@ def test_seeker_does_not_jump_beyond_the_log_of_a_deposed_leader(monkeypatch) ->
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("position", "first"), [(4, "the script has ended"), (5, readers.IN_ORDER)]
+)
+def test_reader_may_move_back_only_from_a_deleted_position(monkeypatch, position, first) -> None:
+    async def finish(world: World) -> None:
+        log = world.log_of(where := TopicPartition("a", 0))
+        async with world.admin() as admin:
+            await admin.delete_records({where: 5})
+        readers._advance(world, "reader", {log: position}, log.entries[0].record)
+        world.findings.violate("the script has ended", "on purpose")
+
+    monkeypatch.setattr(World, "finish", finish)
+    assert run_only(0, "1", "writer").violations[0].startswith(first)
+
+
+@pytest.mark.slow
 def test_seed_with_all_parts_is_reproducible_in_another_process() -> None:
     forced = [name for name in PARTS if name != "large values"]
     arguments = ["--workload", "combined", "--seed", "1", "--jobs", "2", "--with", ",".join(forced)]
