@@ -64,13 +64,15 @@ class GroupLag(NamedTuple):
     one of its members, and in the other partitions of those topics unless they are empty.
 
     `group_type` is empty for a classic or consumer group that was requested by name. `details` is
-    set only for share groups and streams groups.
+    set only for share groups and streams groups. `partition_counts` has the size of each topic
+    whose offsets were looked up for the group.
     """
 
     group: GroupDescription
     partitions: list[PartitionProgress]
     group_type: str
     details: Details | None = None
+    partition_counts: Mapping[str, int] = {}
 
     @property
     def total_lag(self) -> int:
@@ -234,10 +236,7 @@ async def _lags(survey: Survey, groups: Collection[_GroupSnapshot]) -> list[Grou
     )
     topics = found or {}
     logs = await log_ranges(survey, sorted(partitions_of(topics))) if topics else {}
-    return [
-        GroupLag(each.group, _progress(each, topics, logs), each.group_type, each.details)
-        for each in groups
-    ]
+    return [_lag(each, topics, logs) for each in groups]
 
 
 async def _read_group(
@@ -255,12 +254,13 @@ async def _read_group(
     return _GroupSnapshot(group, group_type if details is None else STREAMS, details, offsets, {})
 
 
-def _progress(
+def _lag(
     snapshot: _GroupSnapshot, topics: Topics, logs: Mapping[TopicPartition, range]
-) -> list[PartitionProgress]:
+) -> GroupLag:
     owners = snapshot.owners
     known = {*snapshot.offsets, *owners}
-    others = partitions_of({name: topics[name] for name, _ in known if name in topics})
+    own = {name: topics[name] for name, _ in known if name in topics}
+    others = partitions_of(own)
     rows = []
     for topic_partition in sorted(known.union(p for p in others if p not in logs or logs[p])):
         offset, log = snapshot.offsets.get(topic_partition), logs.get(topic_partition)
@@ -274,4 +274,5 @@ def _progress(
             lag = backlog if backlog is None or lag is None else min(backlog, lag)
         member_id = owners.get(topic_partition)
         rows.append(PartitionProgress(topic_partition, offset, end, lag, member_id, lost, start))
-    return rows
+    counts = {name: len(topic.partitions) for name, topic in own.items()}
+    return GroupLag(snapshot.group, rows, snapshot.group_type, snapshot.details, counts)

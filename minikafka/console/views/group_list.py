@@ -117,11 +117,12 @@ def _summaries_query(
     async def ask() -> _Summaries:
         survey, summaries, ttl_s = await session.survey(), {}, 0.0
         for start in range(0, len(groups), _GROUPS_AT_ONCE):
-            for each in await lags_of_listed(survey, groups[start : start + _GROUPS_AT_ONCE]):
+            found = await lags_of_listed(survey, groups[start : start + _GROUPS_AT_ONCE])
+            ttl_s += cost_s(*found)
+            for each in found:
                 summaries[each.group.group_id] = _summary(each)
                 # Groups without members are fetched in batches, which is cheaper.
-                a_second = _DESCRIBED_A_SECOND if each.group.members else _BATCHED_A_SECOND
-                ttl_s += 1 / a_second + cost_s(each)
+                ttl_s += 1 / (_DESCRIBED_A_SECOND if each.group.members else _BATCHED_A_SECOND)
         return _Summaries(summaries, describe_gaps(survey.gaps), max(1, ttl_s))
 
     return Query(("group summaries", key), ask, attrgetter("ttl_s"))
@@ -165,8 +166,12 @@ def known_lag(group: GroupLag) -> int | None:
     return None if says_nothing else group.shown_lag
 
 
-def cost_s(group: GroupLag) -> float:
-    """Return the number of seconds for which to cache a group's description. A group with more
-    partitions and members is more expensive to describe, so it is cached for longer.
+def cost_s(*groups: GroupLag) -> float:
+    """Return the number of seconds for which to cache groups that were described together.
+
+    Groups with more partitions and members are more expensive to describe, so they are cached for
+    longer. That includes the empty partitions of their topics, which are queried but not shown.
     """
-    return (len(group.partitions) + len(group.group.members)) / _PARTITIONS_A_SECOND
+    shown = sum(len(each.partitions) + len(each.group.members) for each in groups)
+    counts = {name: count for each in groups for name, count in each.partition_counts.items()}
+    return max(shown, sum(counts.values())) / _PARTITIONS_A_SECOND

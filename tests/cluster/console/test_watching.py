@@ -12,8 +12,10 @@ from harness.waiting import wait_until
 
 from minikafka.console import ConsoleOptions, ConsoleThread, open_console
 from minikafka.console.routes import VIEWS
+from minikafka.console.views.group_list import cost_s
+from minikafka.operations import Survey, group_lags
 from minikafka.testing import Cluster, connect
-from minikafka_client import Admin, NewTopic, Producer
+from minikafka_client import Admin, NewTopic, Producer, TopicPartition
 
 
 @pytest.fixture(scope="module")
@@ -87,6 +89,18 @@ def test_fault_7_compacted_topic_is_read_across_offset_gaps(three, watching):
 
     for order, offsets in (("oldest", kept), ("", kept[::-1])):
         watching.until(partial(is_only_page, offsets), "records", name="holes", order=order)
+
+
+async def test_groups_are_cached_for_as_long_as_their_empty_partitions_cost(three):
+    async with Admin(three.bootstrap) as admin:
+        await admin.create_topic(NewTopic("sparse", 30, 1))
+        for group in ("first", "second"):
+            await admin.alter_group_offsets(group, {TopicPartition("sparse", 0): 0})
+        first, second = await group_lags(Survey(admin, PATIENCE_S), ["first", "second"])
+    assert len(first.partitions) == 1
+    full = first._replace(partitions=30 * first.partitions, partition_counts={})
+    assert cost_s(first) == cost_s(full)
+    assert cost_s(first, second) == cost_s(first)  # Their topic is queried only once.
 
 
 def test_idle_console_disconnects_and_ends_its_scene(three):
