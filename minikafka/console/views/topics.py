@@ -29,6 +29,7 @@ _PARTITIONS_PER_PAGE: Final = 12
 _READERS_SHOWN: Final = 12
 _GROUPS_A_REQUEST: Final = 200
 _GROUPS_A_SECOND: Final = 25
+_OFFSETS_A_SECOND: Final = 1500
 
 _Offsets = dict[str, dict[TopicPartition, int]]
 
@@ -37,13 +38,20 @@ class _Readership(NamedTuple):
     """Records which groups consume each topic.
 
     For each topic, `first` holds the first few groups that have offsets in the topic, and `counts`
-    holds the total number of such groups.
+    holds the total number of such groups. `cost_s` is the time for which to cache this.
     """
 
     first: dict[str, list[GroupListing]]
     counts: Counter[str]
-    group_count: int
+    cost_s: float
     missing: list[str]
+
+
+class _Readers(NamedTuple):
+    """The groups that a topic's page shows, and the time for which to cache them."""
+
+    shown: Json
+    cost_s: float
 
 
 def _shown(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPartition], Json]:
@@ -71,7 +79,7 @@ async def partitions(session: Session, arguments: Arguments) -> Json:
     return {
         "rows": rows,
         **paging,
-        "readers": readers,
+        "readers": readers and readers.shown,
         "minInSync": int(minimum.value) if minimum and minimum.value else None,
         "records": list(rate.series.points),
         "timeline": session.history.timeline.shown(name),
@@ -95,17 +103,17 @@ def _rate_query(
     return Query(("rate", *topic_partitions), ask, lambda _: 0.5)
 
 
-def _readers_query(session: Session, topic_partitions: list[TopicPartition]) -> Query[Json]:
+def _readers_query(session: Session, topic_partitions: list[TopicPartition]) -> Query[_Readers]:
     """Return a cacheable query for groups' offsets in the given partitions of one topic. The query
     covers only the first few groups that consume the topic.
     """
 
-    async def ask() -> Json:
+    async def ask() -> _Readers:
         readership = await session.cache.get(_readership_query(session))
         survey, groups = await session.survey(), readership.first.get(topic_partitions[0].topic, [])
         offsets: _Offsets = {each.group_id: {} for each in groups}
         offsets |= await _offsets_of(survey, groups)
-        return {
+        shown = {
             "groups": [
                 {
                     "group": name,
@@ -116,8 +124,9 @@ def _readers_query(session: Session, topic_partitions: list[TopicPartition]) -> 
             "total": known_total(readership.counts[topic_partitions[0].topic], readership.missing),
             "missing": readership.missing or describe_gaps(survey.gaps),
         }
+        return _Readers(shown, _cost_s(offsets))
 
-    return Query(("positions", *topic_partitions), ask, lambda _: 0.4)
+    return Query(("positions", *topic_partitions), ask, lambda found: max(0.4, found.cost_s))
 
 
 def _readership_query(session: Session) -> Query[_Readership]:
@@ -131,17 +140,24 @@ def _readership_query(session: Session) -> Query[_Readership]:
         survey = await session.survey()
         first: dict[str, list[GroupListing]] = {}
         counts: Counter[str] = Counter()
+        cost_s = len(groups) / _GROUPS_A_SECOND
         for start in range(0, len(groups), _GROUPS_A_REQUEST):
             some = groups[start : start + _GROUPS_A_REQUEST]
             offsets = await _offsets_of(survey, some)
+            cost_s += _cost_s(offsets)
             for group in some:
                 for topic in {each.topic for each in offsets.get(group.group_id, ())}:
                     counts[topic] += 1
                     if counts[topic] <= _READERS_SHOWN:
                         first.setdefault(topic, []).append(group)
-        return _Readership(first, counts, len(groups), missing or describe_gaps(survey.gaps))
+        return _Readership(first, counts, cost_s, missing or describe_gaps(survey.gaps))
 
-    return Query("readers", ask, lambda found: max(3, found.group_count / _GROUPS_A_SECOND))
+    return Query("readers", ask, lambda found: max(3, found.cost_s))
+
+
+def _cost_s(offsets: _Offsets) -> float:
+    """Return the number of seconds for which to cache a result that needed these offsets."""
+    return sum(map(len, offsets.values())) / _OFFSETS_A_SECOND
 
 
 async def _offsets_of(survey: Survey, groups: Sequence[GroupListing]) -> _Offsets:

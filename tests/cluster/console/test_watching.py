@@ -12,7 +12,9 @@ from harness.waiting import wait_until
 
 from minikafka.console import ConsoleOptions, ConsoleThread, open_console
 from minikafka.console.routes import VIEWS
+from minikafka.console.views import topics
 from minikafka.console.views.group_list import cost_s
+from minikafka.console.watching.session import History, Session
 from minikafka.operations import Survey, group_lags
 from minikafka.testing import Cluster, connect
 from minikafka_client import Admin, NewTopic, Producer, TopicPartition
@@ -101,6 +103,22 @@ async def test_groups_are_cached_for_as_long_as_their_empty_partitions_cost(thre
     full = first._replace(partitions=30 * first.partitions, partition_counts={})
     assert cost_s(first) == cost_s(full)
     assert cost_s(first, second) == cost_s(first)  # Their topic is queried only once.
+
+
+async def test_readers_of_a_topic_are_cached_longer_if_they_have_more_offsets(three, monkeypatch):
+    monkeypatch.setattr(topics, "_OFFSETS_A_SECOND", 1)
+    partitions = [TopicPartition("read", number) for number in range(20)]
+    async with Admin(three.bootstrap) as admin:
+        await admin.create_topic(NewTopic("read", len(partitions), 1))
+        await admin.alter_group_offsets("reader", dict.fromkeys(partitions, 0))
+    session = Session(ConsoleOptions(three.bootstrap), History())
+    try:
+        shown = topics._readers_query(session, partitions[:2])
+        every = topics._readership_query(session)
+        assert shown.ttl_s(await shown.ask()) == 20
+        assert every.ttl_s(await every.ask()) > 20
+    finally:
+        await session.close()
 
 
 def test_idle_console_disconnects_and_ends_its_scene(three):
