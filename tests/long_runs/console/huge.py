@@ -16,17 +16,22 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
 
-from playwright.sync_api import Browser, expect
+from harness.brokers.broker import RunningBroker, Software
+from playwright.sync_api import Browser, Page, expect
 
 from long_runs.console.chromium import chromium, in_other_thread, window
 from long_runs.console.pictures import take, take_each
 from minikafka.experiments.lab.meters import cpu_s
 from minikafka.operations import Survey
-from minikafka.testing import Cluster
 from minikafka_client import Admin, NewTopic, Producer, TopicPartition
 
 FIRST_VIEW_S = 1.0
+SLOWDOWN = 2
+"""On a slow machine, the first view may take this many times as long as on the empty cluster."""
 CORE_SHARE = 0.02
 OPENING_S = 20
 SMALL = ("small-topic", "small-group")
@@ -92,14 +97,30 @@ def peak_megabytes(pid: int) -> int:
         return next(int(line.split()[1]) // 1000 for line in status if line.startswith("VmHWM"))
 
 
-def measure(browser: Browser, cluster: Cluster, name: str, seconds: float, idle: float) -> bool:
-    """Measure one page and return whether it meets its targets."""
-    (address, text), broker = PAGES[name], list(cluster.pids.values())
-    with console_process(cluster.bootstrap) as (url, pid), window(browser) as page:
+def open_page(page: Page, url: str, name: str) -> float:
+    """Open one of `PAGES`, and return the seconds until it shows the cluster's data."""
+    (address, text), began_s = PAGES[name], time.monotonic()
+    page.goto(f"{url}#/{address}", wait_until="commit")
+    page.wait_for_function("text => document.body?.innerText.includes(text)", arg=text)
+    return time.monotonic() - began_s
+
+
+def first_view_s(browser: Browser, node: RunningBroker) -> float:
+    """Return the median time in which five new consoles show the cluster's page."""
+    times = []
+    for _ in range(5):
+        with console_process(node.bootstrap) as (url, _), window(browser) as page:
+            times.append(open_page(page, url, "cluster"))
+    return median(times)
+
+
+def measure(browser: Browser, node: RunningBroker, name: str, seconds: float, idle: float) -> bool:
+    """Measure one page and return whether the broker's CPU use meets its target."""
+    broker = [node.pid]
+    with console_process(node.bootstrap) as (url, pid), window(browser) as page:
         began_s, both_s, broker_s = time.monotonic(), cpu_s([pid, *broker]), cpu_s(broker)
-        page.goto(f"{url}#/{address}", wait_until="commit")
-        page.wait_for_function("text => document.body?.innerText.includes(text)", arg=text)
-        first_s, first_cpu_s = time.monotonic() - began_s, cpu_s([pid, *broker]) - both_s
+        first_s = open_page(page, url, name)
+        first_cpu_s = cpu_s([pid, *broker]) - both_s
         time.sleep(OPENING_S)
         opening_s = cpu_s(broker) - broker_s - idle * (time.monotonic() - began_s)
         share = share_of_a_core(broker, seconds) - idle
@@ -110,7 +131,7 @@ def measure(browser: Browser, cluster: Cluster, name: str, seconds: float, idle:
             f"{share:12.2%} {peak_megabytes(pid):10} MB",
             flush=True,
         )
-    return share < CORE_SHARE and (first_s < FIRST_VIEW_S or name != "cluster")
+    return share < CORE_SHARE
 
 
 def main() -> int:
@@ -120,16 +141,25 @@ def main() -> int:
     options = parser.parse_args()
     pages, met = options.page or PAGES, []
     print("page          first view   its CPU    broker: opening  broker: open  console's peak")
-    with Cluster(1) as cluster, chromium() as browser:
+    # A node of the test kit would add the cost of decoding each response for its events.
+    with (
+        TemporaryDirectory() as directory,
+        RunningBroker(Path(directory), software=Software.MINIKAFKA) as node,
+        chromium() as browser,
+    ):
+        empty_s = first_view_s(browser, node)
         for grow, is_small in ((begin, True), (fill, False)):
-            in_other_thread(partial(asyncio.run, grow(cluster.bootstrap)))
+            in_other_thread(partial(asyncio.run, grow(node.bootstrap)))
             if not (chosen := [name for name in pages if (name in SMALL) == is_small]):
                 continue
             time.sleep(OPENING_S)
-            idle = share_of_a_core(list(cluster.pids.values()), options.seconds)
+            idle = share_of_a_core([node.pid], options.seconds)
             print(f"Without a page the broker takes {idle:.2%} of a core; that is subtracted.")
-            met += [measure(browser, cluster, name, options.seconds, idle) for name in chosen]
-        with console_process(cluster.bootstrap) as (url, _), window(browser) as page:
+            met += [measure(browser, node, name, options.seconds, idle) for name in chosen]
+        huge_s = first_view_s(browser, node)
+        print(f"The first view takes {huge_s:.2f} s, and {empty_s:.2f} s on the empty cluster.")
+        met.append(huge_s < max(FIRST_VIEW_S, SLOWDOWN * empty_s))
+        with console_process(node.bootstrap) as (url, _), window(browser) as page:
             take_each(page, url, "huge", {"cluster": "cluster", "topic": "topic?name=wide"})
     return int(not all(met))
 
