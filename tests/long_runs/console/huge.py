@@ -31,7 +31,9 @@ from minikafka_client import Admin, NewTopic, Producer, TopicPartition
 
 FIRST_VIEW_S = 1.0
 SLOWDOWN = 2
-"""On a slow machine, the first view may take this many times as long as on the empty cluster."""
+"""On a slow machine, the first view may take this many times as long as on the empty cluster, which
+must itself appear within `FIRST_VIEW_S`.
+"""
 CORE_SHARE = 0.02
 OPENING_S = 20
 SMALL = ("small-topic", "small-group")
@@ -158,7 +160,7 @@ def main() -> int:
             met += [measure(browser, node, name, options.seconds, idle) for name in chosen]
         huge_s = first_view_s(browser, node)
         print(f"The first view takes {huge_s:.2f} s, and {empty_s:.2f} s on the empty cluster.")
-        met.append(huge_s < max(FIRST_VIEW_S, SLOWDOWN * empty_s))
+        met.append(empty_s < FIRST_VIEW_S and huge_s < max(FIRST_VIEW_S, SLOWDOWN * empty_s))
         with console_process(node.bootstrap) as (url, _), window(browser) as page:
             take_each(page, url, "huge", {"cluster": "cluster", "topic": "topic?name=wide"})
     return int(not all(met))
