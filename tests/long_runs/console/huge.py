@@ -30,10 +30,6 @@ from minikafka.operations import Survey
 from minikafka_client import Admin, NewTopic, Producer, TopicPartition
 
 FIRST_VIEW_S = 1.0
-SLOWDOWN = 2
-"""On a slow machine, the first view may take this many times as long as on the empty cluster, which
-must itself appear within `FIRST_VIEW_S`.
-"""
 CORE_SHARE = 0.02
 OPENING_S = 20
 SMALL = ("small-topic", "small-group")
@@ -149,7 +145,6 @@ def main() -> int:
         RunningBroker(Path(directory), software=Software.MINIKAFKA) as node,
         chromium() as browser,
     ):
-        empty_s = first_view_s(browser, node)
         for grow, is_small in ((begin, True), (fill, False)):
             in_other_thread(partial(asyncio.run, grow(node.bootstrap)))
             if not (chosen := [name for name in pages if (name in SMALL) == is_small]):
@@ -158,9 +153,9 @@ def main() -> int:
             idle = share_of_a_core([node.pid], options.seconds)
             print(f"Without a page the broker takes {idle:.2%} of a core; that is subtracted.")
             met += [measure(browser, node, name, options.seconds, idle) for name in chosen]
-        huge_s = first_view_s(browser, node)
-        print(f"The first view takes {huge_s:.2f} s, and {empty_s:.2f} s on the empty cluster.")
-        met.append(empty_s < FIRST_VIEW_S and huge_s < max(FIRST_VIEW_S, SLOWDOWN * empty_s))
+        first_s = first_view_s(browser, node)
+        print(f"The cluster's page appears after {first_s:.2f} s (median of five).")
+        met.append(first_s < FIRST_VIEW_S)
         with console_process(node.bootstrap) as (url, _), window(browser) as page:
             take_each(page, url, "huge", {"cluster": "cluster", "topic": "topic?name=wide"})
     return int(not all(met))
