@@ -30,6 +30,13 @@ any browser in the meantime.
 """
 
 
+def _late_after_ms(at_ms: int, every_s: float) -> float:
+    """Return the time after which the next sample is late. The interval depends on the size of what
+    was sampled, so the next sample's own interval says nothing about when it was due.
+    """
+    return at_ms + every_s * 1000 + _GAP_MS
+
+
 class LruCache(Generic[K, V]):
     """A mapping of limited size that evicts the least recently used entry."""
 
@@ -56,20 +63,22 @@ class Series:
 
     def __init__(self) -> None:
         self.points: deque[tuple[int, float | None]] = deque(maxlen=_POINTS)
+        self._late_after_ms = 0.0
 
     def add(self, at_ms: int, value: float | None, every_s: float = 0) -> None:
-        """Add a point to the time series. If the point arrives much later than the normal sampling
-        interval `every_s`, mark a gap before it.
+        """Add a point to the time series, and expect the next one in `every_s` seconds. If the
+        point arrives much later than expected, mark a gap before it.
 
         If the last two points are very close in time, the new point replaces the last one.
         """
         points = self.points
-        if points and at_ms - points[-1][0] > _GAP_MS + every_s * 1000:
+        if points and at_ms > self._late_after_ms:
             points.append((points[-1][0], None))
         elif len(points) > 1 and 0 < points[-1][0] - points[-2][0] < _POINT_EVERY_MS:
             # Keep replacing the last point until it is far enough from the previous one.
             points.pop()
         points.append((at_ms, value))
+        self._late_after_ms = _late_after_ms(at_ms, every_s)
 
 
 class Rate(Generic[K]):
@@ -82,6 +91,7 @@ class Rate(Generic[K]):
     def __init__(self) -> None:
         self.series = Series()
         self._at_ms = 0
+        self._late_after_ms = 0.0
         self._counters: Mapping[K, int | None] = {}
 
     def add(self, at_ms: int, counters: Mapping[K, int | None], every_s: float = 0) -> None:
@@ -89,13 +99,15 @@ class Rate(Generic[K]):
         since the previous sample.
 
         A sample that comes too soon after the previous one is ignored. No rate is recorded if the
-        sample comes much later than the normal interval `every_s`.
+        sample comes much later than the previous sample's `every_s` announced.
         """
         before, elapsed_ms = self._counters, at_ms - self._at_ms
         if 0 <= elapsed_ms < _POINT_EVERY_MS:
             return
+        is_on_time = elapsed_ms > 0 and at_ms <= self._late_after_ms
         self._at_ms, self._counters = at_ms, counters
-        if 0 < elapsed_ms <= _GAP_MS + every_s * 1000:
+        self._late_after_ms = _late_after_ms(at_ms, every_s)
+        if is_on_time:
             pairs = [(before[key], now) for key, now in counters.items() if key in before]
             known = [now - then for then, now in pairs if then is not None and now is not None]
             rate = sum(max(0, growth) for growth in known) * 1000 / elapsed_ms
@@ -152,18 +164,18 @@ class Timeline:
         self._entries: deque[tuple[int, int, TimelineEvent]] = deque()
         self._subject_count = 0
         self._polled_at_ms: int | None = None
+        self._late_after_ms = 0.0
 
     def poll(self, at_ms: int, found: Iterable[TimelineEvent], every_s: float = 0) -> None:
-        """Add the events that one poll of the cluster found. If the previous poll was long ago,
-        first add an event that marks the gap in the timeline.
+        """Add the events that one poll of the cluster found, and expect the next poll in `every_s`
+        seconds. If this poll is much later than expected, first add an event that marks the gap.
         """
-        away_ms = 0 if self._polled_at_ms is None else at_ms - self._polled_at_ms
-        self._polled_at_ms = at_ms
-        if away_ms > _GAP_MS + every_s * 1000:
-            seconds = round(away_ms / 1000)
+        if self._polled_at_ms is not None and at_ms > self._late_after_ms:
+            seconds = round((at_ms - self._polled_at_ms) / 1000)
             away = f"{seconds} s" if seconds < 120 else f"{seconds // 60} min"
             why = "No console page was open, so only the net changes during this time are known."
             self.add(at_ms, TimelineEvent("gap", f"Not monitored for {away}.", why))
+        self._polled_at_ms, self._late_after_ms = at_ms, _late_after_ms(at_ms, every_s)
         for event in found:
             self.add(at_ms, event)
 

@@ -72,3 +72,16 @@ def test_members_with_the_same_client_id_get_distinct_names():
         "rdkafka (…bbbbbb) was assigned t-0.",
         "rdkafka (…aaaaaa) released t-0.",
     ]
+
+
+def test_a_sample_is_late_by_the_interval_that_the_previous_sample_announced():
+    timeline, series, rate = Timeline(), Series(), Rate()
+    # The second sample is on time although its own interval is short, and the fourth is late
+    # although its own is long.
+    for at_s, every_s in ((100, 60), (160, 2), (162, 2), (200, 60), (260, 60)):
+        timeline.poll(at_s * 1000, [], every_s)
+        series.add(at_s * 1000, 1, every_s)
+        rate.add(at_s * 1000, {"t-0": at_s}, every_s)
+    assert [each["text"] for each in timeline.shown()] == ["Not monitored for 38 s."]
+    assert [at_ms for at_ms, value in series.points if value is None] == [162_000]
+    assert list(rate.series.points) == [(160_000, 1), (162_000, 1), (162_000, None), (260_000, 1)]
