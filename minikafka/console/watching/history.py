@@ -25,8 +25,8 @@ _SUBJECTS: Final = 100_000
 because a single event may name every partition of the cluster.
 """
 _GAP_MS: Final = 10_000
-"""If a sample is taken this much later than scheduled, the console assumes that it was not open in
-any browser in the meantime.
+"""A sample that is taken this much later than scheduled follows a gap, in which no page was open or
+the cluster did not respond.
 """
 
 
@@ -66,7 +66,7 @@ class Series:
         self._late_after_ms = 0.0
 
     def add(self, at_ms: int, value: float | None, every_s: float = 0) -> None:
-        """Add a point to the time series, and expect the next one in `every_s` seconds. If the
+        """Add a point to the time series, and expect the next one in `every_s` seconds. If this
         point arrives much later than expected, mark a gap before it.
 
         If the last two points are very close in time, the new point replaces the last one.
@@ -173,7 +173,10 @@ class Timeline:
         if self._polled_at_ms is not None and at_ms > self._late_after_ms:
             seconds = round((at_ms - self._polled_at_ms) / 1000)
             away = f"{seconds} s" if seconds < 120 else f"{seconds // 60} min"
-            why = "No console page was open, so only the net changes during this time are known."
+            why = (
+                "No console page was open, or the cluster did not respond, "
+                "so only the net changes during this time are known."
+            )
             self.add(at_ms, TimelineEvent("gap", f"Not monitored for {away}.", why))
         self._polled_at_ms, self._late_after_ms = at_ms, _late_after_ms(at_ms, every_s)
         for event in found:
