@@ -45,8 +45,10 @@ spawn() {
 enter() {
   local init
   init=$(sort -n "$group/payload/init.scope/cgroup.procs" | sed -n 1p)
-  exec nsenter --target "$init" --all --root --wdns=/root env -i HOME=/root LANG=C.UTF-8 \
-    PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin "$@"
+  # A shutdown briefly stops every process of the machine. If nsenter were the command's parent, it
+  # would then stop itself for good, and the machine would wait forever for it to reap the command.
+  exec nsenter --target "$init" --all --root --wdns=/root --no-fork /bin/sh -c '"$@"; exit' sh \
+    env -i HOME=/root LANG=C.UTF-8 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin "$@"
 }
 
 "$verb" "$@"
