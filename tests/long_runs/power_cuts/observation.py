@@ -191,28 +191,29 @@ def false_alarms(node: PoweredNode) -> Iterator[str]:
             yield f"Node {node.node_id} has logged: {line}"
 
 
-def _remove_rightful_strays(node: PoweredNode) -> None:
-    """Remove the logs that the node had to set aside, and leave any others for the doctor to find.
+def is_rightful_stray(stray: Path, node_output: str) -> bool:
+    """Return whether a node had to set a log aside.
 
     As in Kafka, a node sets a log aside if it has missed the deletion of the topic. It also keeps
     a record whose log has lost its topic id, because the cut came before the first flush ended.
     """
 
-    def has_data(stray: Path, pattern: str) -> bool:
+    def has_data(pattern: str) -> bool:
         return any(any(path.read_bytes()) for path in stray.glob(pattern))
 
-    for stray in node.find("*-stray"):
-        if has_data(stray, "partition.metadata"):
-            is_rightful = stray.name.startswith(topics.BRIEF_TOPICS)
-        else:
-            is_rightful = has_data(stray, "*.log")
-        if is_rightful:
-            shutil.rmtree(stray)
+    # A later cut can take the id that the node has read, if the log was never flushed.
+    unassigned = f"{stray.name}: marked this directory as stray, because the cluster metadata"
+    if has_data("partition.metadata") or unassigned in node_output:
+        return stray.name.startswith(topics.BRIEF_TOPICS)
+    return has_data("*.log")
 
 
 def findings_of_doctor(node: PoweredNode) -> list[str]:
     """Return the doctor's findings about a node and its cluster that do not go away unaided."""
-    _remove_rightful_strays(node)
+    output = node.output_file.read_text(errors="replace")
+    for stray in node.find("*-stray"):
+        if is_rightful_stray(stray, output):
+            shutil.rmtree(stray)
 
     def examine() -> list[str]:
         report = asyncio.run(examine_at_home(node))

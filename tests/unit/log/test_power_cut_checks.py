@@ -6,6 +6,7 @@ import pytest
 from harness.project_files import ROOT
 from long_runs.power_cuts.checks import Log, Observation, find_faults, settle
 from long_runs.power_cuts.ledger import Ledger, Partition
+from long_runs.power_cuts.observation import is_rightful_stray
 from long_runs.power_cuts.recipe import read_recipe
 from long_runs.power_cuts.topics import LONG, PURGED, TRIMMED
 
@@ -110,3 +111,21 @@ def test_an_unanswered_change_may_go_either_way_but_only_once(
 
 def test_the_manual_recommends_a_setting_that_covers_the_internal_topics() -> None:
     assert read_recipe(ROOT).broker_settings == {"log.flush.interval.messages": "1"}
+
+
+@pytest.mark.parametrize(
+    ("topic", "reason", "is_rightful"),
+    [
+        ("brief-a", "the cluster metadata does not assign its partition to this broker", True),
+        ("brief-a", "it has no valid topic id, and may have had records", False),
+        ("long", "the cluster metadata does not assign its partition to this broker", False),
+    ],
+)
+def test_an_empty_stray_log_is_accepted_only_for_a_deleted_topic(
+    topic, reason, is_rightful, tmp_path
+):
+    stray = tmp_path / f"{topic}-0.{'0' * 32}-stray"
+    stray.mkdir()
+    (stray / "partition.metadata").touch()
+    output = f"WARN {stray}: marked this directory as stray, because {reason}"
+    assert is_rightful_stray(stray, output) == is_rightful
