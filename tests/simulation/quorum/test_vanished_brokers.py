@@ -15,7 +15,7 @@ from minikafka.sim.cluster.topologies import TOPOLOGIES
 from minikafka.sim.loop import simulation
 from minikafka.sim.name_service import LookupFault
 from minikafka.sim.node import PORT
-from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
+from minikafka_client import Admin, Consumer, NewTopic, Producer, ResourceType, TopicPartition
 
 SETTINGS = {"transaction.state.log.num.partitions": "1", "offsets.topic.num.partitions": "1"}
 TURNED_OFF = {"minikafka.early.fencing.enable": "false"}
@@ -157,6 +157,27 @@ def test_separate_controller_watches_only_a_listener_that_it_knows(
     assert fenced_after_s == (AT_ONCE if is_watched else AFTER_THE_SESSION)
     for name in (INTER_BROKER, "listener.security.protocol.map"):
         assert caplog.text.count(name) == (not is_watched and on_controller != TURNED_OFF)
+
+
+def test_running_broker_that_adds_a_listener_is_still_watched_on_its_first():
+    async def scenario(scene):
+        host = scene.broker.machine.name
+        changes = {
+            "listeners": f"ADDED://{host}:{PORT + 5},ONLY://{host}:{PORT}",
+            "listener.security.protocol.map": "ADDED:PLAINTEXT,ONLY:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        }
+        async with Admin(f"{host}:{PORT}") as admin:
+            await admin.alter_configs(ResourceType.BROKER, scene.broker_id, changes)
+        await asyncio.sleep(2)
+        assert len(scene.cluster.metadata.image.brokers[scene.broker_id].endpoints) == 2
+        scene.network.servers[host, PORT + 5].is_suspended = True
+        scene.network.reset(host, scene.controller.machine.name)
+        await asyncio.sleep(2)
+        assert scene.ever_fenced == set()
+        scene.broker.crash(power=False)
+        return await scene.fenced_after_s(scene.broker_id)
+
+    assert run("1+3", scenario, configure=with_listeners("ONLY", "ONLY", {})) == AT_ONCE
 
 
 @pytest.mark.parametrize("on_controller", [{}, {INTER_BROKER: "INTERNAL"}])
