@@ -163,7 +163,7 @@ def test_running_broker_that_adds_a_listener_is_still_watched_on_its_first():
     async def scenario(scene):
         host = scene.broker.machine.name
         changes = {
-            "listeners": f"ADDED://{host}:{PORT + 5},ONLY://{host}:{PORT}",
+            "listeners": f"ONLY://{host}:{PORT},ADDED://{host}:{PORT + 5}",
             "listener.security.protocol.map": "ADDED:PLAINTEXT,ONLY:PLAINTEXT,CONTROLLER:PLAINTEXT",
         }
         async with Admin(f"{host}:{PORT}") as admin:
@@ -178,6 +178,34 @@ def test_running_broker_that_adds_a_listener_is_still_watched_on_its_first():
         return await scene.fenced_after_s(scene.broker_id)
 
     assert run("1+3", scenario, configure=with_listeners("ONLY", "ONLY", {})) == AT_ONCE
+
+
+async def restart_with_two_listeners(node):
+    node.crash(power=False)
+    await asyncio.sleep(1)
+    with_listeners("ONLY", "INTERNAL", {})(node)
+    node.start()
+    await asyncio.sleep(5)
+
+
+def test_broker_that_restarts_with_a_second_listener_is_no_longer_watched():
+    async def scenario(scene):
+        await restart_with_two_listeners(scene.broker)
+        scene.broker.crash(power=False)
+        return await scene.fenced_after_s(scene.broker_id)
+
+    assert run("1+3", scenario, configure=with_listeners("ONLY", "ONLY", {})) == AFTER_THE_SESSION
+
+
+def test_proxy_between_the_nodes_fences_nobody_if_only_one_broker_is_watched():
+    async def scenario(scene):
+        for broker_id in (1, 2):
+            await restart_with_two_listeners(scene.cluster.nodes[broker_id])
+        scene.ever_fenced.clear()
+        await scene.refuse_connections([scene.cluster.nodes[each] for each in (1, 2, 3)], for_s=3)
+        return scene.ever_fenced
+
+    assert run("1+3", scenario, configure=with_listeners("ONLY", "ONLY", {})) == set()
 
 
 @pytest.mark.parametrize("on_controller", [{}, {INTER_BROKER: "INTERNAL"}])

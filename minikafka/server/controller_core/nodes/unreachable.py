@@ -31,12 +31,14 @@ class UnreachableBrokers:
     """The registered brokers that have closed their connections and have not been reached since.
 
     `dead` maps the id of each broker that refuses connections to its broker epoch. `absences` has
-    the other brokers.
+    the other brokers. `unwatched` has the brokers to which this node keeps no connection, because
+    it does not know their listener.
     """
 
     def __init__(self) -> None:
         self.dead: dict[int, int] = {}
         self.absences: dict[int, Absence] = {}
+        self.unwatched: set[int] = set()
         self._left_ms: dict[int, int] = {}
         """When each broker's latest absence began, if it has ended with a return or a death."""
 
@@ -67,6 +69,7 @@ class UnreachableBrokers:
         """Forget a broker that has registered again or is no longer registered."""
         self.dead.pop(broker_id, None)
         self.absences.pop(broker_id, None)
+        self.unwatched.discard(broker_id)
         self._left_ms.pop(broker_id, None)
 
     def lone_absences(self) -> dict[int, Absence]:
@@ -85,10 +88,10 @@ class UnreachableBrokers:
         """Return whether the cluster can work without the brokers that have left.
 
         If it cannot, fencing them early helps no client, and loses records if the cause is a
-        network failure.
+        network failure. An unwatched broker may have left unnoticed.
         """
-        unfenced = [broker.broker_id for broker in brokers if not broker.fenced]
-        have_all_left = len(unfenced) > 1 and all(map(self.has_left, unfenced))
+        unfenced = {broker.broker_id for broker in brokers if not broker.fenced}
+        have_all_left = len(unfenced) > 1 and all(map(self.has_left, unfenced - self.unwatched))
         remaining_voters = sum(not self.has_left(voter_id) for voter_id in voter_ids)
         return not have_all_left and 2 * remaining_voters > len(voter_ids)
 
