@@ -180,27 +180,36 @@ def test_running_broker_that_adds_a_listener_is_still_watched_on_its_first():
     assert run("1+3", scenario, configure=with_listeners("ONLY", "ONLY", {})) == AT_ONCE
 
 
-async def restart_with_two_listeners(node):
+def add_second_listener(node):
+    with_listeners("ONLY", "INTERNAL", {})(node)
+
+
+def advertise_a_closed_port(node):
+    node.configure({"advertised.listeners": f"ONLY://{node.machine.name}:{PORT + 5}"})
+
+
+async def restart_after(change, node):
     node.crash(power=False)
     await asyncio.sleep(1)
-    with_listeners("ONLY", "INTERNAL", {})(node)
+    change(node)
     node.start()
     await asyncio.sleep(5)
 
 
 def test_broker_that_restarts_with_a_second_listener_is_no_longer_watched():
     async def scenario(scene):
-        await restart_with_two_listeners(scene.broker)
+        await restart_after(add_second_listener, scene.broker)
         scene.broker.crash(power=False)
         return await scene.fenced_after_s(scene.broker_id)
 
     assert run("1+3", scenario, configure=with_listeners("ONLY", "ONLY", {})) == AFTER_THE_SESSION
 
 
-def test_proxy_between_the_nodes_fences_nobody_if_only_one_broker_is_watched():
+@pytest.mark.parametrize("change", [add_second_listener, advertise_a_closed_port])
+def test_proxy_between_the_nodes_fences_nobody_if_only_one_broker_was_reached(change):
     async def scenario(scene):
         for broker_id in (1, 2):
-            await restart_with_two_listeners(scene.cluster.nodes[broker_id])
+            await restart_after(change, scene.cluster.nodes[broker_id])
         scene.ever_fenced.clear()
         await scene.refuse_connections([scene.cluster.nodes[each] for each in (1, 2, 3)], for_s=3)
         return scene.ever_fenced

@@ -31,14 +31,14 @@ class UnreachableBrokers:
     """The registered brokers that have closed their connections and have not been reached since.
 
     `dead` maps the id of each broker that refuses connections to its broker epoch. `absences` has
-    the other brokers. `unwatched` has the brokers to which this node keeps no connection, because
-    it does not know their listener.
+    the other brokers. `never_reached` has the brokers that this node has not reached since they
+    registered their endpoint, for example because it does not know their listener.
     """
 
     def __init__(self) -> None:
         self.dead: dict[int, int] = {}
         self.absences: dict[int, Absence] = {}
-        self.unwatched: set[int] = set()
+        self.never_reached: set[int] = set()
         self._left_ms: dict[int, int] = {}
         """When each broker's latest absence began, if it has ended with a return or a death."""
 
@@ -58,6 +58,7 @@ class UnreachableBrokers:
         If it had seemed dead, the refusals that began at the same time prove nothing either. Those
         brokers are then only absent.
         """
+        self.never_reached.discard(broker_id)
         absence = self.absences.pop(broker_id, None)
         if absence is not None and now_ms - absence.closed_ms >= _RECONNECT_MS:
             self._left_ms[broker_id] = absence.closed_ms
@@ -66,10 +67,10 @@ class UnreachableBrokers:
                 self.absences[other] = Absence(self.dead.pop(other), self._left_ms[other], now_ms)
 
     def forget(self, broker_id: int) -> None:
-        """Forget a broker that has registered again or is no longer registered."""
+        """Forget what is known about a broker, before it is watched anew or no longer at all."""
         self.dead.pop(broker_id, None)
         self.absences.pop(broker_id, None)
-        self.unwatched.discard(broker_id)
+        self.never_reached.discard(broker_id)
         self._left_ms.pop(broker_id, None)
 
     def lone_absences(self) -> dict[int, Absence]:
@@ -88,10 +89,11 @@ class UnreachableBrokers:
         """Return whether the cluster can work without the brokers that have left.
 
         If it cannot, fencing them early helps no client, and loses records if the cause is a
-        network failure. An unwatched broker may have left unnoticed.
+        network failure. A broker that was never reached may have left unnoticed.
         """
         unfenced = {broker.broker_id for broker in brokers if not broker.fenced}
-        have_all_left = len(unfenced) > 1 and all(map(self.has_left, unfenced - self.unwatched))
+        left = set(filter(self.has_left, unfenced))
+        have_all_left = len(unfenced) > 1 and bool(left) and unfenced <= left | self.never_reached
         remaining_voters = sum(not self.has_left(voter_id) for voter_id in voter_ids)
         return not have_all_left and 2 * remaining_voters > len(voter_ids)
 
