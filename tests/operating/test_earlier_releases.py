@@ -25,6 +25,7 @@ RELEASES = (
     "2569cba1",
     "152faf0a",
     "58778690",
+    "26ff640d",
 )
 """The commits of the releases, oldest first. `test_docs.py` compares them with the changelog."""
 
