@@ -153,7 +153,7 @@ async def probe_port(address: Address, timeout_s: float) -> Probe:
     try:
         async with asyncio.timeout(timeout_s):
             ips = await resolve(*address)
-    except (OSError, UnicodeError) as error:
+    except OSError as error:
         return Probe(address, Obstacle.UNKNOWN_NAME, _reason(error, timeout_s))
     is_loopback = all(ip_address(ip).is_loopback for ip in ips)
     try:

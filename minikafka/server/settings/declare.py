@@ -5,7 +5,7 @@ class, the attribute is the `Setting` object. On an instance, the parsed value o
 hides it, so reading a setting on a hot path is a plain attribute access.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, ClassVar, Generic, Literal, TypeVar, cast, overload
 
 from minikafka.server.settings.kinds import LIST_TYPE, Kind, java_list, parse_list
@@ -132,6 +132,18 @@ class Setting(Generic[T]):
         except SettingError:
             return False
         return True
+
+    def stored_in(self, configs: Mapping[str, str]) -> T | None:
+        """Return this setting's value in stored configs, or None if it is absent or invalid.
+
+        The metadata holds the text as the client sent it, so no other parser may read it. For
+        example, `int` refuses some of the white space that validation has ignored.
+        """
+        text = configs.get(self.key)
+        try:
+            return None if text is None else self.parse(text)
+        except SettingError:
+            return None
 
     def _require_whole_list(self, text: str) -> None:
         words = parse_list(text)

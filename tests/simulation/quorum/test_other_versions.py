@@ -7,6 +7,8 @@ import asyncio
 import json
 from argparse import Namespace
 from collections.abc import Awaitable, Callable
+from random import Random
+from uuid import uuid4
 
 import pytest
 from harness.waiting import eventually
@@ -32,11 +34,13 @@ from minikafka.protocol.records.metadata.register_controller_record import (
     ControllerFeature,
     RegisterControllerRecord,
 )
+from minikafka.server.controller_core.state import ControllerState
 from minikafka.server.metadata.features import BOOTSTRAP_LEVELS, PROVISIONAL_LEVELS
 from minikafka.server.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from minikafka.server.raft_runtime import manager
 from minikafka.server.raft_runtime.manager import RaftManager
 from minikafka.server.security.channel_builder import ChannelBuilder
+from minikafka.server.settings.group_configs import GroupConfigs
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import BrokerNode
@@ -356,3 +360,48 @@ def test_configs_of_a_newer_version_are_kept_and_block_nothing() -> None:
         channel.close()
 
     play("1", scenario)
+
+
+@pytest.mark.parametrize(
+    ("ending", "is_understood"), [("\x1f", True), (" ", True), ("\0", False), ("k", False)]
+)
+def test_cluster_with_oddly_written_configs_starts_and_fails_over(
+    ending: str, is_understood: bool
+) -> None:
+    stored = [
+        (TOPIC_RESOURCE, "orders", "min.insync.replicas", "2"),
+        (TOPIC_RESOURCE, "orders", "unclean.leader.election.enable", "true"),
+        (GROUP_RESOURCE, "billing", "share.delivery.count.limit", "7"),
+        (BROKER_RESOURCE, "", "max.connections", "1000"),
+        (BROKER_RESOURCE, "", "listener.name.plaintext.max.connections", "1000"),
+    ]
+
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        controller, first, second, third = nodes
+        await start(*nodes)
+        async with Admin(third.address) as admin:
+            await admin.create_topic(NewTopic("orders", 3, 3))
+        for kind, name, key, text in stored:
+            value = text + ending
+            record = ConfigRecord(resource_type=kind, resource_name=name, name=key, value=value)
+            await append(nodes, record)
+        for node in nodes:
+            node.crash(power=False)
+        await start(*nodes)
+        await eventually(lambda: all(node.is_serving for node in nodes))
+        await asyncio.sleep(10)
+        first.crash(power=False)
+        await asyncio.sleep(15)
+        image = quorum(controller).image
+        leaders = {each.leader for each in image.topics["orders"].partitions.values()}
+        assert leaders <= {second.settings.node_id, third.settings.node_id}
+        state = ControllerState(
+            cluster_id="", settings=controller.settings, random=Random(0), new_uuid=uuid4
+        )
+        state.load(image.copy())
+        rules = state.partition_rules(image.topics["orders"], state.topic_defaults())
+        limit = GroupConfigs(third.settings, image).number("billing", "share.delivery.count.limit")
+        found = rules.min_isr, rules.unclean, limit
+        assert found == ((2, True, 7) if is_understood else (1, False, 5))
+
+    play("1+3", scenario)

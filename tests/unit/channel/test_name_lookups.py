@@ -8,6 +8,8 @@ import threading
 
 import pytest
 
+from minikafka.channel.connector import Connector
+from minikafka.channel.errors import ConnectFailed
 from minikafka.channel.tcp import connect_tcp
 from minikafka.runtime import name_lookups
 from minikafka.runtime.event_loop import run_in_new_loop
@@ -77,9 +79,22 @@ async def test_unexpected_error_of_the_resolver_fails_the_lookup(names, monkeypa
         await asyncio.wait_for(look_up("broker"), 30)
 
 
-async def test_connection_to_an_invalid_name_fails_like_any_other():
-    with pytest.raises(OSError, match="the host name is invalid"):
-        await connect_tcp(asyncio.Protocol, "empty..label", 9092)
+@pytest.mark.parametrize(
+    ("host", "port", "reason"),
+    [
+        ("empty..label", 9092, "the host name is invalid"),
+        pytest.param("::1%" + "a" * 300, 9092, "the host name is invalid", id="long zone"),
+        ("::1%\0", 9092, "the address is invalid"),
+        ("localhost\0", 9092, "the address is invalid"),
+        ("127.0.0.1", 70_000, "the address is invalid"),
+        ("127.0.0.1", -1, "the address is invalid"),
+    ],
+)
+async def test_connection_to_a_malformed_address_fails_like_any_other(host, port, reason):
+    with pytest.raises(OSError, match=reason):
+        await connect_tcp(asyncio.Protocol, host, port)
+    with pytest.raises(ConnectFailed, match=reason):
+        await Connector().open(host, port, client_id="test", timeout_s=5)
 
 
 async def test_hanging_lookup_is_repeated_in_a_few_threads(names, monkeypatch):
