@@ -8,6 +8,7 @@ from simulation.sdk_world import intercept, refuse, simulated
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import FetchResponse
+from minikafka.protocol.messages.list_offsets import ListOffsetsResponse
 from minikafka.protocol.messages.offset_commit import OffsetCommitResponse
 from minikafka.sim.cluster.topologies import rack_of
 from minikafka_client import (
@@ -227,6 +228,21 @@ async def test_records_that_a_paused_partition_discards_are_fetched_again(world)
         consumer.resume()
         assert await read(consumer) == [1, 2, 1, 2]
         assert consumer.metrics()["records-consumed-total"] == 8
+
+
+@simulated(1)
+async def test_a_late_offset_lookup_does_not_override_a_seek(world, monkeypatch):
+    await world.create([1])
+    await write(world, A)
+    async with Consumer(world.bootstrap, start="latest") as consumer:
+
+        async def seek_during_the_lookup_of_the_end(_):
+            consumer.seek_to_start(A)
+
+        waiting = intercept(monkeypatch, ListOffsetsResponse, seek_during_the_lookup_of_the_end)
+        consumer.assign([A])
+        assert await read(consumer) == [0, 1, 2]
+    assert not waiting
 
 
 @simulated(1)
