@@ -2,12 +2,15 @@
 
 import asyncio
 import errno
+import os
+from pathlib import Path
 
 import pytest
 from unit.replication.conftest import BrokerReplicas
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.sim.disk import SimDisk
+from minikafka.sim.loop import simulation
 
 
 @pytest.fixture
@@ -63,3 +66,30 @@ async def test_directory_that_refuses_every_name_goes_offline(
     sim_disk.fail("mkdir", error=errno.EROFS, times=None)
     simulated.create("orders")
     assert simulated.offline == ["data-0"]
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        [("mkdir", 1)],
+        [("mkdir", 8)],
+    ],
+)
+def test_creation_is_tried_again_after_a_passing_error(
+    faults: list[tuple[str, int]], caplog: pytest.LogCaptureFixture
+) -> None:
+    async def scenario() -> None:
+        device = SimDisk()
+        broker = BrokerReplicas(Path("/sim"), 1, device.mount())
+        for operation, times in faults:
+            device.fail(operation, "/sim/data-0/orders-0", error=errno.ETIMEDOUT, times=times)
+        broker.create("orders")
+        assert broker.replicas.absence("orders", 0).code == ErrorCode.KAFKA_STORAGE_ERROR
+        await asyncio.sleep(125)
+        assert (served(broker), broker.offline) == ({"orders"}, [])
+
+    with simulation(1) as loop:
+        loop.run_until_complete(scenario())
+    (message,) = caplog.messages
+    assert os.strerror(errno.ETIMEDOUT) in message
+    assert "delete" not in message.lower()
