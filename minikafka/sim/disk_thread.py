@@ -8,6 +8,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator
 
+from minikafka.runtime.disk.write_errors import WriteErrors
 from minikafka.sim.device import SimDevice
 from minikafka.sim.errors import ProcessGone
 
@@ -20,7 +21,7 @@ class Job:
     it has finished.
     """
 
-    __slots__ = ("ended", "exclusive", "future", "started", "steps")
+    __slots__ = ("ended", "error", "exclusive", "future", "started", "steps")
 
     def __init__(
         self, steps: Iterator[float], future: asyncio.Future[None], exclusive: bool
@@ -30,12 +31,13 @@ class Job:
         self.exclusive = exclusive
         self.started = False
         self.ended = False
+        self.error: BaseException | None = None
 
     def end(self, error: BaseException | None) -> None:
         """Mark a disk job as finished, and complete its future with `error`, or successfully if
         `error` is None. A cancelled future is left unchanged.
         """
-        self.ended = True
+        self.ended, self.error = True, error
         if not self.future.done():
             if error is None:
                 self.future.set_result(None)
@@ -44,9 +46,12 @@ class Job:
 
 
 class DiskThread:
-    """Runs disk jobs one at a time, in the order of submission."""
+    """Runs disk jobs one at a time, in the order of submission.
 
-    __slots__ = ("_disk", "_generation", "_jobs", "_timer")
+    `write_errors` has the errors of the jobs whose callers were cancelled.
+    """
+
+    __slots__ = ("_disk", "_generation", "_jobs", "_timer", "write_errors")
 
     def __init__(self, disk: SimDevice) -> None:
         """Create a thread of the current process. Its jobs end with the next crash of `disk`."""
@@ -54,6 +59,7 @@ class DiskThread:
         self._generation = disk.generation
         self._jobs: deque[Job] = deque()
         self._timer: asyncio.Handle | None = None
+        self.write_errors = WriteErrors()
 
     async def run(self, steps: Iterator[float], exclusive: bool = False) -> None:
         """Queue a disk job behind all earlier jobs, and wait until it has finished.
@@ -66,7 +72,11 @@ class DiskThread:
         self._jobs.append(job)
         if len(self._jobs) == 1:
             self._timer = loop.call_soon(self._run_next_step, loop)
-        await job.future
+        try:
+            await job.future
+        except asyncio.CancelledError:
+            self.write_errors.add_unclaimed(job.error)  # The job may have just ended.
+            raise
 
     def run_now(self, steps: Iterator[float], stall: Callable[[float], None]) -> None:
         """Run a disk job synchronously, and call `stall` with each step's duration to block the
@@ -118,6 +128,8 @@ class DiskThread:
             job.end(None)
         except (OSError, ProcessGone) as error:
             job.end(error)
+            if job.future.cancelled():
+                self.write_errors.add_unclaimed(error)
         finally:
             self._disk.is_in_thread = False
         self._jobs.popleft()

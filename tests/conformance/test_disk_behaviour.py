@@ -11,10 +11,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from harness.system_calls import failing
+from harness.system_calls import failing, failing_slowly
+from harness.waiting import eventually
 
 from minikafka.runtime.disk import DataFile, Disk, FileRegion
 from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.tasks import yield_to_loop
 from minikafka.sim.disk import SimDisk
 
 
@@ -403,3 +405,34 @@ async def test_prefetch_leaves_an_error_to_the_read(disk_root: DiskRoot) -> None
         await file.prefetch(0, 4)
     await disk_root.disk.prefetch(f"{disk_root.root}/absent", 0, 4)
     disk_root.disk.close()
+
+
+@pytest.mark.parametrize("by_path", [False, True])
+async def test_error_of_a_cancelled_flush_is_not_lost(disk_root: DiskRoot, by_path: bool) -> None:
+    disk, root = disk_root.disk, disk_root.root
+    disk.mkdir(f"{root}/log")
+    path = f"{root}/log/a"
+    file = disk.open(path)
+    file.append((b"lost",))
+    flush = partial(disk.sync_paths, [path]) if by_path else file.fsync
+    if isinstance(disk, LocalDisk):
+        with failing_slowly(errno.EIO) as has_begun:
+            cancelled = asyncio.create_task(flush())
+            await eventually(has_begun.is_set)
+            cancelled.cancel()
+            await asyncio.wait([cancelled])
+    else:
+        with disk_root.failing("fsync", errno.EIO):
+            cancelled = asyncio.create_task(flush())
+            await yield_to_loop()
+            cancelled.cancel()
+            await disk.sync_paths([])
+    assert cancelled.cancelled()
+    for again in (file.fsync, partial(disk.sync_paths, [path])):
+        with pytest.raises(OSError, match="written data may be lost"):
+            await again()
+    disk.require_no_lost_write(f"{root}/lo")
+    file.close()
+    disk.rename(f"{root}/log", f"{root}/moved")
+    with pytest.raises(OSError, match="written data may be lost"):
+        disk.require_no_lost_write(f"{root}/moved")

@@ -66,6 +66,28 @@ def failing(operation: str, code: int) -> Iterator[None]:
 
 
 @contextmanager
+def failing_slowly(code: int) -> Iterator[threading.Event]:
+    """Fail one fsync, which begins inside the block and ends after it.
+
+    The event is set once that call has begun.
+    """
+    has_begun, may_fail = threading.Event(), threading.Event()
+
+    def refuse(fd: int) -> NoReturn:
+        has_begun.set()
+        may_fail.wait(60)
+        refusing(code)()
+
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            for name in _CALLS["fsync"]:
+                patch.setattr(name, refuse)
+            yield has_begun
+    finally:
+        may_fail.set()
+
+
+@contextmanager
 def failing_stat(ending: str, code: int) -> Iterator[None]:
     """Fail each `stat` and `lstat` of a path that ends with `ending`."""
 

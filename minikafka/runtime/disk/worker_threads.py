@@ -20,10 +20,18 @@ class WorkerThread:
     """A thread that runs blocking calls in submission order. It starts on first use.
 
     If a call fails for lack of file descriptors, the thread schedules `on_exhausted` on the event
-    loop and retries the call.
+    loop and retries the call. A call that has begun continues if its caller is cancelled. Its
+    error, or None, is then passed to `on_unclaimed`, in any thread.
     """
 
-    def __init__(self, name: str, on_exhausted: Callable[[], object], hints: Hints) -> None:
+    def __init__(
+        self,
+        name: str,
+        on_exhausted: Callable[[], object],
+        hints: Hints,
+        on_unclaimed: Callable[[BaseException | None], None] = lambda error: None,
+    ) -> None:
+        self._on_unclaimed = on_unclaimed
         self._name = name
         self._on_exhausted = on_exhausted
         self._hints = hints
@@ -34,15 +42,28 @@ class WorkerThread:
         loop = asyncio.get_running_loop()
         executor = self._executor or ThreadPoolExecutor(1, thread_name_prefix=self._name)
         try:
-            done = loop.run_in_executor(executor, self._do, loop, work, arguments)
+            call = executor.submit(self._do, loop, work, arguments)
         except RuntimeError as error:
             # The executor is dropped, because it has queued the call and would repeat it later.
             self._hints.failed(f"the thread {self._name}", error)
             work(*arguments)
             await yield_to_loop()
+            return
+        self._executor = executor
+        try:
+            await asyncio.wrap_future(call)
+        except asyncio.CancelledError:
+            if not call.cancel():
+                call.add_done_callback(lambda _: self._on_unclaimed(call.exception()))
+            raise
+
+    def after_calls(self, callback: Callable[[], None]) -> None:
+        """Call `callback` on the event loop once all earlier calls have ended."""
+        if self._executor is None:
+            callback()
         else:
-            self._executor = executor
-            await done
+            ended = asyncio.wrap_future(self._executor.submit(lambda: None))
+            ended.add_done_callback(lambda _: callback())
 
     def _do(
         self,

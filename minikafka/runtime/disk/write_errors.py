@@ -8,7 +8,10 @@ import errno
 import os
 import re
 import sys
+from collections.abc import Iterable
 from typing import Final
+
+from minikafka.runtime.descriptors import lacks_descriptors
 
 _FIRST_RELIABLE_LINUX: Final = (5, 17)
 """Earlier kernels drop the errors of a file system's journal, and before 5.8 all errors."""
@@ -24,6 +27,36 @@ def lost_write(cause: OSError, path: str) -> OSError:
     error = OSError(errno.EIO, f"written data may be lost ({cause.strerror})", path)
     error.__cause__ = cause
     return error
+
+
+class WriteErrors(dict[str, OSError]):
+    """The write errors of one disk that no caller has received, by path. Any thread may add one.
+
+    The kernel reports such an error only once, so a second flush would falsely succeed. The real
+    disk and the simulated disk share this class.
+    """
+
+    def add_unclaimed(self, error: BaseException | None) -> None:
+        """Keep the error of a flush whose caller was cancelled, if it may have lost data."""
+        if not isinstance(error, OSError) or isinstance(error, FileNotFoundError):
+            return  # A directory may have been renamed before its flush began.
+        if error.filename and not lacks_descriptors(error):
+            self[error.filename] = lost_write(error, error.filename)
+
+    def raise_for(self, paths: Iterable[str]) -> None:
+        """Raise the error of one of the given files, if any has one."""
+        for path in paths:
+            if path in self:
+                raise self[path].with_traceback(None)
+
+    def below(self, directory: str) -> list[str]:
+        """Return the paths with an error that are equal to `directory` or inside it."""
+        return [path for path in self.copy() if f"{path}/".startswith(f"{directory}/")]
+
+    def move(self, source: str, target: str) -> None:
+        """Keep the errors with their files after a file or directory has been renamed."""
+        for path in self.below(source):
+            self[target + path.removeprefix(source)] = self.pop(path)
 
 
 def confirm_all_writes(fd: int) -> bool:

@@ -9,6 +9,7 @@ import threading
 from pathlib import Path
 
 import pytest
+from harness.waiting import eventually
 
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.disk.write_errors import confirm_all_writes
@@ -328,4 +329,30 @@ async def test_waiting_replacement_does_not_overwrite_a_later_one(tmp_path: Path
     assert disk.read_bytes(path) == b"new"
     await disk.replace_atomically(path, b"newer")
     assert disk.read_bytes(path) == b"newer"
+    disk.close()
+
+
+async def test_cancelled_flush_keeps_its_descriptor_until_the_worker_has_finished(
+    disk: LocalDisk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    has_begun, may_continue, flushed = threading.Event(), threading.Event(), []
+
+    def delayed(fd: int) -> None:
+        has_begun.set()
+        may_continue.wait(20)
+        flushed.append(os.pread(fd, 10, 0))
+
+    monkeypatch.setattr("minikafka.runtime.disk.local_file.sync_data", delayed)
+    file = disk.open(f"{tmp_path}/first")
+    file.append((b"first",))
+    flush = asyncio.create_task(file.fsync())
+    await eventually(has_begun.is_set)
+    flush.cancel()
+    await asyncio.wait([flush])
+    file.close()
+    disk.open(f"{tmp_path}/second").append((b"second",))
+    count = open_descriptors()
+    may_continue.set()
+    await eventually(lambda: open_descriptors() == count - 1)
+    assert flushed == [b"first"]
     disk.close()

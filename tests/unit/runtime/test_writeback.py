@@ -106,3 +106,27 @@ async def test_failed_background_write_fails_later_appends_and_flushes(disk, tmp
         for flush in (file.fsync(), disk.sync_paths([file.path])):
             with pytest.raises(OSError, match="bad sector"):
                 await flush
+
+
+@linux_only
+async def test_flush_waits_for_a_background_write_that_may_have_taken_its_error(
+    disk, tmp_path, monkeypatch
+):
+    is_writing, is_awaited = threading.Event(), threading.Event()
+
+    def fail_late(*_):
+        is_writing.set()
+        is_awaited.wait(20)
+        raise OSError(errno.EIO, "bad sector")
+
+    def wait_for_call(self, paths, wait=writeback.Writeback.wait_for_call):
+        is_awaited.set()
+        wait(self, paths)
+
+    monkeypatch.setattr(writeback, "write_out", fail_late)
+    monkeypatch.setattr(writeback.Writeback, "wait_for_call", wait_for_call)
+    with closing(disk.open(f"{tmp_path}/log")) as file:
+        file.append([bytes(BUSY_BYTES)])
+        is_writing.wait(20)
+        with pytest.raises(OSError, match="bad sector"):
+            disk.sync_paths_now([file.path])
