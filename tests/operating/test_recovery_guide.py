@@ -70,7 +70,7 @@ async def test_the_metadata_is_recovered_after_two_voters_have_lost_their_disks(
         second.properties.write_text(re.sub("broker,|PLAINTEXT:[^,]*,", "", settings))
         run_concurrently([first, second], "systemctl start minikafka")
         wait_until(lambda: "2, 3" in first.run("minikafka cluster health || true"), interval_s=1)
-        first.run("minikafka partitions elect --unclean")
+        first.run("minikafka partitions elect --unclean --lost 2,3")
         second.properties.write_text(settings)
         third.run("systemctl start minikafka")
         second.run("systemctl restart minikafka")

@@ -363,6 +363,7 @@ def _replica_size(found: describe_log_dirs.DescribeLogDirsPartition) -> ReplicaS
     replica.repair_state, replica.compaction_error = found.repair_state, found.compaction_error
     replica.lost_offsets = found.lost_offsets
     replica.first_remaining_offset = found.first_remaining_offset
+    replica.log_end_offset, replica.last_epoch = found.log_end_offset, found.last_epoch
     return replica
 
 

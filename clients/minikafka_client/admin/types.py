@@ -172,12 +172,18 @@ class ReplicaSize(_ReplicaSizeFields):
             such as `0 to 99, 250 to 259`, or empty. This is not an element of the tuple.
         first_remaining_offset: If a damaged replica lacks its oldest segments, the offset that
             follows them, and otherwise -1. This is not an element of the tuple.
+        log_end_offset: The end of the log on a minikafka broker while the partition has no leader,
+            and otherwise -1. This is not an element of the tuple.
+        last_epoch: The leader epoch of the record before `log_end_offset`, or -1. This is not an
+            element of the tuple.
     """
 
     repair_state: str = ""
     compaction_error: str = ""
     lost_offsets: str = ""
     first_remaining_offset: int = -1
+    log_end_offset: int = -1
+    last_epoch: int = -1
 
 
 class _LogDirFields(NamedTuple):

@@ -23,6 +23,7 @@ from minikafka.console.what_if.clients import Clients, TrackedRecord
 from minikafka.console.what_if.cut_off import CutOffBrokers, OwnView
 from minikafka.console.what_if.faults import FAULT_KINDS, FaultInjector
 from minikafka.console.what_if.labels import LogLabels
+from minikafka.operations.unclean_elections import plan_unclean_elections
 from minikafka.testing.awaitable import in_thread
 from minikafka.testing.cluster import Cluster
 from minikafka_client import (
@@ -169,12 +170,16 @@ class Stage:
         self.note(TimelineEvent("good", f"Broker {node} is being restored."))
         await self.faults.heal(node)
 
-    async def elect(self, *, unclean: bool = False) -> None:
+    async def elect(self, *, lost: Sequence[int] = ()) -> None:
         """Run a preferred leader election for the failure demonstration's topic, or an unclean
-        election if `unclean` is true.
+        election that gives up the brokers in `lost`.
         """
-        admin = await self._session.admin()
-        await admin.elect_leaders(self._partitions_of(self.seen), unclean=unclean)
+        survey, partitions = await self._session.survey(), self._partitions_of(self.seen)
+        if lost:
+            partitions = list((await plan_unclean_elections(survey, partitions, lost)).partitions)
+            if not partitions:
+                raise RequestError(str(survey.gaps[-1]) if survey.gaps else "There is a leader.")
+        await survey.admin.elect_leaders(partitions, unclean=bool(lost))
 
     async def until(self, what: str, condition: Callable[[], object]) -> None:
         """Poll the cluster until `condition` returns true. Raises RequestError after 60 seconds.

@@ -69,3 +69,6 @@ class DescribeLogDirsPartition(Struct):
     compaction_error: Annotated[String, tag(7901, 2), ignorable] = ""
     lost_offsets: Annotated[String, tag(7902, 2), ignorable] = ""
     first_remaining_offset: Annotated[Int64, tag(7903, 2), ignorable] = -1
+    # Only minikafka has these fields too, and sends them only for a partition without a leader.
+    log_end_offset: Annotated[Int64, tag(7904, 2), ignorable] = -1
+    last_epoch: Annotated[Int32, tag(7905, 2), ignorable] = -1

@@ -31,9 +31,9 @@ class _Problem(Enum):
     """Why a replica does not count as a copy of its partition. Each value is a message."""
 
     NO_LEADER = (
-        "no leader for {count} ({names}); start the broker that was the last leader, or if its "
-        "data is gone for good, run `minikafka partitions elect TOPIC --unclean`, which loses the "
-        "records that only that broker had"
+        "no leader for {count} ({names}); start the stopped brokers that have replicas, unless "
+        "they were emptied or restored, or give up their records by naming them after `--lost` in "
+        "`minikafka partitions elect TOPIC --unclean`"
     )
     DAMAGED = "waiting for an intact copy of {count} ({names}); see `minikafka doctor`"
     NOT_IN_ISR = "not in the ISR of {count} ({names})"

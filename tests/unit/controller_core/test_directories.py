@@ -118,6 +118,7 @@ def test_only_an_explicit_unclean_election_abandons_lost_data(bench: Any) -> Non
     assert elect(bench, UNCLEAN, ("lone", 0)) == [("lone", 0, ErrorCode.NONE)]
     partition = bench.partition("lone")
     assert (partition.leader, partition.isr, partition.directories) == (2, [2], [MIGRATING])
+    assert partition.leader_recovery_state == 1, "the log and the metrics go by this mark"
 
 
 def test_unknown_partitions_and_replicas_are_rejected(bench: Any) -> None:

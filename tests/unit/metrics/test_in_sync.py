@@ -47,8 +47,8 @@ def test_replica_outside_the_isr_is_named(partition):
 
 def test_partition_without_a_leader_is_named_with_its_remedy():
     text = reason(image_of(LEADERLESS))
-    assert text.startswith("no leader for 1 partition (t-0); start the broker")
-    assert "`minikafka partitions elect TOPIC --unclean`" in text
+    assert text.startswith("no leader for 1 partition (t-0); start the stopped brokers")
+    assert "`--lost` in `minikafka partitions elect TOPIC --unclean`" in text
 
 
 def test_damaged_replica_counts_even_while_the_isr_needs_it():

@@ -148,7 +148,7 @@ async def _unclean(stage: Stage) -> Steps:
         "nothing, or you can request an unclean election.",
         "Run an unclean election",
     )
-    await stage.elect(unclean=True)
+    await stage.elect(lost=[leader])
     await stage.until("the follower is the leader", lambda: stage.partition().leader == follower)
     await stage.until_answered(clients.send(await clients.producer("all"), "all", "F"))
     lost = await stage.mark_lost()

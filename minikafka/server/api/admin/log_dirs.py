@@ -32,6 +32,7 @@ from minikafka.server.dispatch.handlers import handles
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.loss_notes import describe_losses, loss_note_name
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
+from minikafka.server.metadata.topic_image import NO_LEADER
 from minikafka.server.security.authorizer.permissions import Permission
 
 _WITH_TOP_LEVEL_ERROR = 3
@@ -110,6 +111,9 @@ def _describe(
             continue
         described = topics.setdefault(topic, DescribeLogDirsTopic(name=topic))
         damaged = damaged_logs.get(log)
+        state = context.services.image.partition(topic, index)
+        # Before an unclean election, the tools compare the ends of the replicas.
+        end_offset = log.log_end_offset if state and state.leader == NO_LEADER else -1
         described.partitions.append(
             DescribeLogDirsPartition(
                 partition_index=index,
@@ -117,6 +121,8 @@ def _describe(
                 offset_lag=_offset_lag(context, topic, index),
                 repair_state=damaged.state_name if damaged else "",
                 first_remaining_offset=damaged.first_remaining_offset if damaged else -1,
+                log_end_offset=end_offset,
+                last_epoch=log.leader_epochs.at(end_offset - 1),
                 compaction_error=replicas.uncleanable.get(log, ""),
                 lost_offsets=describe_losses(
                     each
