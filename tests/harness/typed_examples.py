@@ -84,7 +84,10 @@ def main() -> int:
         Path(directory, "kit.py").write_text(KIT)
         settings = {"typeCheckingMode": "strict"}
         Path(directory, "pyrightconfig.json").write_text(json.dumps(settings))
-        checkers = (("mypy", "--strict", "."), ("pyright", "--pythonpath", sys.executable))
+        checkers = (
+            ("mypy", "--strict", "--cache-dir", str(PROJECT / ".mypy_cache/examples"), "."),
+            ("pyright", "--pythonpath", sys.executable),
+        )
         codes = [subprocess.call([sys.executable, "-m", *each], cwd=directory) for each in checkers]
     return int(any(codes))
 

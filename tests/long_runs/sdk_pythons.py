@@ -16,6 +16,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from harness.installer import install
+
 ROOT = Path(__file__).parents[2]
 CONSTRAINTS = ROOT / "tests/constraints.txt"
 OLDEST_SUPPORTED = (3, 11)
@@ -33,7 +35,7 @@ ALL_TESTS = (
     "tests/cluster/sdk/test_sdk_*.py",
     "tests/simulation/sdk/consumer",
 )
-# Only these packages are installed, because the whole `test` extra takes minutes.
+# Only these packages are installed, because the whole `test` extra is large.
 QUICK_PACKAGES = ("pytest", "pytest-asyncio", "pytest-timeout", "opentelemetry-sdk")
 HARNESS_PACKAGES = ("aiokafka", "confluent-kafka", "kafka-python")
 
@@ -95,16 +97,8 @@ def environment(version: Version, python: Path, everything: bool) -> Path:
         subprocess.run([python, "-m", "venv", "--clear", "--without-pip", folder], check=True)
         few = [".[compression]", *QUICK_PACKAGES, *HARNESS_PACKAGES]
         packages = [".[compression,test]"] if everything else few
-        pip = [sys.executable, "-m", "pip", "--python", str(made), "--disable-pip-version-check"]
-        install = [
-            "install",
-            "--quiet",
-            "--no-compile",
-            f"-c{CONSTRAINTS}",
-            "--editable",
-            *packages,
-        ]
-        subprocess.run([*pip, *install], cwd=ROOT, check=True)
+        if not install(["--editable", *packages], str(made)):
+            raise RuntimeError(f"The packages for {python} could not be installed.")
         stamp.touch()
     return made
 
