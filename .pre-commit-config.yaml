@@ -11,8 +11,8 @@ repos:
         pass_filenames: false
         stages: [pre-commit]
       - id: check
-        name: make check quick
-        entry: make check quick
+        name: make check test
+        entry: make check test
         language: system
         pass_filenames: false
         stages: [pre-push]

@@ -5,7 +5,6 @@ import logging
 import os
 import sys
 import time
-from itertools import chain, zip_longest
 
 import pytest
 from harness.descriptors import closing_disks, open_files
@@ -13,7 +12,7 @@ from harness.environment import normalized
 
 from minikafka.runtime.system import raise_descriptor_limit
 
-pytest_plugins = ["harness.areas", "harness.examples"]
+pytest_plugins = ["harness.areas", "harness.examples", "harness.selection"]
 
 LASTING_FILES_MAX = 2
 """A module may be the first to open the port reservations or the lock of a shared cluster."""
@@ -32,16 +31,6 @@ def pytest_configure(config):
     # macOS's default of 256, a broker would not use sendfile.
     raise_descriptor_limit()
     gc.set_threshold(20_000, 10, 10)
-
-
-def pytest_collection_modifyitems(items):
-    """Alternate the files that mostly wait for broker processes with the files that compute."""
-    waiting, computing = {}, {}
-    for item in items:
-        files = waiting if item.nodeid.startswith("tests/cluster/") else computing
-        files.setdefault(item.path, []).append(item)
-    pairs = zip_longest(computing.values(), waiting.values(), fillvalue=())
-    items[:] = chain.from_iterable(chain.from_iterable(pairs))
 
 
 def pytest_collection_finish():

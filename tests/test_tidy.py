@@ -10,6 +10,7 @@ import pytest
 from harness import tidy_rules as rules
 from harness.areas import AREAS, areas_of, name_of
 from harness.project_files import text_files
+from harness.selection import OWN_TARGETS
 from harness.tidy_cache import CHECKER, Found, find_offences
 from harness.tidy_rules import Module, Offence, Project, Rule
 
@@ -139,8 +140,8 @@ def test_nothing_names_a_private_place() -> None:
     assert found == []
 
 
-def test_the_areas_cover_all_tests(pytestconfig: pytest.Config) -> None:
-    suites = [ROOT / suite for suite in pytestconfig.getini("testpaths")]
+def test_the_areas_cover_all_tests() -> None:
+    suites = [suite for suite in (ROOT / "tests").iterdir() if suite.name not in OWN_TARGETS]
     files = [path for suite in suites for path in suite.rglob("test_*.py")]
     uncovered = [str(path.relative_to(ROOT)) for path in files if not areas_of(path)]
     assert not uncovered, "name these files after an area of tests/harness/areas.py"

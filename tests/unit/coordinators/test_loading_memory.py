@@ -130,7 +130,15 @@ def traced(work):
         tracemalloc.stop()
 
 
-@pytest.mark.parametrize("make_kind", [offsets, consumer_groups, transactions, share_partitions])
+@pytest.mark.parametrize(
+    "make_kind",
+    [
+        pytest.param(offsets, marks=pytest.mark.slow),
+        consumer_groups,
+        pytest.param(transactions, marks=pytest.mark.slow),
+        pytest.param(share_partitions, marks=pytest.mark.slow),
+    ],
+)
 async def test_loading_an_uncompacted_log_needs_at_most_a_quarter_more(environment, make_kind):
     kind = make_kind(environment)
     kind.write(load(environment, kind.make_shard), 0)

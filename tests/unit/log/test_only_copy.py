@@ -101,7 +101,13 @@ async def test_remaining_records_are_served(kind, clean, caplog):
 
 @pytest.mark.parametrize("power", [True, False])
 @pytest.mark.parametrize(
-    "kind", ["oldest log files", "all log files", "newest log files", "end inside a marker"]
+    "kind",
+    [
+        "oldest log files",
+        "all log files",
+        pytest.param("newest log files", marks=pytest.mark.slow),
+        pytest.param("end inside a marker", marks=pytest.mark.slow),
+    ],
 )
 async def test_two_crashes_during_the_start_do_not_change_the_result(kind, power):
     lose, lost, remaining = LOSSES[kind]

@@ -546,10 +546,10 @@ async def test_note_that_version_0_6_has_outlived_changes_nothing(caplog):
     ("kind", "is_old"),
     [
         ("oldest segments", True),
-        ("newest log files", False),
-        ("end inside the last batch", True),
-        ("newest segment", False),
-        ("end after a batch", False),
+        pytest.param("newest log files", False, marks=pytest.mark.slow),
+        pytest.param("end inside the last batch", True, marks=pytest.mark.slow),
+        pytest.param("newest segment", False, marks=pytest.mark.slow),
+        pytest.param("end after a batch", False, marks=pytest.mark.slow),
     ],
 )
 async def test_crashes_during_the_restore_do_not_change_the_result(kind, is_old, power):
