@@ -15,6 +15,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from minikafka.cli.exits import UsageError
+
 _CONNECTION: Final = ("-b", "--bootstrap-server", "-X", "-F", "--command-config")
 _TOPIC_OPTIONS: Final = {
     "produce": ("-t", "--topic"),
@@ -53,9 +55,12 @@ def move_connection_options_last(words: Sequence[str]) -> list[str]:
 def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
     """Rewrite arguments that are in the style of Kafka's tools or kcat into the form that
     minikafka's argument parsers accept.
+
+    Raises UsageError if a topic option has no value, as after `--topic $UNSET`. Without the option,
+    some commands would select all topics.
     """
     found: list[str] = []
-    for word in words:
+    for index, word in enumerate(words):
         option, equals, value = word.partition("=")
         if found and _is_value_with_dash(tool, found[-1], word):
             # Otherwise argparse would treat the value as an option.
@@ -64,11 +69,25 @@ def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
             found.append(word)
         elif equals:
             found.append(value)
+        elif not _starts_with_name(words[index + 1 : index + 3]) or _lacks_action(tool, found):
+            raise UsageError(f"{option} needs the name of a topic")
     for action in _ACTIONS.get(tool, ()):
         if action in found:
             found.remove(action)
             return [action.removeprefix("--"), *found]
     return move_connection_options_last(found)
+
+
+def _starts_with_name(words: Sequence[str]) -> bool:
+    """Return whether the parser would take the first word, or the one after `--`, for a name."""
+    if words and words[0] == "--":
+        return len(words) > 1
+    return bool(words) and (not words[0].startswith("-") or words[0][1:].isdecimal())
+
+
+def _lacks_action(tool: str, words: Sequence[str]) -> bool:
+    """Return whether the parser would take the next word for the action of `partitions`."""
+    return tool == "partitions" and connection_word_count(words) == len(words)
 
 
 def _is_value_with_dash(tool: str, option: str, word: str) -> bool:
