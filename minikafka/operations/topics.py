@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -43,6 +43,32 @@ async def describe_topics(
         elif not (if_exists and topic.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
             survey.record_gap(name, topic)
     return found
+
+
+async def latest_states(
+    survey: Survey, broker_ids: Iterable[int], names: Collection[str] | None = None
+) -> dict[TopicPartition, PartitionInfo]:
+    """Return the latest state that any of the brokers knows for each partition of the named topics,
+    or of all topics. Brokers that do not respond are recorded as failures in `survey`.
+
+    One broker's metadata can be seconds out of date. Removing a replica starts a new leader epoch,
+    so within an epoch the longer list of replicas is newer. The leader knows its ISR best.
+    """
+    topics = await describe_topics(survey, names, if_exists=True)
+    states = dict(partition_states(topics))
+
+    async def merge(broker_id: int, timeout_ms: float) -> None:
+        view = await survey.admin.describe_topics_at(broker_id, names, timeout_ms=timeout_ms)
+        same = {n: t for n, t in view.items() if n in topics and t.topic_id == topics[n].topic_id}
+        for each, state in partition_states(same):
+            known = states.get(each, state)
+            rank = state.leader_epoch, len(state.replicas), state.leader == broker_id
+            states[each] = (
+                state if rank > (known.leader_epoch, len(known.replicas), False) else known
+            )
+
+    await survey.each_broker(broker_ids, merge)
+    return states
 
 
 def partitions_of(topics: Topics) -> list[TopicPartition]:
