@@ -162,8 +162,8 @@ class OpenTransaction(NamedTuple):
     The transaction starts at `first_offset`.
 
     The transactional id, the duration and the timeout are unknown if the client lacks permission to
-    describe the transaction. `is_hanging` is true if no coordinator reports the transaction and its
-    producer has not written for 15 minutes.
+    describe the transaction. `is_hanging` is true if a complete list of transactions lacks it and
+    its producer has not written for 15 minutes.
     """
 
     topic_partition: TopicPartition

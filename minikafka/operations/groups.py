@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from minikafka.operations.coordinators import list_from_coordinators
 from minikafka.operations.group_kinds import SHARE, STREAMS, Details, describe_any_group
+from minikafka.operations.listings import list_from_coordinators
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import (
     Topics,

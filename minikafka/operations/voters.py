@@ -81,7 +81,7 @@ async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplic
     if not await survey.until(has_majority):
         raise OperationError(
             f"the remaining voters ({_listed(staying)}) would have no majority, because these "
-            f"voters are down or lagging: {_listed(behind)}"
+            f"voters are down or lagging: {_listed(behind)}; start them, and repeat the command"
         )
     return voter, staying
 

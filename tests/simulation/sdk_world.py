@@ -24,12 +24,12 @@ SINGLE_COPY = {
 class World:
     """Simulated brokers, and their links to the machine that runs the test."""
 
-    def __init__(self, loop, brokers, settings, racks):
+    def __init__(self, loop, brokers, settings, racks, dynamic_voters=False):
         self.network = loop.network
         settings = SETTINGS | (SINGLE_COPY if brokers == 1 else {}) | settings
         plans = TOPOLOGIES[str(brokers)]
         self.nodes = make_nodes(
-            loop, plans, settings, racks=racks, dynamic_voters=False, users=["app"]
+            loop, plans, settings, racks=racks, dynamic_voters=dynamic_voters, users=["app"]
         )
         self.bootstrap = ",".join(
             node.address for node, plan in zip(self.nodes, plans, strict=True) if plan.is_broker
@@ -59,13 +59,14 @@ class World:
                 setattr(link, name, value)
 
 
-def simulated(brokers, settings=None, *, racks=False):
+def simulated(brokers, settings=None, *, racks=False, dynamic_voters=False):
     """Run an async test on a simulated machine, with a `World` as its first argument."""
 
     def decorate(test):
         def run(**arguments):
             with simulation(1, limit_s=600) as loop:
-                world, outcome = World(loop, brokers, settings or {}, racks), loop.create_future()
+                world = World(loop, brokers, settings or {}, racks, dynamic_voters)
+                outcome = loop.create_future()
 
                 async def main():
                     asyncio.current_task().add_done_callback(outcome.set_result)

@@ -11,6 +11,7 @@ from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session, describe_gaps, known_total
 from minikafka.console.watching.topology import Topology
 from minikafka.operations import Survey
+from minikafka.operations.listings import why_transactions_are_hidden
 from minikafka.operations.topics import partition_name
 from minikafka.operations.transactions import describe_transactions, list_transactions
 from minikafka_client import LogMark, TransactionDescription
@@ -30,6 +31,12 @@ async def overview(session: Session, _: Arguments) -> Json:
     async def ask() -> Json:
         survey = await session.survey()
         listed = await list_transactions(survey, states=_OPEN)
+        if not survey.gaps and (
+            why := await survey.try_request(
+                "transactions", lambda _: why_transactions_are_hidden(survey)
+            )
+        ):
+            survey.record_gap("transactions", why)
         names = {each.producer_id: each.transactional_id for each in listed}
         described = await describe_transactions(survey, [*names.values()][:_SHOWN], if_exists=True)
         total = known_total(len(names), describe_gaps(survey.gaps))

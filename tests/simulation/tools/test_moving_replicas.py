@@ -8,11 +8,9 @@ from itertools import count
 import pytest
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
+from simulation.tools.commands import run_action
 
-from minikafka.cli.commands.cluster import arguments as cluster_arguments
-from minikafka.cli.commands.cluster import command as cluster_command
-from minikafka.cli.commands.partitions import arguments as partitions_arguments
-from minikafka.cli.commands.partitions import command as partitions_command
+from minikafka.cli.commands.cluster import membership
 from minikafka.operations import OperationError, Survey, rounds, throttles, topics
 from minikafka.operations.reassignments import Move, cancel_moves
 from minikafka.server.controller_core import write_limit
@@ -26,6 +24,7 @@ NODES = (
 )
 SETTINGS = {"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "1000"}
 LEADERS = "leader.replication.throttled.replicas"
+FOLLOWERS = "follower.replication.throttled.replicas"
 MOVE = "partitions reassign t --brokers 2 --execute --throttle "
 on_six_brokers = simulated("1+6", SETTINGS)
 on_three_brokers = simulated("1+3", SETTINGS)
@@ -40,16 +39,9 @@ def small_limits(monkeypatch, quiet):
 
 async def run(world, line):
     """Run a command, and return the failures that it would report."""
-    name, *words = line.split()
-    arguments, command = {
-        "cluster": (cluster_arguments, cluster_command),
-        "partitions": (partitions_arguments, partitions_command),
-    }[name]
-    options = arguments.parser().parse_args(words)
-    options.yes = True
     async with Admin(world.bootstrap) as admin:
         survey = Survey(admin)
-        await command._ACTIONS[options.action](survey, options)
+        await run_action(survey, line)
     await asyncio.sleep(0.2)
     return [str(gap) for gap in survey.gaps]
 
@@ -381,3 +373,106 @@ async def test_broker_that_dies_ends_the_run_until_it_is_back(world):
     await asyncio.sleep(1)
     assert await run(world, MOVE + "1G") == []
     assert (replicas(world), throttle_configs(world)) == ([[2]] * 6, {})
+
+
+@pytest.mark.parametrize("is_waiting", [False, True], ids=["fenced", "just killed"])
+@pytest.mark.parametrize("is_unclean", ["true", "false"])
+@pytest.mark.parametrize(
+    "line", ["cluster retire 1", "partitions reassign t --brokers 2,3,4 --execute"]
+)
+@on_six_brokers
+async def test_added_replica_that_is_the_only_copy_survives(world, line, is_unclean, is_waiting):
+    await create_filled(world, 1)
+    changes = {"unclean.leader.election.enable": is_unclean, FOLLOWERS: "0:3"}
+    await configure(world, ResourceType.TOPIC, "t", changes)
+    await configure(world, ResourceType.BROKER, 3, {"follower.replication.throttled.rate": 1})
+    await run(world, "partitions reassign t -r 3 --brokers 1,2,3 --execute --no-wait")
+    await until(lambda: 2 in image(world).partition("t", 0).isr)
+    if is_waiting:
+        world.nodes[0].machine.pause()
+    else:
+        world.nodes[0].crash(power=False)
+        await asyncio.sleep(5)
+    (refusal,) = await run(world, "partitions cancel")
+    assert "t-0: the reassignment cannot be cancelled" in refusal
+    assert await run(world, f"{line} --throttle 1G") == []
+    assert (len(replicas(world)[0]), 1 in replicas(world)[0], moving(world)) == (3, False, [])
+    assert len(await world.stored()) == 3
+
+
+@on_three_brokers
+async def test_refused_cancellation_succeeds_when_the_original_is_back(world):
+    await create_filled(world, 2)
+    await run(world, "partitions reassign t:1 --brokers 2 --execute")
+    await configure(world, ResourceType.TOPIC, "t", {FOLLOWERS: "0:3,1:3"})
+    await configure(world, ResourceType.BROKER, 3, {"follower.replication.throttled.rate": 1})
+    await run(world, "partitions reassign t -r 3 --execute --no-wait")
+    await until(lambda: 2 in image(world).partition("t", 0).isr)
+    world.nodes[1].crash(power=False)
+    await asyncio.sleep(5)
+    assert [each[:3] for each in await run(world, "partitions cancel")] == ["t-0"]
+    assert (moving(world), replicas(world)[1]) == ([0], [2])
+    world.nodes[1].start()
+    await until(lambda: 1 in image(world).partition("t", 0).isr, 30)
+    await asyncio.sleep(0.2)
+    assert await run(world, "partitions cancel") == []
+    assert (replicas(world), len(await world.stored())) == ([[1], [2]], 6)
+
+
+@on_three_brokers
+async def test_dead_broker_is_replaced_by_one_that_its_blocked_move_would_drain(world):
+    await create_filled(world, 1)
+    await run(world, "partitions reassign t -r 2 --brokers 1,3 --execute")
+    await run(world, "partitions reassign t --brokers 2,3 --execute --throttle 1 --no-wait")
+    world.nodes[2].crash(power=False)
+    await asyncio.sleep(5)
+    assert await run(world, "cluster retire 2") == []
+    assert (sorted(replicas(world)[0]), sorted(image(world).brokers)) == ([1, 3], [1, 3])
+
+
+@pytest.mark.parametrize("uninformed", [[3], [1, 2, 3]], ids=["one broker", "all brokers"])
+@simulated("1+3", SETTINGS | {"broker.session.timeout.ms": "60000"})
+async def test_plan_from_outdated_metadata_keeps_the_replication_factor(world, uninformed):
+    await world.create([1, 2], [1, 2])
+    async with Admin(world.bootstrap) as admin:
+        outdated = await admin.describe_topic("t")
+    await run(world, "partitions reassign t -r 1 --brokers 1 --execute")
+    describe_at = Admin.describe_topics_at
+
+    async def describe_outdated(*_, **__):
+        return {"t": outdated}
+
+    async def describe_outdated_at(admin, node_id, *names, **options):
+        describe = describe_outdated if node_id in uninformed else describe_at
+        return await describe(admin, node_id, *names, **options)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Admin, "describe_topics", describe_outdated)
+        patch.setattr(Admin, "describe_topics_at", describe_outdated_at)
+        failures = await run(world, "partitions reassign --all --execute --no-wait")
+    assert ["repeat the command" in each for each in failures] == [True] * (len(uninformed) > 1)
+    assert await run(world, "partitions reassign --all --execute") == []
+    first, second = replicas(world)
+    assert (len(first), len(second), first != second) == (1, 1, True)
+
+
+@simulated("3+3", SETTINGS, dynamic_voters=True)
+async def test_voter_that_dies_during_the_question_prevents_a_removal(world, monkeypatch):
+    leader = controller(world)
+    leaving, dying = (n for n in world.nodes if n.settings.is_controller and n is not leader)
+    line = f"cluster remove-voter {leaving.settings.node_id}"
+
+    async def answer_slowly(*_, yes):
+        dying.crash(power=False)
+        await asyncio.sleep(1)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(membership, "confirm", answer_slowly)
+        with pytest.raises(OperationError, match=r"no majority.*start them"):
+            await run(world, line)
+    await world.create([1])
+    dying.start()
+    await asyncio.sleep(5)
+    assert await run(world, line) == []
+    async with Admin(world.bootstrap) as admin:
+        assert len((await admin.describe_quorum()).voters) == 2

@@ -92,7 +92,9 @@ def test_lost_transaction_state_advice_names_the_cure(name: str) -> None:
 def test_hanging_transaction_advice_contains_the_abort_command() -> None:
     hanging = OpenTransaction(PARTITION, 10, is_hanging=True)
     (finding,) = judge_activity(Activity(8000, {}, {}, [hanging]))
-    assert "`minikafka transactions abort orders 0 --start-offset 10`" in finding.remedy
+    assert (
+        "`minikafka transactions abort orders 0 --start-offset 10 --if-hanging`" in finding.remedy
+    )
 
 
 def broker_at(host: str, *nodes: Node) -> Probe:

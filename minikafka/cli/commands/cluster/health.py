@@ -1,6 +1,7 @@
 """Implements `minikafka cluster health`.
 
-The command exits with status 0 only if every check could be run and none found a problem.
+The command exits with status 0 only if every check could be run and none found a problem. Topics
+that its user may not describe do not affect the status.
 """
 
 from __future__ import annotations
@@ -9,8 +10,9 @@ from argparse import Namespace
 from typing import Any
 
 from minikafka.cli.exits import ToolError
-from minikafka.cli.terminal.output import print_json, print_table
+from minikafka.cli.terminal.output import print_json, print_message, print_table
 from minikafka.operations import Health, Survey, cluster_health
+from minikafka.operations.listings import HIDDEN_TOPICS, hides_topics
 from minikafka.operations.topics import partition_name
 from minikafka.text.wording import some_of
 from minikafka_client import Timeout, TopicPartition
@@ -20,6 +22,7 @@ async def show_health(survey: Survey, options: Namespace) -> None:
     """Check the cluster's brokers, voters, log directories and partitions, and print the result of
     each check. Raises ToolError if the cluster is unhealthy.
     """
+    hidden = [f"topics: {HIDDEN_TOPICS}"] if await hides_topics(survey) else []
     health = await cluster_health(survey)
     is_healthy = health.is_healthy and not survey.gaps
     unknown = _unknown_checks(health, survey)
@@ -43,7 +46,7 @@ async def show_health(survey: Survey, options: Namespace) -> None:
                 "brokers": living,
                 "partitions": partitions,
                 **{key: found for _, key, found in checks},
-                "unseen": [str(gap) for gap in survey.gaps],
+                "unseen": [*map(str, survey.gaps), *hidden],
             }
         )
     else:
@@ -56,6 +59,8 @@ async def show_health(survey: Survey, options: Namespace) -> None:
             for title, _, found in checks
         ]
         print_table(("check", "count", "affected"), rows)
+    if hidden:
+        print_message(f"Only a part of the cluster may have been checked: {HIDDEN_TOPICS}.")
     if not health.is_healthy:
         wrong = ", ".join(f"{title}: {len(found)}" for title, _, found in _faults(health) if found)
         raise ToolError(f"the cluster is not healthy ({wrong})")

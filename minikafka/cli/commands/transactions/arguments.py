@@ -32,19 +32,21 @@ examples:
     "find-hanging": """\
 Find transactions that are open in a partition, although no coordinator knows
 about them. By default, the command lists those that have been inactive for 15
-minutes.
+minutes. If a coordinator is down or moving, or you may not describe all
+transactional ids, it names the undecided ones on stderr and exits with 1.
 
 examples:
   minikafka transactions find-hanging
   minikafka transactions find-hanging --topic orders
 """,
     "abort": """\
-Abort a hanging transaction in one partition. Abort only the transactions that
-find-hanging lists. A live transaction would lose its records in that
-partition, but could still commit in the others.
+Abort a hanging transaction in one partition. A running transaction would lose
+its records in that partition, but could still commit in the others.
+--if-hanging refuses to abort one that may be running. Without that option, the
+command only warns.
 
 examples:
-  minikafka transactions abort orders 0 --start-offset 4711
+  minikafka transactions abort orders 0 --start-offset 4711 --if-hanging
 """,
 }
 
@@ -108,6 +110,12 @@ def parser() -> ArgumentParser:
         required=True,
         metavar="OFFSET",
         help="the first offset of the transaction, as shown by find-hanging",
+    )
+    aborting.add_argument(
+        "--if-hanging",
+        action="store_true",
+        help="ask the coordinators again, and exit with status 1 instead of aborting a transaction "
+        "that is running or undecided",
     )
     for action in actions.choices.values():
         add_admin_connection(action)

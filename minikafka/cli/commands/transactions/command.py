@@ -9,8 +9,9 @@ from typing import Any, Final
 
 from minikafka.cli.connecting.administration import SurveyAction, run_survey
 from minikafka.cli.connecting.selection import select_partitions
-from minikafka.cli.terminal.output import by_topic_text, print_json, print_table
+from minikafka.cli.terminal.output import by_topic_text, print_json, print_message, print_table
 from minikafka.operations import Survey
+from minikafka.operations.listings import HIDDEN_TOPICS, hides_topics
 from minikafka.operations.transactions import (
     abort_at,
     describe_transactions,
@@ -94,9 +95,11 @@ async def _find_hanging(survey: Survey, options: Namespace) -> None:
             now_ms - producer.last_timestamp_ms,
         )
         for topic_partition, producer in await find_hanging(
-            survey, topic_partitions, now_ms - options.longer_than
+            survey, topic_partitions, now_ms - options.longer_than, print_message
         )
     ]
+    if not options.topics and await hides_topics(survey):
+        print_message(f"Only a part of the cluster may have been checked: {HIDDEN_TOPICS}.")
     if options.json:
         names = ("topic", "partition", "producerId", "producerEpoch", "startOffset", "silentForMs")
         print_json([dict(zip(names, row, strict=True)) for row in rows])
@@ -107,7 +110,7 @@ async def _find_hanging(survey: Survey, options: Namespace) -> None:
 
 async def _abort(survey: Survey, options: Namespace) -> None:
     topic_partition, offset = TopicPartition(options.topic, options.partition), options.start_offset
-    await abort_at(survey, topic_partition, offset)
+    await abort_at(survey, topic_partition, offset, None if options.if_hanging else print_message)
     if options.json:
         print_json(
             {

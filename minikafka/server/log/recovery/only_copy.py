@@ -191,7 +191,7 @@ def _report(disk: Disk, directory: str, lost: range, consequence: str) -> None:
         consequence += (
             ". The coordinator may have forgotten open transactions, which block consumers with "
             "read_committed. List them with `minikafka transactions find-hanging`, and abort each "
-            "with `minikafka transactions abort`"
+            "with `minikafka transactions abort` and its option --if-hanging"
         )
     _LOG.error(
         "%s: offsets %d to %d are lost, because their files are missing or end early, and the "
