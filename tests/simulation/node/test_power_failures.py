@@ -110,10 +110,15 @@ def test_an_unused_log_that_has_lost_its_topic_id_is_deleted(preallocate):
     assert not strays_after(lambda disk, device: None, settings)
 
 
+def test_a_large_segment_is_set_aside_although_it_is_blank():
+    settings = {"log.preallocate": "true", "log.segment.bytes": str(5 << 20)}
+    assert strays_after(lambda disk, device: None, settings)
+
+
 @pytest.mark.parametrize(
     ("name", "content"),
     [
-        (FIRST, bytes(3 << 20) + b"x" + bytes(2 << 20)),
+        (FIRST, bytes(2 << 20) + b"x" + bytes(1 << 20)),
         (f"{FIRST}.swap", b"x"),
         (f"{FIRST}.deleted", b"x"),
         (f"{0:020}.17.cut", b"x"),
