@@ -21,11 +21,12 @@ from minikafka.server.log.directories.partition_directories import scan_partitio
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, encode_partition_metadata
 from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.node.formatting.lost_metadata import require_metadata
 from minikafka.server.raft_core.election_state import FILE_NAME as QUORUM_STATE
 from minikafka.server.raft_runtime.loading import replay_log
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.replay import MetadataReplay
-from minikafka.server.raft_runtime.storage import METADATA_LOG, StorageError
+from minikafka.server.raft_runtime.storage import METADATA_LOG, METADATA_REMEDY, StorageError
 from minikafka.server.replication.storage.log_manager import checked_topic_id
 from minikafka.server.settings.broker import BrokerSettings
 
@@ -35,6 +36,11 @@ def try_start(settings: BrokerSettings, host: Host) -> Report:
     original = f"{host.directories[0].path}/{METADATA_LOG}"
     try:
         with closing(LocalDisk()) as disk, TemporaryDirectory() as temporary:
+            try:
+                if host.directories[0].meta:  # Otherwise `metadata-missing` reports the loss.
+                    require_metadata(settings, disk, [each.path for each in host.directories])
+            except StorageError as error:
+                return Report.of([_unusable_metadata(str(error), original)])
             if not disk.exists(original):
                 return Report()
             copy = shutil.copytree(original, f"{temporary}/{METADATA_LOG}")
@@ -61,9 +67,7 @@ def _unusable_metadata(reason: str, directory: str) -> Finding:
             f"voters have a leader, run `rm {shlex.quote(path)}` and start the node."
         )
         return _refusal(reason, remedy, path)
-    return _refusal(
-        reason, 'See "A corrupt metadata log" in docs/operating/recovery.md.', directory
-    )
+    return _refusal(reason.removesuffix(f" {METADATA_REMEDY}"), METADATA_REMEDY, directory)
 
 
 def _unusable_partitions(

@@ -75,7 +75,8 @@ def test_sole_voter_does_not_truncate_corrupt_metadata() -> None:
         files = node.copy_files()
         damaged = files | {segment: files[segment][:150] + b"!" + files[segment][151:]}
         assert not await starts_on(node, damaged)
-        assert f"delete {COMMITTED_FILE}" in str(node.failure)
+        assert "the longest of their copies" in str(node.failure)
+        assert COMMITTED_FILE not in str(node.failure)
         assert node.copy_files()[segment] == damaged[segment]
         del damaged[f"{DIRECTORY}/{COMMITTED_FILE}"]
         assert await starts_on(node, damaged)

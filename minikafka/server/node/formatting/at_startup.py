@@ -4,7 +4,7 @@ import logging
 import re
 import shlex
 from argparse import ArgumentParser, Namespace
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import NoReturn
@@ -14,9 +14,9 @@ from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, uuid_text
 from minikafka.server.node.formatting.creation import PlannedQuorum, configured_quorum
-from minikafka.server.node.formatting.directories import partition_names
 from minikafka.server.node.formatting.errors import FormatError, OptionError
 from minikafka.server.node.formatting.formatter import format_directories, initial_voters
+from minikafka.server.node.formatting.lost_metadata import partition_names
 from minikafka.server.raft_runtime.storage import METADATA_LOG, is_sole_voter
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.environment import FORMAT_VARIABLE
@@ -85,7 +85,7 @@ def _has_data(settings: BrokerSettings, disk: Disk) -> bool:
     failure = None
     for path in settings.directories:
         try:
-            if _is_in_use(disk, path, settings.log_dirs):
+            if _is_in_use(disk, path, settings):
                 return True
         except OSError as error:
             failure = error
@@ -94,7 +94,7 @@ def _has_data(settings: BrokerSettings, disk: Disk) -> bool:
     return False
 
 
-def _is_in_use(disk: Disk, path: str, log_dirs: Sequence[str]) -> bool:
+def _is_in_use(disk: Disk, path: str, settings: BrokerSettings) -> bool:
     """Return whether a directory is formatted, or holds logs although meta.properties is gone.
 
     Formatting such a directory would keep the node from noticing that its metadata is lost.
@@ -104,7 +104,7 @@ def _is_in_use(disk: Disk, path: str, log_dirs: Sequence[str]) -> bool:
     log = f"{path}/{METADATA_LOG}"
     if disk.exists(log) and any(name.endswith(".log") for name in disk.listdir(log)):
         return True
-    return disk.exists(path) and bool(partition_names(disk, path, log_dirs))
+    return disk.exists(path) and bool(partition_names(disk, path, settings))
 
 
 def _parse(arguments: str) -> Namespace:

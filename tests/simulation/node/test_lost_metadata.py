@@ -1,0 +1,162 @@
+"""The only voter does not start without its metadata, but nothing else is taken for that loss."""
+
+import asyncio
+from contextlib import suppress
+
+import pytest
+from simulation.node.test_descriptor_shortage import start
+from simulation.node.test_power_failures import DYNAMIC, LAYOUTS, run, write
+from simulation.quorum.test_lost_disks import play
+
+from minikafka.server.raft_runtime.committed import COMMITTED_FILE
+from minikafka.server.raft_runtime.storage import METADATA_LOG
+from minikafka.sim.node import LOG_DIR
+from minikafka_client import Admin, NewTopic
+
+SNAPSHOTS = {"metadata.log.max.record.bytes.between.snapshots": "1"}
+LOSSES = {
+    "deleted": lambda disk, path: disk.unlink(path),
+    "emptied": lambda disk, path: disk.replace(path, b""),
+    "torn": lambda disk, path: disk.replace(path, disk.read_bytes(path)[:70]),
+    "zeroed": lambda disk, path: disk.replace(path, bytes(len(disk.read_bytes(path)))),
+    "folder": lambda disk, path: disk.rename(path.rpartition("/")[0], "/elsewhere"),
+}
+
+
+async def stop(node):
+    node.stop()
+    await node.down.wait()
+
+
+def metadata_of(node):
+    return f"{node.settings.metadata_directory}/{METADATA_LOG}"
+
+
+def all_files(node):
+    return [node.copy_files(path) for path in node.settings.directories]
+
+
+def segments(node):
+    return [path for path in node.copy_files(metadata_of(node)) if path.endswith(".log")]
+
+
+@pytest.mark.parametrize(
+    ("layout", "quorum", "has_snapshot", "loss"),
+    [
+        *(("one", {}, True, loss) for loss in LOSSES),
+        *(("two and separate", DYNAMIC, False, loss) for loss in LOSSES),
+        ("separate", {}, False, "deleted"),
+        ("in the second", {}, False, "folder"),
+    ],
+)
+def test_each_start_is_refused_until_the_metadata_is_back(layout, quorum, has_snapshot, loss):
+    async def scenario(node):
+        if has_snapshot:
+            node.configure(SNAPSHOTS)
+            await start(node)
+            await asyncio.sleep(2)
+            await stop(node)
+            node.configure(dict.fromkeys(SNAPSHOTS, "1000000"))
+        await start(node)
+        async with Admin(node.address) as admin:
+            await admin.create_topic(NewTopic("t", 2))
+        await write(node)
+        await stop(node)
+        saved, disk = node.copy_files(metadata_of(node)), node.disk.mount()
+        LOSSES[loss](disk, *segments(node))
+        before = all_files(node)
+        for _ in range(2):
+            await start(node)
+            assert "partition directories exist (t-" in str(node.failure)
+            assert "recovery.md#a-corrupt-metadata-log" in str(node.failure)
+            assert all_files(node) == before
+        (disk := node.disk.mount()).mkdir(metadata_of(node), parents=True)
+        for path, content in saved.items():
+            disk.replace(path, content)
+        await start(node)
+        async with Admin(node.address) as admin:
+            assert await admin.list_topics() == ["t"]
+
+    run(scenario, LAYOUTS[layout] | quorum)
+
+
+def test_log_that_ends_early_starts_with_a_warning(caplog):
+    async def scenario(node):
+        await start(node)
+        await write(node)
+        await stop(node)
+        (path,), disk = segments(node), node.disk.mount()
+        disk.replace(path, disk.read_bytes(path)[:700])
+        await start(node)
+        assert node.is_serving
+
+    run(scenario, {})
+    assert "the log ends early" in caplog.text
+
+
+@pytest.mark.parametrize("loss", ["deleted", "folder"])
+def test_node_without_partitions_starts(loss):
+    async def scenario(node):
+        await start(node)
+        await stop(node)
+        LOSSES[loss](node.disk.mount(), *segments(node))
+        await start(node)
+        assert await write(node) == 0
+
+    run(scenario, LAYOUTS["separate"])
+
+
+@pytest.mark.parametrize("has_committed_file", [True, False], ids=["today", "earlier release"])
+def test_snapshot_that_has_every_change_needs_no_log(has_committed_file):
+    async def scenario(node):
+        await start(node)
+        await write(node)
+        await asyncio.sleep(3)
+        node.crash(power=False)
+        for path in segments(node):
+            node.disk.mount().unlink(path)
+        if not has_committed_file:
+            node.disk.mount().unlink(f"{metadata_of(node)}/{COMMITTED_FILE}")
+        await start(node)
+        assert await write(node) == 1
+
+    run(scenario, SNAPSHOTS)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_power_failure_around_the_first_topic_is_no_loss(seed):
+    async def scenario(node):
+        await start(node)
+        node.disk.loss = "mixed"
+        node.disk.crash_at(1 + 3 * seed, power=True, moment="after")
+        with suppress(TimeoutError):
+            async with asyncio.timeout(2):
+                await write(node)
+        node.crash(power=True)
+        await start(node)
+        assert node.is_serving, node.failure
+
+    run(scenario, LAYOUTS["two and separate"] | (SNAPSHOTS if seed % 2 else DYNAMIC), seed)
+
+
+def test_broker_with_partitions_can_become_the_only_voter():
+    async def scenario(nodes):
+        controller, broker, *_ = nodes
+        controller.start()
+        await start(broker)
+        await write(broker)
+        await stop(broker)
+        await stop(controller)
+        assert any(path.startswith(f"{LOG_DIR}/t-0") for path in broker.copy_files())
+        broker.configure(
+            {
+                "process.roles": "broker,controller",
+                "listeners": "PLAINTEXT://b1:9092,CONTROLLER://b1:9093",
+                "controller.quorum.voters": "1@b1:9093",
+                "controller.quorum.bootstrap.servers": "b1:9093",
+            }
+        )
+        await start(broker)
+        assert await write(broker) == 1
+
+    play("1+3", scenario)
