@@ -140,6 +140,74 @@ def test_the_children_of_multiprocessing_deliver_their_records(run_program, stag
     assert numbers(stage) == list(range(200))
 
 
+FORKING = """
+        from minikafka_client.blocking import process
+        process._PAUSE_S = 3600  # A fork or a loop that waits for this limit now hangs.
+        producer = Producer(bootstrap)
+        producer.send(topic, b"0")
+
+        def fork(*_):
+            os.waitpid(os.fork() or os._exit(0), 0)
+"""
+
+
+@posix_only
+def test_a_second_fork_does_not_wait_wherever_the_threads_switch(run_program, stage):
+    program = """
+        def switch_threads_once(frame, event, _):
+            global lines_left
+            lines_left -= event == "line"
+            if event == "line" and lines_left == 0:
+                time.sleep(0.01)
+            return switch_threads_once if "minikafka" in frame.f_code.co_filename else None
+
+        sys.setswitchinterval(1)  # The loop is still in the first pause when the second begins.
+        for line in range(1, 1000):
+            lines_left = line
+            os.fork() or os._exit(0)
+            sys.settrace(switch_threads_once)
+            os.fork() or os._exit(0)
+            sys.settrace(None)
+            producer.flush()
+            if lines_left > 0:
+                break
+        assert line > 10
+        producer.send(topic, b"1")
+    """
+    assert run_program(FORKING + program) == ""
+    assert numbers(stage) == [0, 1]
+
+
+@posix_only
+def test_threads_that_fork_at_once_do_not_wait(run_program, stage):
+    program = """
+        threads = [threading.Thread(target=lambda: list(map(fork, range(10)))) for _ in range(4)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        producer.send(topic, b"1")
+    """
+    assert run_program(FORKING + program) == ""
+    assert numbers(stage) == [0, 1]
+
+
+@posix_only
+def test_a_signal_handler_that_forks_during_a_fork_does_not_wait(run_program, stage):
+    program = """
+        signal.signal(signal.SIGUSR1, fork)
+        signals.append(signal.SIGUSR1)
+        fork()
+        assert not signals
+        producer.send(topic, b"1")
+    """
+    # A hook that is registered before the SDK's runs after it, while the loop is paused.
+    first = "import os, signal; signals = []\n"
+    first += "os.register_at_fork(before=lambda: signals and signal.raise_signal(signals.pop()))"
+    assert run_program(FORKING + program, first=first) == ""
+    assert numbers(stage) == [0, 1]
+
+
 def test_other_greenlets_run_during_a_call(run_program):
     program = """
         producer = Producer(bootstrap)
