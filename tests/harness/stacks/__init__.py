@@ -1,0 +1,1 @@
+"""Shows the stacks of the child processes of a test that has timed out."""
