@@ -1,7 +1,8 @@
 """Runs transcript tests.
 
 In a transcript, a line that starts with `> ` is a command, and the lines below it are the expected
-output. Empty lines and `#` comments are preserved.
+output. Empty lines and `#` comments are preserved. `pytest tests/scenarios --record` replaces the
+expected output with the actual output.
 """
 
 from __future__ import annotations
@@ -10,6 +11,9 @@ from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+is_recording = False
+"""Whether pytest runs with `--record`."""
 
 
 class Stage(Protocol):
@@ -32,6 +36,10 @@ def played(stage: Stage, text: str) -> str:
 
 
 def assert_transcript_matches(stage: Stage, path: Path) -> None:
-    """Assert that the transcript in `path` matches the actual output exactly."""
+    """Assert that the transcript in `path` matches the actual output exactly, or record it."""
     expected = path.read_text("utf-8")
-    assert played(stage, expected) == expected
+    actual = played(stage, expected)
+    if not is_recording:
+        assert actual == expected, "if this change is intended, run pytest with --record"
+    elif actual != expected:
+        path.write_text(actual, "utf-8", newline="\n")

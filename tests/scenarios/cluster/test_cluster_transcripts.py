@@ -1,19 +1,15 @@
-"""Runs the transcripts in this directory. `cluster_stage` describes their format.
-
-To update transcripts with the current output, run `python
-tests/scenarios/cluster/test_cluster_transcripts.py NAME...`.
-"""
+"""Runs the transcripts in this directory. `cluster_stage` describes their format."""
 
 from __future__ import annotations
 
 import logging
-import sys
 from collections.abc import Iterator
+from contextlib import closing
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 
 import pytest
-from harness.transcripts import played
+from harness.transcripts import assert_transcript_matches
 
 HERE = Path(__file__).parent
 TRANSCRIPTS = sorted(HERE.glob("*.txt"))
@@ -33,22 +29,7 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-def play(text: str) -> str:
-    stage = cluster_stage.Stage()
-    try:
-        return played(stage, text)
-    finally:
-        stage.close()
-
-
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_output_matches_transcript(path: Path) -> None:
-    expected = path.read_text("utf-8")
-    assert play(expected) == expected
-
-
-if __name__ == "__main__":
-    logging.disable(logging.CRITICAL)
-    for name in sys.argv[1:]:
-        path = HERE / f"{name}.txt"
-        path.write_text(play(path.read_text()))
+    with closing(cluster_stage.Stage()) as stage:
+        assert_transcript_matches(stage, path)

@@ -8,20 +8,17 @@
     > wait SECONDS              Wait. Transactions time out after 5 s, checked every second.
 
 The output of a command is the producer's requests with their results. Indented lines show the
-records that the brokers committed, as `partition@offset`. To regenerate a transcript, run:
-
-    PYTHONPATH=tests python tests/scenarios/transactions/test_transaction_transcripts.py NAME…
+records that the brokers committed, as `partition@offset`.
 """
 
 import asyncio
 import re
-import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.transcripts import played
+from harness.transcripts import assert_transcript_matches
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
@@ -140,21 +137,9 @@ class Stage:
         ]
 
 
-def play(text: str) -> str:
-    with simulation(limit_s=120) as loop:
-        stage = Stage(loop)
-        transcript = played(stage, text)
-        assert (stage.cluster.findings.violations, loop.errors) == ([], [])
-        return transcript
-
-
 @pytest.mark.parametrize("path", sorted(HERE.glob("*.txt")), ids=lambda path: path.stem)
 def test_transcript_matches_the_actual_output(path: Path) -> None:
-    expected = path.read_text("utf-8")
-    assert play(expected) == expected
-
-
-if __name__ == "__main__":
-    for stem in sys.argv[1:]:
-        file = HERE / f"{stem}.txt"
-        file.write_text(play(file.read_text()))
+    with simulation(limit_s=120) as loop:
+        stage = Stage(loop)
+        assert_transcript_matches(stage, path)
+        assert (stage.cluster.findings.violations, loop.errors) == ([], [])
