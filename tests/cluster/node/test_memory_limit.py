@@ -16,6 +16,9 @@ from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, Fetc
 from minikafka.runtime.memory_limit import memory_limit
 from minikafka_client import Admin, NewTopic, Producer, TopicPartition
 
+pytestmark = pytest.mark.real_start
+
+SHORTAGE = "memory is short"
 TOO_SMALL = {"minikafka.memory.limit.bytes": str(16 << 20)}
 
 
@@ -43,7 +46,7 @@ async def test_node_finds_the_machines_limit(tmp_path):
         samples = Samples([f"127.0.0.1:{port}"])
         assert samples.values("minikafka_memory_limit_bytes") == [limit.size_bytes]
         assert samples.values("minikafka_memory_short") == [0]
-        assert "memory is short" not in broker.output_file.read_text()
+        assert SHORTAGE not in broker.output_file.read_text()
 
 
 async def test_node_above_its_limit_reports_it_and_keeps_serving(tmp_path):
@@ -58,8 +61,8 @@ async def test_node_above_its_limit_reports_it_and_keeps_serving(tmp_path):
         (problem,) = shortages(broker)
         for text in ("limit of 16 MiB", "1 producer,", "1 group,", "3 committed offsets"):
             assert text in problem
-        (warning,) = re.findall("memory is short.*", broker.output_file.read_text())
-        assert warning.startswith("memory is short (starting: ")
+        (warning,) = re.findall(f"{SHORTAGE}.*", broker.output_file.read_text())
+        assert warning.startswith(f"{SHORTAGE} (starting: ")
 
 
 async def test_doctor_in_a_container_needs_no_settings_file(tmp_path, monkeypatch):

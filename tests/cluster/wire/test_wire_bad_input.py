@@ -57,6 +57,7 @@ def rss(broker: RunningBroker) -> int:
 
 @pytest.mark.slow
 @needs_proc
+@pytest.mark.real_start
 def test_five_thousand_bad_requests(tmp_path: Path) -> None:
     with RunningBroker(tmp_path) as broker:
         trial = Trial(broker, SEED)
@@ -70,6 +71,7 @@ def test_five_thousand_bad_requests(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @needs_proc
+@pytest.mark.real_start
 def test_a_thousand_bad_frames_before_and_during_logins(tmp_path: Path) -> None:
     sasl_port = free_port()
     with broker_with_sasl(tmp_path, sasl_port) as broker:
@@ -122,6 +124,7 @@ def test_connection_with_half_a_request_is_closed_when_idle(tmp_path: Path) -> N
 
 
 @needs_proc
+@pytest.mark.real_start
 def test_announcing_a_large_request_allocates_little_memory(warm_broker: RunningBroker) -> None:
     before = rss(warm_broker)
     with contextlib.ExitStack() as stack:
@@ -137,6 +140,7 @@ def test_announcing_a_large_request_allocates_little_memory(warm_broker: Running
 @pytest.mark.slow
 @pytest.mark.parametrize("send_path", ["write", "sendfile"])
 @needs_proc
+@pytest.mark.real_start
 def test_consumer_that_does_not_read_uses_little_memory(tmp_path: Path, send_path: str) -> None:
     count = 6
     with RunningBroker(tmp_path, {"minikafka.send.path": send_path}) as broker:
@@ -162,6 +166,7 @@ def test_consumer_that_does_not_read_uses_little_memory(tmp_path: Path, send_pat
 
 
 @needs_proc
+@pytest.mark.real_start
 def test_client_that_never_reads_responses_uses_little_memory(warm_broker: RunningBroker) -> None:
     """The broker stops reading from a client that sends requests but never reads the responses."""
     before = rss(warm_broker)
@@ -181,6 +186,7 @@ def test_client_that_never_reads_responses_uses_little_memory(warm_broker: Runni
 
 
 @needs_proc
+@pytest.mark.real_start
 def test_thousand_idle_connections_use_little_memory(warm_broker: RunningBroker) -> None:
     before = rss(warm_broker)
     with contextlib.ExitStack() as stack:
@@ -204,6 +210,7 @@ def test_bad_clients_do_not_affect_a_good_client(shared_broker: RunningBroker) -
 
 
 @needs_proc
+@pytest.mark.real_start
 def test_a_thousand_clients_that_connect_together_are_all_queued(tmp_path: Path) -> None:
     """The listen backlog must hold all connections while the broker is not accepting any."""
     count = min(1000, int(Path("/proc/sys/net/core/somaxconn").read_text()))

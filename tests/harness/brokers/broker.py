@@ -4,8 +4,10 @@ The same class starts minikafka or Apache Kafka from the same `server.properties
 therefore be validated against Apache Kafka, and a benchmark gives both the same work.
 """
 
+import atexit
 import base64
 import os
+import re
 import secrets
 import socket
 import subprocess
@@ -13,22 +15,26 @@ import sys
 import tempfile
 import time
 import uuid
-from collections.abc import Callable, Mapping
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple, Self
 
+from harness.brokers import processes
+from harness.brokers.processes import ForkedProcess, Process, start_process
 from harness.protocol.wire import Wire
 from harness.third_party import apache
 from harness.waiting import TIMEOUT_S, WaitTimedOut, wait_until
+from minikafka.runtime.ports import is_port_taken
 
 if sys.platform == "win32":
     import msvcrt
 else:
     import fcntl
 
-PROJECT = Path(__file__).parents[3]
+PROJECT = processes.PROJECT
 
 
 class Software(Enum):
@@ -57,6 +63,9 @@ def broker_python() -> str:
 # a broker that is restarting.
 LISTENING_PORTS = range(12_000, 32_000)
 _handed_out: set[int] = set()
+_held: deque[socket.socket] = deque()
+_HELD_MAX = 64
+"""Only the latest ports stay bound, because each takes a file descriptor."""
 
 
 @cache
@@ -71,7 +80,11 @@ def _reservations() -> int:
 
 
 def free_port() -> int:
-    """Reserve and return a port that is neither in use nor reserved by another test."""
+    """Reserve and return a port that is neither in use nor reserved by another test.
+
+    On Linux, the port also stays bound, so that no other program finds it free. It refuses
+    connections until a server with SO_REUSEADDR listens on it.
+    """
     while True:
         port = secrets.choice(LISTENING_PORTS)
         if reserve_port(port):
@@ -82,18 +95,28 @@ def reserve_port(port: int) -> bool:
     """Reserve `port` for this process. Return False if it is in use or already reserved."""
     if port in _handed_out:
         return False
-    with socket.socket() as probe:
-        try:
-            probe.bind(("127.0.0.1", port))
-            if sys.platform == "win32":
-                os.lseek(_reservations(), port, os.SEEK_SET)
-                msvcrt.locking(_reservations(), msvcrt.LK_NBLCK, 1)
-            else:
-                fcntl.lockf(_reservations(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
-        except OSError:
-            return False
+    probe = socket.socket()
+    try:
+        probe.bind(("127.0.0.1", port))
+        if sys.platform == "win32":
+            os.lseek(_reservations(), port, os.SEEK_SET)
+            msvcrt.locking(_reservations(), msvcrt.LK_NBLCK, 1)
+        else:
+            fcntl.lockf(_reservations(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+    except OSError:
+        probe.close()
+        return False
     _handed_out.add(port)
+    probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    _held.append(probe)
+    _release_ports(keep=_HELD_MAX if sys.platform == "linux" else 0)
     return True
+
+
+@atexit.register
+def _release_ports(keep: int = 0) -> None:
+    while len(_held) > keep:
+        _held.popleft().close()
 
 
 def new_id() -> str:
@@ -102,19 +125,6 @@ def new_id() -> str:
         made = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
         if not made.startswith("-"):
             return made
-
-
-def _environment() -> dict[str, str]:
-    """Return the environment for a broker process.
-
-    KAFKA_ variables are removed because the broker would read them as settings. Bytecode caching is
-    enabled because compiling adds 0.12 s to every start.
-    """
-    return {
-        name: value
-        for name, value in os.environ.items()
-        if not name.startswith("KAFKA_") and name != "PYTHONDONTWRITEBYTECODE"
-    }
 
 
 class Listener(NamedTuple):
@@ -156,7 +166,7 @@ class RunningBroker:
         self.properties_file = directory / "server.properties"
         self.output_file = directory / "broker.log"
         self.python = broker_python()
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: Process | None = None
         directory.mkdir(parents=True, exist_ok=True)
         self.configure(settings or {})
 
@@ -194,6 +204,7 @@ class RunningBroker:
         return self.process.pid
 
     def __enter__(self) -> Self:
+        replace_taken_ports([self])
         self.format()
         self.start()
         return self
@@ -242,14 +253,8 @@ class RunningBroker:
         """Start the process without waiting for it to respond."""
         assert self.process is None, "the broker is already running"
         with self.output_file.open("ab") as output:
-            self.process = subprocess.Popen(
-                self._command(),
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=subprocess.STDOUT,
-                env=_environment(),
-                cwd=self.packages,  # `python -m` imports from here, installed or not.
-            )
+            # `python -m` imports from the working directory, installed or not.
+            self.process = start_process(self._command(), self.packages, output)
 
     def _command(self) -> list[str]:
         if self.software is Software.APACHE:
@@ -268,9 +273,11 @@ class RunningBroker:
             with self.connect() as wire:
                 return bool(send(wire))
 
+        # The benchmarks time real starts. Elsewhere, frequent polls only slow the start down.
+        interval_s = 0.02 if isinstance(process, ForkedProcess) else 0.002
         try:
             # A node that is starting refuses or closes connections.
-            wait_until(has_responded, timeout_s=timeout_s, interval_s=0.002, tolerate=OSError)
+            wait_until(has_responded, timeout_s=timeout_s, interval_s=interval_s, tolerate=OSError)
         except (BrokerDied, WaitTimedOut):
             state = f"exit code {process.poll()}"
             self.kill()
@@ -310,6 +317,24 @@ class RunningBroker:
     def assert_alive(self) -> None:
         assert self.process is not None
         assert self.process.poll() is None, self.output_tail()
+
+
+def replace_taken_ports(nodes: Sequence[RunningBroker]) -> bool:
+    """Move the nodes away from ports on which another program has begun to listen.
+
+    Call this before their first start. It rewrites their files, and returns whether it had to.
+    """
+    has_moved = False
+    for node in nodes:
+        listeners = re.findall("^listeners=.*", node.properties_file.read_text(), re.MULTILINE)
+        for name in ("port", "controller_port"):
+            old = rf"127\.0\.0\.1:{(port := getattr(node, name))}\b"
+            if re.search(old, "".join(listeners)) and is_port_taken("127.0.0.1", port):
+                setattr(node, name, port := free_port())
+                for file in (each.properties_file for each in nodes):
+                    file.write_text(re.sub(old, f"127.0.0.1:{port}", file.read_text()))
+                has_moved = True
+    return has_moved
 
 
 def listener_settings(

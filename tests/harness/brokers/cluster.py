@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Self
 
-from harness.brokers.broker import Software, new_id, target
+from harness.brokers.broker import Software, new_id, replace_taken_ports, target
 from harness.brokers.cluster_client import CLUSTER_TIMEOUT_S, ClusterClient
 from harness.brokers.cluster_node import Node
 
@@ -69,6 +69,8 @@ class RunningCluster(ClusterClient):
     # -- lifecycle
 
     def __enter__(self) -> Self:
+        if replace_taken_ports(self.nodes):
+            self.node_settings |= self._quorum()
         try:
             self.format()
             self.start()

@@ -1,11 +1,12 @@
 """A cluster node that runs minikafka or Apache Kafka as a child process."""
 
 import signal
-import subprocess
 from collections.abc import Sequence
 from pathlib import Path
+from tempfile import TemporaryFile
 
 from harness.brokers.broker import BrokerDied, RunningBroker, Software, new_id
+from harness.brokers.processes import start_process
 from harness.protocol.peer import Peer
 from harness.third_party import apache
 
@@ -55,11 +56,15 @@ class Node(RunningBroker):
             arguments += ["--initial-controllers", voters]
         if self.software is Software.APACHE:
             done = apache.run_tool("kafka-storage", *arguments)
+            status, output = done.returncode, done.stdout + done.stderr
         else:
             command = [self.python, "-m", "minikafka.cli.main", "storage", *arguments]
-            done = subprocess.run(command, capture_output=True, check=False, cwd=self.packages)
-        if done.returncode:
-            raise BrokerDied(f"format: {done.stdout.decode()}{done.stderr.decode()}")
+            with TemporaryFile() as file:
+                status = start_process(command, self.packages, file).wait()
+                file.seek(0)
+                output = file.read()
+        if status:
+            raise BrokerDied(f"format: {output.decode()}")
 
     def pause(self) -> None:
         """Send SIGSTOP. The node stops responding, but its connections stay open."""

@@ -11,11 +11,15 @@ import signal
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable, Generator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
+
+from harness.brokers.processes import ForkedProcess
 from harness.waiting import WaitTimedOut, wait_until
 
 if sys.platform != "win32":
@@ -38,11 +42,20 @@ class ChildStacks:
             files = filter(_is_locked, sorted(self._directory.iterdir()))
             self._collected = "\n".join(map(_request_stacks, files))
 
+    def collecting_before(self, kill: Callable[[Any], None]) -> Callable[[Any], None]:
+        def collect_and_kill(process: object) -> None:
+            self.collect_after(sys.exception())
+            kill(process)
+
+        return collect_and_kill
+
     @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]):
+    def pytest_runtest_makereport(
+        self, call: pytest.CallInfo[None]
+    ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
         if report.failed:
-            self.collect_after(call.excinfo and call.excinfo.value)
+            self.collect_after(call.excinfo.value if call.excinfo else None)
             if self._collected:
                 report.sections.append(("Stacks of the child processes", self._collected))
         self._collected = None
@@ -93,15 +106,10 @@ def pytest_configure(config: pytest.Config) -> None:
     config.add_cleanup(partial(shutil.rmtree, directory, ignore_errors=True))
     stacks = ChildStacks(Path(directory))
     config.pluginmanager.register(stacks)
-    kill = subprocess.Popen.kill
-
-    # `subprocess.run` and most helpers kill a child that hangs before the test can fail.
-    def collect_and_kill(process: subprocess.Popen[bytes]) -> None:
-        stacks.collect_after(sys.exception())
-        kill(process)
-
     patch = pytest.MonkeyPatch()
     config.add_cleanup(patch.undo)
-    patch.setattr(subprocess.Popen, "kill", collect_and_kill)
+    # `subprocess.run` and most helpers kill a child that hangs before the test can fail.
+    for kind in (subprocess.Popen, ForkedProcess):
+        patch.setattr(kind, "kill", stacks.collecting_before(kind.kill))
     patch.setenv("TEST_STACKS_DIRECTORY", directory)
     patch.setenv("PYTHONPATH", str(Path(__file__).with_name("startup")), prepend=os.pathsep)

@@ -22,6 +22,7 @@ async def test_the_log_and_the_error_name_address_and_reason(
     address = f"127.0.0.1:{port}"
     with socket.socket() as server:
         if listening:
+            server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             server.bind(("127.0.0.1", port))
             server.listen()
         with caplog.at_level(logging.WARNING), pytest.raises(Timeout, match=f"{address}: {reason}"):

@@ -8,12 +8,12 @@ import faulthandler
 import fcntl
 import os
 import sys
-from _signal import SIGURG  # `signal` would import `enum`, and some tests check a start's imports.
+from signal import SIGURG
 
 DIRECTORY = os.environ.get("TEST_STACKS_DIRECTORY")
 
 
-def register():
+def register() -> None:
     try:
         fd = os.open(f"{DIRECTORY}/{os.getpid()}", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
         os.ftruncate(fd, 0)

@@ -1,0 +1,27 @@
+"""A pytest plugin that lets `processes` fork the brokers of the tests.
+
+A test that is about the start itself, or that measures a broker's memory, has the mark
+`real_start`. Its brokers get a new interpreter.
+"""
+
+import pytest
+
+from harness.brokers.processes import CAN_FORK, FORK_SERVER
+
+MEASURING_SUITES = ("tests/experiments/", "tests/long_runs/")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "real_start: starts its brokers instead of forking them")
+    config.add_cleanup(FORK_SERVER.close)
+
+
+def pytest_collection_finish() -> None:
+    if CAN_FORK:  # By now, the imports of the tests have set their variables.
+        FORK_SERVER.adopt_current_conditions()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    is_real = item.get_closest_marker("real_start") or item.nodeid.startswith(MEASURING_SUITES)
+    FORK_SERVER.is_enabled = CAN_FORK and not is_real
