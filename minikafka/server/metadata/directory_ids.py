@@ -30,6 +30,14 @@ DAMAGED = UUID(bytes=b"damaged replica.")
 
 See docs/design/replication.md#stepping-aside.
 """
+FAILED = UUID(bytes=b"a failed replica")
+"""The directory id of a replica that is out of service after an unexpected exception. Unlike a
+damaged replica, it cannot serve anything, so it steps aside even if no other replica can lead.
+
+See docs/design/replication.md#failed-replicas.
+"""
+STEPPED_ASIDE = frozenset((NO_SPACE, DAMAGED, FAILED))
+"""The ids of replicas that are offline, although their directories are online."""
 
 RESERVED_COUNT = 100
 

@@ -9,7 +9,8 @@ controller also cannot elect a replica whose recorded directory no longer exists
 A broker with a full disk uses the same request to give up its roles. It assigns each replica that
 its partition can spare to `NO_SPACE`, and assigns it back when that no longer applies
 (docs/design/disks.md#full-brokers). In the same way, it assigns a damaged replica to `DAMAGED`
-until that is repaired (docs/design/replication.md#stepping-aside).
+until that is repaired (docs/design/replication.md#stepping-aside), and a replica that an unexpected
+exception has stopped to `FAILED`.
 
 A full directory is not reported as failed, because it would stay offline with all of its replicas
 until the broker restarts. A new request or field for it would not work with Kafka's controllers, or
@@ -32,7 +33,14 @@ from minikafka.protocol.messages.assign_replicas_to_dirs import (
 )
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.server.disk_reserve import SpaceLevel
-from minikafka.server.metadata.directory_ids import DAMAGED, LOST, NO_SPACE, UNASSIGNED
+from minikafka.server.metadata.directory_ids import (
+    DAMAGED,
+    FAILED,
+    LOST,
+    NO_SPACE,
+    STEPPED_ASIDE,
+    UNASSIGNED,
+)
 from minikafka.server.metadata.record_versions import has_directories
 
 if TYPE_CHECKING:
@@ -106,7 +114,8 @@ class AssignmentsManager:
             found = image.partition(*key)
             if found and (
                 self._short_directories
-                or not {NO_SPACE, DAMAGED}.isdisjoint(found.directories)
+                or not STEPPED_ASIDE.isdisjoint(found.directories)
+                or key in self._replicas.failed
                 or self._replicas.find(key[0], image.topics[key[0]].topic_id, key[1])
             ):
                 self._check(*key)
@@ -169,8 +178,8 @@ class AssignmentsManager:
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
         """Return the id of the log directory that holds a replica if the cluster metadata records a
         different directory. Return `UNASSIGNED` and then `LOST` if the replica's log has been lost
-        (see `UNASSIGNED`), `DAMAGED` or `NO_SPACE` if it should leave the ISR, and None if there is
-        nothing to report to the controller.
+        (see `UNASSIGNED`), an id of `STEPPED_ASIDE` if it should leave the ISR, and None if there
+        is nothing to report to the controller.
         """
         found = self._image.partition(topic, index)
         if found is None or self._node_id not in found.replicas or not self._is_supported:
@@ -183,6 +192,8 @@ class AssignmentsManager:
         actual: UUID | None
         if replica is not None and self._replicas.repairs.should_step_aside(replica):
             actual = DAMAGED
+        elif directory is not None and (topic, index) in self._replicas.failed:
+            actual = FAILED
         elif future is not None and future.is_reported:
             actual = future.directory.meta.directory_id
         elif directory is None and logs.absent.is_lost((topic, index), found):

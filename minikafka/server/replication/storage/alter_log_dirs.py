@@ -29,7 +29,7 @@ from minikafka.server.log.directories.future_log import (
     load_next_batches,
     replace_log,
 )
-from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.errors import CorruptLogError, failing_directory
 from minikafka.server.log.jobs import LogJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.loop_time import loop_time_ms
@@ -257,6 +257,9 @@ class ReplicaAlterLogDirsManager:
                 self._replicas.storage_failed(partition, error)
             else:
                 self._replicas.directory_failed(future.directory, error)
+        except Exception:  # noqa: BLE001  # The original is intact, so only the copy is discarded.
+            _LOG.exception("failed to move %s to %s", partition.name, future.directory.path)
+            self._give_up(key, future)
 
     def _give_up(self, key: tuple[str, int], future: FutureReplica) -> None:
         if self._futures.get(key) is future:
@@ -330,5 +333,11 @@ class ReplicaAlterLogDirsManager:
             first_dirty=future.first_dirty,
         )
         del self._futures[partition.topic, partition.index]
-        self._replicas.log_replaced(partition, log, future.directory)
+        try:
+            with failing_directory(future.directory.path):
+                self._replicas.log_replaced(partition, log, future.directory)
+        except OSError as error:
+            # A restart prefers the copy, so the original must not get another record either.
+            self._replicas.storage_failed(partition, error)
+            raise
         _LOG.info("moved %s to %s", partition.name, future.directory.path)
