@@ -138,6 +138,7 @@ class ClusterState(NamedTuple):
     is the minimum amount by which the quorum leader's clock is ahead of the local clock. `emptied`
     lists the partitions whose records have all been deleted. `own_min_isr` has each node's static
     `min.insync.replicas`, and `stored_min_isr` is the cluster-wide dynamic value.
+    `leaders_without_log` has the partitions whose leader reports no log, with that broker's id.
     """
 
     wall_ms: int
@@ -155,6 +156,7 @@ class ClusterState(NamedTuple):
     clock_ahead_ms: int
     own_min_isr: Mapping[int, int] = {}
     stored_min_isr: int | None = None
+    leaders_without_log: Mapping[TopicPartition, int] = {}
 
 
 class OpenTransaction(NamedTuple):

@@ -15,6 +15,7 @@ from minikafka_client import QuorumDescription
 _EXAMINED_A_SECOND: Final = 25
 _DOCTOR_TIMEOUT_S: Final = 2.5
 _OUTAGE_CODES: Final = (
+    "leader-without-log",
     "no-answer",
     "no-controller",
     "no-intact-copy",

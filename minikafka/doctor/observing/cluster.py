@@ -6,7 +6,7 @@ In a very large cluster, configs and timestamps are collected only for the large
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from minikafka.doctor.judging.replication import DEFAULT_FACTOR, INTERNAL_TOPICS, MIN_ISR
@@ -22,6 +22,7 @@ from minikafka.operations import (
     topic_sizes,
 )
 from minikafka.operations.throttles import THROTTLE_KEYS
+from minikafka.operations.topics import describe_topics, partition_states
 from minikafka.runtime.clock import WallClock
 from minikafka_client import (
     EARLIEST,
@@ -32,11 +33,13 @@ from minikafka_client import (
     LogDirDescription,
     ResourceType,
     Timeout,
+    TopicDescription,
     TopicPartition,
 )
 
 _TOPICS_MAX: Final = 500
 _PARTITIONS_MAX: Final = 2_000
+_RECHECK_DELAY_S: Final = 0.5
 _TOPIC_KEYS: Final = (MIN_ISR, *TOPIC_KEYS, *THROTTLE_KEYS)
 _BROKER_KEYS: Final = (*INTERNAL_TOPICS, DEFAULT_FACTOR, MIN_ISR, CHECK_INTERVAL)
 
@@ -54,6 +57,7 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
     live = [each.node_id for each in health.overview.brokers if not each.is_fenced]
     directories = await log_dirs(survey, live)
     names = _largest_topics(survey, health, directories)
+    without_log = await _leaders_without_log(survey, health, directories)
     of_brokers, of_topics, (times, emptied), features = await asyncio.gather(
         survey.each_broker(
             live,
@@ -68,7 +72,7 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
                 ResourceType.TOPIC, name, keys=_TOPIC_KEYS, timeout_ms=ms
             ),
         ),
-        _record_times(survey, health, names),
+        _record_times(survey, health, names, without_log),
         survey.try_request("features", lambda ms: admin.describe_features(timeout_ms=ms)),
     )
     stored_min_isr = _min_isr_from(ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, of_brokers)
@@ -95,7 +99,42 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
         clock_ahead_ms=clock_ahead_ms,
         own_min_isr=_min_isr_from(ConfigSource.STATIC_BROKER_CONFIG, of_brokers),
         stored_min_isr=max(stored_min_isr.values(), default=None),
+        leaders_without_log=without_log,
     )
+
+
+async def _leaders_without_log(
+    survey: Survey, health: Health, directories: Mapping[int, list[LogDirDescription]]
+) -> dict[TopicPartition, int]:
+    """Return the leaders that lack their partition's log twice in a row.
+
+    Once is no evidence, because the partition may just have been created, moved or deleted.
+    """
+    if not (before := _missing_logs(health.topics, directories)):
+        return {}
+    await asyncio.sleep(_RECHECK_DELAY_S)
+    directories = await log_dirs(survey, set(before.values()))
+    names = {each.topic for each in before}
+    topics = await survey.try_request(
+        "leaders", lambda _: describe_topics(survey, names, if_exists=True)
+    )
+    return dict(before.items() & _missing_logs(topics or {}, directories).items())
+
+
+def _missing_logs(
+    topics: Mapping[str, TopicDescription], directories: Mapping[int, list[LogDirDescription]]
+) -> dict[TopicPartition, int]:
+    # An offline directory lists no logs, and has its own finding.
+    logs = {
+        broker_id: {topic_partition for each in found for topic_partition in each.replicas}
+        for broker_id, found in directories.items()
+        if found and not any(each.error_code for each in found)
+    }
+    return {
+        topic_partition: state.leader
+        for topic_partition, state in partition_states(topics)
+        if state.leader in logs and topic_partition not in logs[state.leader]
+    }
 
 
 def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
@@ -144,7 +183,7 @@ def _largest_topics(
 
 
 async def _record_times(
-    survey: Survey, health: Health, names: Sequence[str]
+    survey: Survey, health: Health, names: Sequence[str], without_log: Iterable[TopicPartition]
 ) -> tuple[dict[TopicPartition, RecordTimes], list[TopicPartition]]:
     """Return the first and the largest record timestamp of each non-empty partition of the named
     topics. Also return the partitions whose records have all been deleted.
@@ -153,7 +192,7 @@ async def _record_times(
     """
     topics = {name: health.topics[name] for name in names if not health.topics[name].is_internal}
     damaged = (key[1] for key, each in health.faulty_replicas.items() if each.repair_state)
-    skipped = {*health.offline, *damaged}
+    skipped = {*health.offline, *damaged, *without_log}
     topic_partitions = [
         topic_partition
         for topic_partition in partitions_of(topics)
