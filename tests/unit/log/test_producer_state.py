@@ -1,5 +1,7 @@
 """Tests how the leader checks sequence numbers, duplicates and transactions (KIP-98)."""
 
+from collections.abc import Callable
+from dataclasses import replace
 from itertools import count
 
 import pytest
@@ -9,7 +11,7 @@ from minikafka.records.batch import CONTROL_BIT, TRANSACTIONAL_BIT, BatchHeader
 from minikafka.records.control import EndTransactionMarker
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.producers.snapshots import decode_snapshot, encode_snapshot
-from minikafka.server.log.producers.state import DuplicateBatch, ProducerStates
+from minikafka.server.log.producers.state import BROKEN_SEQUENCE, DuplicateBatch, ProducerStates
 from minikafka.server.log.producers.verification_state import VerificationState
 
 MAX = 2**31 - 1
@@ -230,3 +232,121 @@ def test_batch_cannot_overtake_an_earlier_one_that_awaits_verification(version: 
         feed.states.check_transaction(second, guard)
     assert raised.value.code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
     assert [feed.send(first), feed.send(second)] == [100, 101]
+
+
+def end(feed: Feed, *, producer: int = 9, epoch: int = 0) -> None:
+    made = header(-1, producer=producer, epoch=epoch, flags=TRANSACTIONAL_BIT | CONTROL_BIT)
+    feed.put(made, EndTransactionMarker(False, 0))
+
+
+def error_of(check: Callable[..., object], *arguments: object) -> ErrorCode:
+    with pytest.raises(KafkaError) as raised:
+        check(*arguments)
+    return ErrorCode(raised.value.code)
+
+
+def test_only_sequence_zero_follows_the_highest_sequence() -> None:
+    feed = Feed()
+    feed.send(header(MAX))
+    assert feed.refusal(header(1)) == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+
+
+def test_transaction_cannot_begin_without_verification() -> None:
+    made = header(0, flags=TRANSACTIONAL_BIT)
+    assert error_of(Feed().states.check_transaction, made, None) == ErrorCode.INVALID_TXN_STATE
+
+
+def test_batches_that_were_verified_together_are_appended_in_order() -> None:
+    feed = Feed()
+    batches = [header(sequence, flags=TRANSACTIONAL_BIT) for sequence in (0, 1)]
+    guards = [feed.verify(made) for made in batches]
+    for made, guard in zip(batches, guards, strict=True):
+        feed.states.check_transaction(made, guard)
+        feed.put(made)
+    assert feed.states.entries[9].last_sequence == 1
+
+
+def test_verification_follows_the_sequence_of_the_newest_epoch() -> None:
+    feed = Feed()
+    newest = header(5, epoch=2, flags=TRANSACTIONAL_BIT)
+    feed.verify(header(0, epoch=1, flags=TRANSACTIONAL_BIT))
+    guard = feed.verify(newest)
+    feed.verify(header(1, epoch=1, flags=TRANSACTIONAL_BIT))
+    feed.states.check_transaction(newest, guard)
+    overtaking = header(6, epoch=2, flags=TRANSACTIONAL_BIT)
+    code = error_of(feed.states.check_transaction, overtaking, guard)
+    assert code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+
+
+def test_verification_ends_with_its_expiry_and_not_with_a_plain_batch() -> None:
+    feed = Feed()
+    guard = feed.verify(header(1, flags=TRANSACTIONAL_BIT))
+    feed.send(header(0))
+    run_to_completion(feed.states.expire(999))
+    feed.states.check_guard(9, 0, guard)
+    run_to_completion(feed.states.expire(1000))
+    assert error_of(feed.states.check_guard, 9, 0, guard) == ErrorCode.INVALID_TXN_STATE
+
+
+def test_producer_with_a_broken_sequence_needs_a_new_epoch() -> None:
+    feed = Feed()
+    last = header(BROKEN_SEQUENCE, flags=TRANSACTIONAL_BIT)
+    feed.put(last)
+    # While the transaction is open, the producer may really have counted up to that number.
+    assert feed.states.check(last) == DuplicateBatch(100, 5)
+    feed.states.check_unbroken(9, 0)
+    end(feed)
+    assert feed.refusal(header(7, flags=TRANSACTIONAL_BIT)) == ErrorCode.UNKNOWN_PRODUCER_ID
+    assert feed.refusal(header(7)) == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+    assert error_of(feed.states.check_unbroken, 9, 0) == ErrorCode.INVALID_PRODUCER_EPOCH
+    feed.states.check_unbroken(9, 1)
+
+
+def test_stable_offset_waits_for_the_marker_of_each_ended_transaction() -> None:
+    feed = Feed()
+    for producer in (10, 11):
+        feed.send(header(0, producer=producer, flags=TRANSACTIONAL_BIT))
+        end(feed, producer=producer)
+    stable = [feed.states.transactions.first_offset(offset) for offset in (101, 102, 104)]
+    assert stable == [100, 102, None]
+
+
+def test_snapshot_in_progress_does_not_see_later_batches() -> None:
+    feed = Feed()
+    feed.send(header(0))
+    with feed.states.frozen() as entries:
+        feed.send(header(1))
+        assert [entry.last_sequence for entry in entries] == [0]
+    assert feed.states.entries[9].last_sequence == 1
+
+
+@pytest.mark.parametrize(
+    "difference",
+    ["batches", "last_timestamp", "epoch", "coordinator_epoch", "transaction_first_offset", "end"],
+)
+def test_rebuilt_state_does_not_reuse_a_producer_that_differs(difference: str) -> None:
+    """A truncation rebuilds the state, and shares the objects that it does not change."""
+    feed = Feed()
+    feed.send(header(0))
+    feed.send(header(1))
+    stored = feed.states.entries[9]
+    current = stored.copy()
+    if difference == "batches":
+        del current.batches[0]
+    elif difference == "end":
+        current.batches[-1] = replace(current.batches[-1], last_offset=102)
+    else:
+        setattr(current, difference, 50)
+    rebuilt = ProducerStates(1000, {9: current})
+    run_to_completion(rebuilt.load([stored], 0))
+    assert rebuilt.entries[9] is stored
+
+
+def test_replay_does_not_change_a_producer_that_it_shares_with_the_log() -> None:
+    feed = Feed()
+    feed.send(header(0))
+    rebuilt = ProducerStates(1000, feed.states.entries)
+    run_to_completion(rebuilt.load([feed.states.entries[9].copy()], 0))
+    assert rebuilt.entries[9] is feed.states.entries[9]
+    rebuilt.replay(header(1), None)
+    assert (feed.states.entries[9].last_sequence, rebuilt.entries[9].last_sequence) == (0, 1)

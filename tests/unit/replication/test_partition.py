@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from unit.log.making import NOW_MS, batch, marker, open_log
+from unit.log.making import NOW_MS, batch, marker, open_log, settings
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
@@ -27,8 +27,8 @@ def image(**fields: Any) -> PartitionImage:
 def make(tmp_path: Path) -> Any:
     made = []
 
-    def make(settings: dict[str, Any] | None = None, **fields: Any) -> Partition:
-        log = open_log(tmp_path / str(len(made)), **(settings or {}))
+    def make(overrides: dict[str, Any] | None = None, **fields: Any) -> Partition:
+        log = open_log(tmp_path / str(len(made)), **(overrides or {}))
         partition = Partition(1, "orders", TOPIC_ID, 0, log)
         partition.apply(image(**fields))
         made.append(log)
@@ -201,3 +201,36 @@ def test_transactions_below_the_high_watermark_are_forgotten(make: Any, leader: 
         partition.follow_high_watermark(19)
     assert len(partition.log.producers.transactions.ended) == 1
     assert partition.last_stable_offset() == 18
+
+
+def test_changed_minimum_of_replicas_applies_at_once(make: Any) -> None:
+    partition = make(isr=[1, 2])
+    partition.configure(settings(min_insync_replicas=3))
+    assert refusal(append, partition, acks=-1) == ErrorCode.NOT_ENOUGH_REPLICAS
+    partition.configure(settings(min_insync_replicas=2))
+    assert append(partition, acks=-1).base_offset == 0
+    partition.apply(image())
+    partition.configure(settings(min_insync_replicas=5))
+    assert append(partition, acks=-1).base_offset == 1
+
+
+def test_follower_commits_only_what_it_has_and_its_leader_has_committed(make: Any) -> None:
+    partition = make(leader=2)
+    made = batch(5)
+    partition.log.append(made, read_header(made), 4, NOW_MS)
+    assert not partition.advance_high_watermark()
+    seen = []
+    for leader_high_watermark in (3, 1, 9):
+        partition.follow_high_watermark(leader_high_watermark)
+        seen.append(partition.high_watermark)
+    assert seen == [3, 3, 5]
+
+
+async def test_flush_of_each_message_precedes_its_commit_and_acknowledgement(make: Any) -> None:
+    partition = make({"flush_messages": 1}, isr=[1])
+    append(partition)
+    assert partition.high_watermark == 0
+    assert not partition.is_acknowledged(1, acks=1)
+    await partition.log.flush()
+    assert partition.is_acknowledged(1, acks=1)
+    assert partition.advance_high_watermark()

@@ -125,3 +125,9 @@ async def test_truncation_cancels_an_unfinished_snapshot_of_removed_batches(simu
     log.truncate_to(5)
     await log.flush()
     assert not simulated.disk.exists(stale)
+
+
+async def test_truncation_of_uncommitted_records_commits_nothing(context, partition):
+    partition.high_watermark = 1
+    await truncate(context, PartitionFetchState(partition), 3)
+    assert (partition.log.log_end_offset, partition.high_watermark) == (3, 1)

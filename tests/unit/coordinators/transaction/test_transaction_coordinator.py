@@ -18,7 +18,11 @@ from minikafka.server.coordinators.transaction.participation import (
     verify_partitions,
 )
 from minikafka.server.coordinators.transaction.state import MarkersToWrite, TransactionRules
-from minikafka.server.coordinators.transaction.transaction import TransactionState
+from minikafka.server.coordinators.transaction.transaction import (
+    Transaction,
+    TransactionState,
+    to_record,
+)
 
 P, Q = ("orders", 0), ("orders", 1)
 
@@ -441,3 +445,90 @@ def test_resuming_with_the_epoch_of_an_aborted_transaction_leaves_the_id_empty()
     coordinator.write_markers()
     assert coordinator.init(producer) == following
     assert coordinator.shard.state.transactions["t"].state == TransactionState.EMPTY
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_unknown_id_cannot_end_a_transaction(coordinator: Coordinator, version: int) -> None:
+    assert coordinator.end((1000, 0), version=version) == ErrorCode.INVALID_PRODUCER_ID_MAPPING
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_other_producers_get_a_fatal_error_while_the_markers_are_written(
+    coordinator: Coordinator, version: int
+) -> None:
+    """CONCURRENT_TRANSACTIONS would make them retry."""
+    coordinator.init()
+    producer = coordinator.init()
+    coordinator.add(producer, P, version=version)
+    coordinator.end(producer, version=version)
+    for wrong, code in (
+        ((7, 0), ErrorCode.INVALID_PRODUCER_ID_MAPPING),
+        ((1000, 9), ErrorCode.PRODUCER_FENCED),
+    ):
+        assert coordinator.add(wrong, P, version=version) == code
+        assert coordinator.end(wrong, version=version) == code
+
+
+def test_missing_producer_id_is_not_taken_for_the_next_one(coordinator: Coordinator) -> None:
+    coordinator.init()
+    assert coordinator.add((-1, -1), P) == ErrorCode.INVALID_PRODUCER_ID_MAPPING
+
+
+def test_epoch_of_the_last_markers_cannot_reverse_a_commit(coordinator: Coordinator) -> None:
+    last = exhaust_epochs(coordinator)
+    coordinator.add(last, P)
+    coordinator.end(last)
+    assert coordinator.end((1000, 32767), commit=False) == ErrorCode.PRODUCER_FENCED
+    assert coordinator.written[1] == "PrepareCommit"
+
+
+def test_replaced_id_is_accepted_only_as_a_retry_of_its_last_request(
+    coordinator: Coordinator,
+) -> None:
+    replace_by_commit(coordinator, exhaust_epochs(coordinator))
+    assert coordinator.init((1000, 0)) == ErrorCode.PRODUCER_FENCED
+
+
+def test_prepared_commit_is_not_aborted_by_its_timeout(coordinator: Coordinator) -> None:
+    producer = coordinator.init(timeout_ms=3000)
+    coordinator.add(producer, P)
+    coordinator.end(producer)
+    coordinator.pass_time(20_000)
+    assert [markers.is_commit for markers in coordinator.write_markers()] == [True]
+    assert coordinator.written[1] == "CompleteCommit"
+
+
+def test_start_time_is_that_of_the_first_partition(coordinator: Coordinator) -> None:
+    def started_ms() -> int:
+        return describe(coordinator.shard.state, "t").transaction_start_time_ms
+
+    producer = coordinator.init()
+    coordinator.add(producer, P)
+    coordinator.pass_time(10)
+    coordinator.add(producer, Q)
+    producer = coordinator.end(producer)
+    assert started_ms() == 1_000_000
+    coordinator.write_markers()
+    coordinator.end(producer, commit=False)
+    assert started_ms() == 1_000_010
+
+
+def test_open_transaction_does_not_expire_with_its_id(coordinator: Coordinator) -> None:
+    producer = coordinator.init()
+    coordinator.add(producer, P)
+    coordinator.wall_ms += 604_800_000
+    coordinator.decide(lambda w, d: coordinator.shard.remove_expired(d, coordinator.now))
+    assert describe(coordinator.shard.state, "t").transaction_state == "Ongoing"
+
+
+def test_one_timeout_check_reaches_all_open_transactions(coordinator: Coordinator) -> None:
+    overdue = Transaction(producer_id=1, producer_epoch=0, state=TransactionState.ONGOING)
+    names = [f"t{number}" for number in range(20)]
+    for name in names:
+        coordinator.shard.replay(to_record(name, overdue, 1), coordinator.wall_ms)
+    coordinator.pass_time(0)
+    # This id is deleted before the check reaches it.
+    coordinator.shard.replay(to_record(names.pop(), None, 0), coordinator.wall_ms)
+    for _ in names:
+        coordinator.pass_time(0)
+    assert [markers.transactional_id for markers in coordinator.markers] == names
