@@ -9,6 +9,7 @@ import pytest
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, settings
 
 from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.directories.partition_directories import create_partition_directory
@@ -391,3 +392,61 @@ async def test_recreated_log_does_not_inherit_the_old_start_offset(tmp_path: Pat
     log = reopen(again, "again")
     assert (log.log_start_offset, log.log_end_offset) == (0, 5)
     await again.close(clean=False)
+
+
+def simulated_directory(device: SimDisk) -> LogDirectory:
+    LogDirectory.write_meta(device.mount(), "/d", MetaProperties(1, CLUSTER, UNIQUE))
+    return LogDirectory.open(device.mount(), "/d", node_id=1)
+
+
+@pytest.mark.parametrize(
+    ("operation", "code"), [("rmdir", errno.ENOTEMPTY), ("unlink", errno.EBUSY)]
+)
+async def test_directory_that_is_in_use_is_removed_later(
+    operation: str, code: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    directory = simulated_directory(device := SimDisk(0))
+    for topic in ("held", "other"):
+        create(directory, topic)
+        directory.schedule_delete(topic, 0, UNIQUE, wall_ms=NOW_MS, delay_ms=0)
+
+    async def left_after_purge() -> list[str]:
+        await directory.purge(NOW_MS)
+        return [
+            each.name.partition(".")[0] for each in directory.disk.scan("/d") if each.is_directory
+        ]
+
+    device.fail(operation, "/d/held", error=code, times=None)
+    assert await left_after_purge() == await left_after_purge() == ["held-0"]
+    device.heal()
+    assert await left_after_purge() == []
+    assert caplog.text.count("still in use") == 1
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+@pytest.mark.parametrize(("operation", "path"), [("fsync", "/d/t-0/0"), ("fsync_dir", "/d/t-0")])
+async def test_flush_that_fails_during_the_shutdown_counts(
+    operation: str, path: str, is_cancelled: bool
+) -> None:
+    directory = simulated_directory(device := SimDisk(0))
+    log = create(directory, "t")
+    append(log, batch(3))
+    await log.flush()
+    append(log, batch(3))
+    log.roll(NOW_MS)
+    device.fail(operation, path)
+    is_file = operation == "fsync"
+    flush = asyncio.create_task(log.flush() if is_file else directory.disk.fsync_dir(path))
+    await yield_to_loop()
+    if is_cancelled:
+        flush.cancel()
+    elif not is_file:  # The caller takes the directory offline.
+        flush.add_done_callback(lambda _: setattr(directory, "failure", flush.exception()))
+    # A periodic checkpoint may also still be under way.
+    calls = directory.close(clean=True), directory.checkpoints.write_recovery_points(), flush
+    error, *_ = await asyncio.gather(*calls, return_exceptions=True)
+    assert isinstance(error, OSError)
+    assert error.errno == errno.EIO
+    again = LogDirectory.open(directory.disk, "/d", node_id=1)
+    assert not again.was_clean
+    assert again.checkpoints.offsets_of(("t", 0)).recovery_point <= 3

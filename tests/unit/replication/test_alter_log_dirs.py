@@ -13,6 +13,7 @@ from unit.replication.conftest import BrokerReplicas
 from minikafka.records.batch import read_header
 from minikafka.runtime.tasks import Scope
 from minikafka.server.log.directories.space_monitor import WatchedSpace
+from minikafka.server.log.errors import UnusableNameError
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.errors import ProcessGone
@@ -301,3 +302,28 @@ async def test_move_stops_short_of_the_reserve(two_disks: Any, scope: Scope) -> 
     move(two_disks, 1)
     await until_moved(two_disks)
     assert (directory_of(two_disks), values(two_disks)) == (0, RECORDS)
+
+
+@pytest.mark.parametrize("is_twin_first", [True, False])
+async def test_move_to_a_name_that_exists_in_another_case_is_refused(
+    scope: Scope, is_twin_first: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    device = SimDisk()
+    device.follow_windows_rules()
+    broker = BrokerReplicas(Path("/sim"), 2, device.mount())
+    run(broker, scope)
+    broker.create("t", directories=broker.directory_ids[:1])
+    append(broker, RECORDS)
+    if is_twin_first:
+        broker.create("T", directories=broker.directory_ids[1:])
+        with pytest.raises(UnusableNameError):
+            move(broker, 1)
+    else:
+        move(broker, 1)
+        broker.create("T", directories=broker.directory_ids[1:])
+        await until_moved(broker)
+    assert "cannot move t-0 to /sim/data-1" in caplog.text
+    assert (broker.offline, directory_of(broker), values(broker)) == ([], 0, RECORDS)
+    assert broker.replicas.assigned_directory("t", 0) == broker.directory_ids[0]
+    await broker.restart(clean=True)
+    assert {partition.name for partition in broker.replicas} == {"t-0", "T-0"}

@@ -73,6 +73,8 @@ async def test_directory_that_refuses_every_name_goes_offline(
     [
         [("mkdir", 1)],
         [("mkdir", 8)],
+        [("append", 1)],
+        [("append", 1), ("rmdir", 1)],
     ],
 )
 def test_creation_is_tried_again_after_a_passing_error(
@@ -93,3 +95,4 @@ def test_creation_is_tried_again_after_a_passing_error(
     (message,) = caplog.messages
     assert os.strerror(errno.ETIMEDOUT) in message
     assert "delete" not in message.lower()
+    assert "name" not in message

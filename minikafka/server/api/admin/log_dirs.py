@@ -223,6 +223,8 @@ def alter_replica_log_dirs(
             return ErrorCode.KAFKA_STORAGE_ERROR
         try:
             replicas.alter_log_dirs.move(partition, directory)
+        except KafkaError as error:
+            return int(error.code)
         except OSError as error:
             replicas.directory_failed(directory, error)
             return ErrorCode.KAFKA_STORAGE_ERROR

@@ -51,8 +51,9 @@ class DirectoryCheckpoints:
     """The four offset checkpoint files of one log directory. `logs` holds its open logs.
 
     `has_lost_starts` is true if the start offsets were missing or damaged at startup.
-    `gaps_unrecorded` holds the logs for which `Gaps.are_recorded` is not true yet. The methods that
-    write a file raise `OSError` if the disk fails.
+    `gaps_unrecorded` holds the logs for which `Gaps.are_recorded` is not true yet. While
+    `are_logs_closing` is set, the logs' recovery points are ahead of their flushed data, so they
+    are not saved. The methods that write a file raise `OSError` if the disk fails.
     """
 
     def __init__(self, disk: Disk, path: str, logs: Mapping[TopicPartition, PartitionLog]) -> None:
@@ -64,6 +65,7 @@ class DirectoryCheckpoints:
         # These are in the order of the fields of `LogOffsets`.
         self._files = (self.recovery_points, self.log_starts, self._high_watermarks, self._cleaner)
         self.gaps_unrecorded: set[TopicPartition] = set()
+        self.are_logs_closing = False
         starts = self.log_starts
         self.has_lost_starts = starts.is_verified is False or (
             bool(self.recovery_points.is_verified) and not starts.is_verified
@@ -274,6 +276,8 @@ class DirectoryCheckpoints:
             self._cleaner.has_checksum = True
             await self._cleaner.write()
         await self.write_cleaner_offsets()
+        if self.are_logs_closing:
+            return
         self.recovery_points.has_checksum = not self.gaps_unrecorded
         self.recovery_points.offsets |= {key: log.recovery_point for key, log in self._logs.items()}
         await self.recovery_points.write()

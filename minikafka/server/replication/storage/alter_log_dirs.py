@@ -29,7 +29,7 @@ from minikafka.server.log.directories.future_log import (
     load_next_batches,
     replace_log,
 )
-from minikafka.server.log.errors import CorruptLogError, failing_directory
+from minikafka.server.log.errors import CorruptLogError, UnusableNameError, failing_directory
 from minikafka.server.log.jobs import LogJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.loop_time import loop_time_ms
@@ -50,6 +50,7 @@ if TYPE_CHECKING:
 
 _LOG = logging.getLogger("minikafka.replicas")
 
+_NAME_IS_TAKEN = "cannot move %s to %s. %s"
 _FINAL_COPY_BYTES = 1 << 20
 """The amount of data that may remain for the last step of moving a log to another directory.
 
@@ -129,7 +130,7 @@ class ReplicaAlterLogDirsManager:
                 try:
                     self.move(self._replicas.partition(*key), directory)
                 except KafkaError:
-                    continue  # The replica is offline.
+                    continue  # The replica is offline, or its name is taken.
                 except OSError as error:
                     _LOG.error("failed to move %s-%d to %s: %s", *key, directory.path, error)
                     self._replicas.directory_failed(directory, error)
@@ -169,9 +170,16 @@ class ReplicaAlterLogDirsManager:
         being moved there.
 
         If the replica is being moved to a different directory, that move is cancelled. Raises
-        `OSError` if the copy of the log cannot be created.
+        `UnusableNameError` if the log's name is taken there, and `OSError` if the copy of the log
+        cannot be created.
         """
         key = partition.topic, partition.index
+        if key not in directory.logs:
+            try:
+                directory.require_free_name(key)
+            except UnusableNameError as error:
+                _LOG.error(_NAME_IS_TAKEN, partition.name, directory.path, error.message)
+                raise
         present = self._futures.get(key)
         if present is not None:
             if present.directory is directory:
@@ -250,6 +258,9 @@ class ReplicaAlterLogDirsManager:
                 "cancelled the move of %s because its log is corrupt: %s", partition.name, error
             )
             self._give_up(key, future)
+        except UnusableNameError as error:
+            _LOG.error(_NAME_IS_TAKEN, partition.name, future.directory.path, error.message)
+            self._give_up(key, future)
         except OSError as error:
             _LOG.error("failed to move %s to %s: %s", partition.name, future.directory.path, error)
             self._give_up(key, future)
@@ -324,6 +335,7 @@ class ReplicaAlterLogDirsManager:
             pass
         partition, wall_ms = future.partition, self._wall_clock.now_ms()
         source = partition.log
+        future.directory.require_free_name((partition.topic, partition.index))
         log = replace_log(
             future.directory,
             future.log,
