@@ -38,7 +38,7 @@ def keep_full_speed(patch: pytest.MonkeyPatch) -> None:
 
 
 def release_unreadable_records(patch: pytest.MonkeyPatch) -> None:
-    async def skip(_: object) -> None:
+    async def skip(*_: object) -> None:
         pass
 
     def keeps(workers: Any, record: Any) -> bool:

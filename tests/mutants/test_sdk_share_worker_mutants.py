@@ -1,6 +1,7 @@
 """The simulation of `ShareService` workers finds the faults that are planted in the SDK."""
 
 import pytest
+from mutants.mutant import assert_no_crash
 from mutants.share_worker_mutants import MUTANTS
 from simulation.sdk.share_workers.scenario import run_workers
 
@@ -12,5 +13,9 @@ pytestmark = pytest.mark.usefixtures("quiet")
 def test_planted_fault_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     plant, trouble, symptom = MUTANTS[name]
     plant(monkeypatch)
-    violations = (each for seed in range(20) for each in run_workers(seed, [trouble]).violations)
-    assert any(symptom in each for each in violations)
+    for seed in range(20):
+        violations = run_workers(seed, [trouble]).violations
+        assert_no_crash(violations)
+        if any(symptom in each for each in violations):
+            return
+    pytest.fail("no seed has found the bug")
