@@ -8,6 +8,7 @@ import time
 from typing import Any
 
 import pytest
+from harness.waiting import TIMEOUT_S
 
 from minikafka.protocol.apis import ApiKey, request_header_version, response_header_version
 from minikafka.protocol.codec import decode, encode
@@ -61,7 +62,7 @@ class Exchange:
         self.lose = callback
 
     async def result(self) -> Any:
-        return await asyncio.wait_for(asyncio.shield(self.answered), 5)
+        return await asyncio.wait_for(asyncio.shield(self.answered), TIMEOUT_S)
 
 
 class Leader:

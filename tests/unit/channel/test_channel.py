@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
 import pytest
+from harness.waiting import TIMEOUT_S
 
 from minikafka.channel.backoff import Backoff
 from minikafka.channel.channel import Channel
@@ -64,7 +65,7 @@ async def listening(conversation: Conversation) -> AsyncIterator[int]:
     async with server:
         yield server.sockets[0].getsockname()[1]
         if serving:
-            async with asyncio.timeout(5):
+            async with asyncio.timeout(TIMEOUT_S):
                 await asyncio.wait(serving)
 
 
@@ -92,7 +93,7 @@ def long_hosts(number: int) -> list[MetadataResponseBroker]:
 
 
 async def connect(port: int) -> Channel:
-    return await open_channel("127.0.0.1", port, client_id="test", timeout_s=5)
+    return await open_channel("127.0.0.1", port, client_id="test", timeout_s=TIMEOUT_S)
 
 
 async def silence(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -129,7 +130,7 @@ async def test_fragmented_responses_match_their_requests_in_order() -> None:
 
     async with peer(two_answers) as port:
         channel = await connect(port)
-        calls = [channel.call(MetadataRequest(), MetadataResponse, 5) for _ in range(2)]
+        calls = [channel.call(MetadataRequest(), MetadataResponse, TIMEOUT_S) for _ in range(2)]
         found = [[each.host for each in got.brokers] for got in await asyncio.gather(*calls)]
         assert found == [[each.host for each in long_hosts(number)] for number in range(2)]
         assert channel.in_flight == 0
@@ -145,19 +146,20 @@ async def test_unknown_tags_in_a_response_header_are_skipped() -> None:
 
     async with peer(tagged) as port:
         channel = await connect(port)
-        assert (await channel.call(MetadataRequest(), MetadataResponse, 5)).cluster_id == "c"
+        assert (
+            await channel.call(MetadataRequest(), MetadataResponse, TIMEOUT_S)
+        ).cluster_id == "c"
         channel.close()
 
 
 async def test_request_timeout_closes_the_channel() -> None:
     async with peer(silence) as port:
         channel = await connect(port)
-        started = asyncio.get_running_loop().time()
         late = channel.call(MetadataRequest(), MetadataResponse, 0.1)
-        other = channel.call(MetadataRequest(), MetadataResponse, 60)
-        results = await asyncio.gather(late, other, return_exceptions=True)
+        other = channel.call(MetadataRequest(), MetadataResponse, 3600)
+        async with asyncio.timeout(TIMEOUT_S):
+            results = await asyncio.gather(late, other, return_exceptions=True)
         assert [type(result) for result in results] == [RequestTimedOut, RequestTimedOut]
-        assert asyncio.get_running_loop().time() - started < 0.3
         with pytest.raises(RequestTimedOut):
             await channel.call(MetadataRequest(), MetadataResponse, 1)
 
@@ -171,7 +173,7 @@ async def test_lost_connection_fails_the_requests_in_flight() -> None:
         reasons: list[Exception] = []
         channel.on_close = reasons.append
         with pytest.raises(ConnectionLost):
-            await channel.call(MetadataRequest(), MetadataResponse, 5)
+            await channel.call(MetadataRequest(), MetadataResponse, TIMEOUT_S)
         assert len(reasons) == 1
 
 
@@ -187,7 +189,7 @@ async def test_malformed_response_closes_the_channel(nonsense: bytes) -> None:
     async with peer(talk) as port:
         channel = await connect(port)
         with pytest.raises(ConnectionLost):
-            await channel.call(MetadataRequest(), MetadataResponse, 5)
+            await channel.call(MetadataRequest(), MetadataResponse, TIMEOUT_S)
 
 
 async def test_connecting_to_a_silent_or_closed_port_fails() -> None:
@@ -209,8 +211,8 @@ async def test_cancelled_call_does_not_affect_later_calls() -> None:
         channel = await connect(port)
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0.05):
-                await channel.call(MetadataRequest(), MetadataResponse, 5)
-        await channel.call(MetadataRequest(), MetadataResponse, 5)
+                await channel.call(MetadataRequest(), MetadataResponse, TIMEOUT_S)
+        await channel.call(MetadataRequest(), MetadataResponse, TIMEOUT_S)
         channel.close()
 
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from time import process_time
 from typing import Any
 from uuid import UUID
 
 import pytest
+from harness.work import CountedText, calls_of
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.create_topics import (
@@ -355,9 +355,8 @@ def test_deleting_thousands_of_topics_is_fast(bench: Any) -> None:
     """Comparing every name with every other name would make this request take 45 s."""
     create(bench, topic("a"))
     names = ["a", *(f"unknown-{n}" for n in range(3000))]
-    began = process_time()
-    results = delete(bench, *(DeleteTopicState(name=name) for name in names))
-    assert process_time() - began < 5
+    topics, results = [DeleteTopicState(name=CountedText(name)) for name in names], []
+    assert calls_of(lambda: results.extend(delete(bench, *topics))) < 100 * len(names)
     assert [r.error_code for r in results] == [ErrorCode.NONE] + [
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     ] * 3000

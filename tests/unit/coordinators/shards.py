@@ -6,6 +6,8 @@ from random import Random
 from typing import Any, cast
 from uuid import UUID
 
+from harness.waiting import TIMEOUT_S
+
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from minikafka.protocol.messages.offset_commit import (
@@ -50,7 +52,7 @@ class RecordingWaiter:
         self.answered.set()
 
     async def wait(self) -> None:
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(TIMEOUT_S):
             await self.answered.wait()
 
 

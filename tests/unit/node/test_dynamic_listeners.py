@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from harness.brokers.broker import free_port
+from harness.waiting import TIMEOUT_S
 from unit.node.test_lifecycle import make_lifecycle
 
 from minikafka.server.network.listeners import Listeners
@@ -119,7 +120,7 @@ async def test_listener_that_was_removed_and_added_again_is_reopened(make_node: 
         for step in ((OWN,), (OWN, new)):
             broker.security.reconfigure(with_listeners(broker.settings, *step))
         await broker.change(OWN, new)
-        assert await asyncio.wait_for(reader.read(), 10) == b""
+        assert await asyncio.wait_for(reader.read(), TIMEOUT_S) == b""
         writer.close()
         assert await is_served(port)
 

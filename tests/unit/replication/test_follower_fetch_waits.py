@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
+from harness.waiting import TIMEOUT_S
 from unit.log.making import open_log
 
 from minikafka.protocol.errors import KafkaError
@@ -53,7 +54,7 @@ async def test_fetch_of_an_expected_follower_waits_only_briefly(partition: Parti
         waits.add(replica_id, operation, 500)
         purgatory.park(operation, 60_000)
     waits.role_changed(partition)
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(TIMEOUT_S):
         await fetch.expired.wait()
     assert not other.expired.is_set(), "it does not follow this partition"
     assert waits.max_wait_ms(2, 500) == EXPECTED_WAIT_MS

@@ -8,6 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from harness.waiting import TIMEOUT_S
 from unit.log.making import open_log
 
 from minikafka.protocol.errors import KafkaError
@@ -126,7 +127,7 @@ async def test_released_operation_is_not_retried_or_expired(
     purgatory.release(waiting)
     later = Parked(purgatory)
     purgatory.park(later, 5)
-    await asyncio.wait_for(later.expired.wait(), 5)
+    await asyncio.wait_for(later.expired.wait(), TIMEOUT_S)
     assert waiting.events == []
     assert len(purgatory) == 0
 
@@ -136,7 +137,7 @@ async def test_operation_expires_after_its_timeout(purgatory: Purgatory, wait_ms
     waiting = Parked(purgatory)
     purgatory.park(waiting, wait_ms)
     assert len(purgatory) == 1
-    await asyncio.wait_for(waiting.expired.wait(), 5)
+    await asyncio.wait_for(waiting.expired.wait(), TIMEOUT_S)
     assert waiting.events == ["expired"]
     assert len(purgatory) == 0
 

@@ -2,6 +2,8 @@
 
 import asyncio
 
+from harness.waiting import TIMEOUT_S
+
 from minikafka.runtime.clock import AgeClock, WallClock
 
 DAY_MS = 24 * 3600 * 1000
@@ -29,8 +31,8 @@ async def test_advancing_fires_in_order_of_age_and_moves_the_wall_clock() -> Non
     assert events == [("a", 1), ("b", 2), ("c", 3), ("d", 4)]
     # Both clocks count whole milliseconds but tick at different instants, so the wall clock may
     # appear to advance by one millisecond less.
-    assert 7 * DAY_MS - 1 <= wall.now_ms() - wall_before < 7 * DAY_MS + 5000
-    assert loop.time() - loop_before < 5
+    assert 7 * DAY_MS - 1 <= wall.now_ms() - wall_before < 7 * DAY_MS + TIMEOUT_S * 1000
+    assert loop.time() - loop_before < TIMEOUT_S
     clock.close()
 
 
@@ -67,6 +69,6 @@ async def test_timers_also_fire_in_real_time() -> None:
     fired = asyncio.Event()
     clock.call_later(50, lambda: None)
     clock.call_later(5, fired.set)
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(TIMEOUT_S):
         await fired.wait()
     clock.close()
