@@ -38,9 +38,10 @@ RULES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
     ("minikafka/*", PRODUCT),
     ("clients/*", PRODUCT),
     ("bench/*", (*EVERYWHERE, rules.error_numbers, rules.suppressing)),
-    ("tests/unit/*/test_*.py", (*EVERYWHERE, rules.honest_tests)),
-    ("tests/property/test_*.py", (*EVERYWHERE, rules.honest_tests)),
-    ("tests/scenarios/test_*.py", (*EVERYWHERE, rules.honest_tests)),
+    ("tests/unit/*test_*.py", (*EVERYWHERE, rules.mocks, rules.sleeps)),
+    ("tests/property/test_*.py", (*EVERYWHERE, rules.mocks, rules.sleeps)),
+    ("tests/scenarios/*/test_*.py", (*EVERYWHERE, rules.mocks, rules.sleeps)),
+    ("tests/*/test_*.py", (*EVERYWHERE, rules.mocks)),
     ("*", EVERYWHERE),
 )
 
@@ -91,6 +92,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/protocol/schema.py", rules.module_state, "_fields", _COMPILED),
     ("minikafka/protocol/source.py", rules.module_state, "_structs", _COMPILED),
     ("minikafka/*disk*.py", rules.sizes, "Disk has", "it implements all of Disk"),
+    ("tests/scenarios/*", rules.sleeps, "asyncio.sleep", "their time is simulated"),
+    ("*/sdk/test_sdk_workers.py", rules.mocks, "", "users must be able to mock the consumer"),
 )
 
 
@@ -129,6 +132,12 @@ def test_the_code_keeps_its_rules(found: dict[str, Found]) -> None:
     assert {"minikafka/__init__.py", "tests/test_tidy.py"} <= found.keys()
     offences = [each for path, whole in found.items() for each in unexcused(path, whole)]
     assert not offences, "\n".join(offences)
+
+
+def test_every_pattern_decides_for_some_file(found: dict[str, Found]) -> None:
+    patterns = [pattern for pattern, _ in RULES]
+    used = {next(each for each in patterns if fnmatch(path, each)) for path in found}
+    assert used == set(patterns)
 
 
 def test_nothing_names_a_private_place() -> None:

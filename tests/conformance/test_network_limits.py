@@ -437,7 +437,7 @@ def test_drain_lets_requests_in_progress_answer(loop_name: str) -> None:
                 draining = asyncio.ensure_future(server.drain(30))
                 assert await idle.read_to_the_end() == b""
                 assert await late.read_to_the_end() == b""
-                with pytest.raises(OSError):
+                with pytest.raises(ConnectionError):
                     async with client(port):
                         pass
                 assert not draining.done()
@@ -534,7 +534,7 @@ def test_several_listeners(loop_name: str) -> None:
                 assert await first.ask(b"1") == b"1"
                 assert await second.ask(b"2") == b"2"
             assert seen == ["PLAINTEXT", "CONTROLLER"]
-            with pytest.raises(OSError):
+            with pytest.raises(OSError, match="already in use"):
                 await server.listen("AGAIN", "127.0.0.1", port)
 
     run(loop_name, main())

@@ -1,5 +1,6 @@
 """Tests the generated logs and the meters of the suite `aged`, and what `neighbours` skips."""
 
+import re
 import sys
 
 import pytest
@@ -17,7 +18,9 @@ def run(kind, directory):
     cluster = RunningCluster(directory, kind.node_count, dict(kind.settings), Software.MINIKAFKA)
     try:
         cluster.format()
-        return kind(OldLogs(directory), 50_000).run(cluster), cluster.nodes[0].output_tail()
+        return kind(OldLogs(directory), 50_000).run(cluster), cluster.nodes[
+            0
+        ].output_file.read_text()
     finally:
         cluster.kill()
 
@@ -29,7 +32,9 @@ def test_node_serves_a_generated_log_without_repairing_it(tmp_path):
     figures, output = run(OldAbort, tmp_path)
     assert {each.key for each in OldAbort.figures} <= figures.keys()
     assert (figures["fenced"], figures["blocked_ms"] > 0) == (0, True)
-    assert "rebuil" not in output
+    levels = set(re.findall(r"^\[.*?\] (\w+) ", output, re.MULTILINE))
+    assert "INFO" in levels
+    assert "ERROR" not in levels, output  # A node logs each repair as an error.
 
 
 class Killing(AgedScenario):

@@ -505,15 +505,19 @@ def _uses_of_log_parts(module: Module) -> Iterator[Offence]:
             yield Offence(node.lineno, f"{ast.unparse(node)} bypasses the methods of PartitionLog")
 
 
-def honest_tests(module: Module) -> Iterator[Offence]:
-    """Unit tests use the real thing and wait for conditions, never for the clock alone."""
+def mocks(module: Module) -> Iterator[Offence]:
+    """Tests use real objects. They may still replace a function to inject a fault or a bug."""
+    for node in module.nodes:
+        if (module.dotted(node) or "").startswith("unittest.mock"):
+            yield Offence(_line(node), "a mock proves nothing about our code")
+
+
+def sleeps(module: Module) -> Iterator[Offence]:
+    """Tests wait for conditions, never for the clock alone."""
     loops = [node for node in module.nodes if isinstance(node, ast.While)]
     polled = {inner for loop in loops for inner in ast.walk(loop)}
     for node in module.nodes:
-        name = module.dotted(node) or ""
-        if name.startswith("unittest.mock"):
-            yield Offence(_line(node), "a mock proves nothing about our code")
-        elif name == "time.sleep":
+        if module.dotted(node) == "time.sleep":
             yield Offence(_line(node), "time.sleep: wait for what is to happen, not for a while")
         elif _sleeps_a_while(module, node) and node not in polled:
             yield Offence(_line(node), "asyncio.sleep: wait for what is to happen, in a loop")

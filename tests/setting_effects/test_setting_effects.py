@@ -5,6 +5,7 @@ A new setting needs a probe. These tests run in the simulation, and `on_processe
 probes on processes of minikafka and Apache Kafka.
 """
 
+import ast
 from itertools import chain
 from pathlib import Path
 
@@ -64,6 +65,11 @@ NOT_IN_KAFKA = {
     "minikafka.uvloop.enable": "unit/node/test_main_process.py",
 }
 """The settings that only minikafka has, and the file that tests each."""
+SET_BY_VARIABLES = {
+    "minikafka.create.topics": "KAFKA.CREATE.TOPICS",
+    "minikafka.scram.users": "KAFKA.CLIENT.USERS",
+}
+"""The tests of these settings use a variable of the container image, here with `.` for `_`."""
 ONLY_FOR_TOPICS = {
     "errors.deadletterqueue.group.enable": "simulation/groups/share_leader/test_dead_letters.py",
     "follower.replication.throttled.replicas": "scenarios/replication/throttle_scenarios.py",
@@ -109,6 +115,15 @@ def test_tuning_settings_reach_their_components():
     Trial(tuning.tuned_parts).simulate()
 
 
+def code_in(*files):
+    """Return the strings and keyword arguments in the files, without comments and docstrings."""
+    nodes = [node for file in files for node in ast.walk(ast.parse(file.read_bytes()))]
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    strings = [n.value for n in nodes if isinstance(n, ast.Constant) and n not in docstrings]
+    keywords = [node.arg for node in nodes if isinstance(node, ast.keyword)]
+    return " ".join(map(str, strings + keywords)).replace("_", ".")
+
+
 def test_every_setting_has_a_test():
     acted_upon = {k for k, s in BrokerSettings.declarations.items() if s.acted_upon}
     assert acted_upon == settings_of(ALL_PROBES.values()).union(
@@ -116,10 +131,10 @@ def test_every_setting_has_a_test():
     )
     for key, file in NOT_IN_KAFKA.items():
         assert key.startswith("minikafka.")
-        assert key in (Path(__file__).parents[1] / file).read_text().replace("_", ".")
+        assert SET_BY_VARIABLES.get(key, key) in code_in(Path(__file__).parents[1] / file)
     tests = Path(__file__).parents[1]
     files = [*tests.glob("simulation/security/sasl/*.py"), *tests.glob("unit/security/*.py")]
-    of_logins = "".join(file.read_text() for file in files)
+    of_logins = code_in(*files)
     assert [key for key in SASL_SETTINGS if key not in of_logins] == []
 
 

@@ -146,7 +146,7 @@ def test_passwords_and_tls_take_effect(shared_broker, tmp_path):
             stranger = HttpRegistry(registry.url, headers, tls)
             assert stranger.get("/schemas/ids/1") == Code.UNAUTHORIZED
             assert stranger.response_headers["WWW-Authenticate"].startswith("Basic ")
-        with pytest.raises(OSError):
+        with pytest.raises(ConnectionError):  # This client does not use TLS.
             HttpRegistry(registry.url, basic("bob:other")).get("/subjects")
         settings = {
             "schema.registry.url": registry.url,

@@ -157,9 +157,13 @@ def test_state_survives_a_power_loss_on_all_nodes():
         for node in script.nodes:
             node.crash(power=True)
         script.start()
+        await script.elect()
+        await until(
+            "all nodes", lambda: all(raft(n) and raft(n).has_caught_up() for n in script.nodes)
+        )
+        assert [image_values(node) for node in script.nodes] == [before] * len(script.nodes)
         await script.settle()
         for node in script.nodes:
-            assert image_values(node).keys() >= before.keys()
             assert raft(node).leader_epoch >= 2
 
     run_script(scenario)

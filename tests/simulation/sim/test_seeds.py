@@ -58,11 +58,21 @@ def test_storage_faults_neither_lose_nor_restore_records() -> None:
 def test_seeds_inject_every_kind_of_fault() -> None:
     injected: set[str] = set()
     for seed in range(40):
-        injected.update(run(seed, durability="page-cache").injected)
+        outcome = run(seed, durability="page-cache")
+        assert outcome.violations == [], f"seed {seed}"
+        injected.update(outcome.injected)
         if len(injected) == len(FAULTS):
             break
     assert injected == set(FAULTS)
-    assert any(run_seed(seed, faults=("power",)).lost for seed in range(20))
+
+
+def test_power_failures_lose_unflushed_records_but_violate_no_guarantee() -> None:
+    for seed in range(20):
+        outcome = run_seed(seed, faults=("power",))
+        assert outcome.violations == [], f"seed {seed}, --faults power"
+        if outcome.lost:
+            return
+    pytest.fail("no power failure has lost a record")
 
 
 @pytest.mark.slow

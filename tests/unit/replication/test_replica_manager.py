@@ -16,7 +16,6 @@ from minikafka.protocol.types import ZERO_UUID
 from minikafka.records.batch import read_header
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.slices import slices_of
-from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.metadata.difference import difference
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.replay import replay_record
@@ -286,9 +285,12 @@ async def test_file_in_the_way_takes_only_its_partition_offline(broker: Any) -> 
     assert code_of(broker, "orders") == ErrorCode.KAFKA_STORAGE_ERROR
 
 
-async def test_replicas_use_partition_logs(broker: Any) -> None:
-    broker.create("orders")
-    assert isinstance(broker.replicas.partition("orders", 0).log, PartitionLog)
+async def test_replica_stores_its_batches_in_the_directory_of_its_partition(broker: Any) -> None:
+    broker.create("orders", 2)
+    append(broker.replicas.partition("orders", 1), 3)
+    untouched, written = (broker.paths[0] / f"orders-{index}" for index in range(2))
+    assert read_header((written / f"{0:020d}.log").read_bytes()).record_count == 3
+    assert not any(segment.read_bytes() for segment in untouched.glob("*.log"))
 
 
 async def test_recreated_topic_does_not_inherit_a_log_that_could_not_be_deleted(

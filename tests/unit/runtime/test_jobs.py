@@ -54,14 +54,14 @@ def test_cancelled_job_is_closed_and_never_reports():
 async def test_background_job_waits_and_keeps_its_error():
     def fail():
         yield lambda: loaded
-        raise OSError
+        raise OSError("unreadable")
 
     loaded, done, job = asyncio.Future(), asyncio.Event(), Job(fail())
     job.run(lambda run_slice: run_slice(), done.set)
     assert not job.has_ended
     loaded.set_result(None)
     await done.wait()
-    with pytest.raises(OSError):
+    with pytest.raises(OSError, match="unreadable"):
         job.result()
 
 

@@ -175,12 +175,16 @@ async def test_replace_is_atomic_and_leaves_no_temporary_file(
     disk: LocalDisk, tmp_path: Path
 ) -> None:
     path = f"{tmp_path}/checkpoint"
-    disk.replace(path, b"one")
-    disk.replace_atomically_now(path, b"two")
-    assert disk.read_bytes(path) == b"two"
-    await disk.replace_atomically(path, b"three")
-    assert disk.read_bytes(path) == b"three"
-    assert disk.listdir(str(tmp_path)) == ["checkpoint"]
+    disk.replace(path, b"first")
+    for replace in (disk.replace, disk.replace_atomically_now, disk.replace_atomically):
+        # A second name for the old file would show a write in place, which a crash could tear.
+        old, new = disk.read_bytes(path), replace.__name__.encode()
+        os.link(path, link := tmp_path / "old")
+        if replacing := replace(path, new):
+            await replacing
+        assert (disk.read_bytes(path), link.read_bytes()) == (new, old)
+        link.unlink()
+        assert disk.listdir(str(tmp_path)) == ["checkpoint"]
 
 
 async def test_remove_deletes_trees_and_skips_missing_paths(
