@@ -74,12 +74,14 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
         """Prune the busy logs without waiting for the prune interval, because the next coordinator
         has to replay every record.
         """
-        for context in self.contexts():
-            log = context.replica.log
-            if log.log_end_offset - log.log_start_offset > context.shard.max_log_records:
-                yield from context.remove_expired()
-                self._prune_log(context)
+        yield from self._in_each(self._prune_if_long)
         self._schedule_length_check()
+
+    def _prune_if_long(self, context: CoordinatorContext[ShareCoordinatorShard]) -> Steps[None]:
+        log = context.replica.log
+        if log.log_end_offset - log.log_start_offset > context.shard.max_log_records:
+            yield from context.remove_expired()
+            self._prune_log(context)
 
 
 class _Pruning:
