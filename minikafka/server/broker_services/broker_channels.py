@@ -12,11 +12,13 @@ broker.
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Awaitable, Callable
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from minikafka.channel.connector import Connector
-from minikafka.channel.errors import ChannelError, ConnectFailed, UnsupportedApi
+from minikafka.channel.errors import ChannelError, ConnectFailed, ConnectionLost, UnsupportedApi
 from minikafka.channel.identity import ExpectedNode
 from minikafka.protocol.apis import response_class
 from minikafka.protocol.errors import UnsupportedVersion
@@ -29,6 +31,8 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.security.channel_builder import ChannelBuilder
     from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.api")
 
 MAX_ELEMENTS_PER_REQUEST = 50_000
 """The size at which a batch ends. It is far below the limit of the receiving broker."""
@@ -119,7 +123,14 @@ async def _deliver(answer: Awaitable[Message], on_response: OnResponse) -> None:
         response = error
     except UnsupportedVersion as error:  # The other broker is too old for this request.
         response = UnsupportedApi(str(error))
+    except Exception as error:  # noqa: BLE001  # The caller retries it like any lost request.
+        response = _failed_request(error)
     on_response(response)
+
+
+def _failed_request(error: Exception) -> ChannelError:
+    logger.error("a request to another broker failed", exc_info=error)
+    return ConnectionLost(repr(error))
 
 
 class BatchedRequests(Generic[T]):
@@ -149,10 +160,17 @@ class BatchedRequests(Generic[T]):
         self._on_response = on_response
         self._waiting: dict[int, list[T]] = {}
         self._busy: dict[int, None] = {}
+        self._in_flight: dict[int, list[T]] = {}  # The key is the `id` of a request's items.
 
     def add(self, broker_id: int, item: T) -> None:
         self._waiting.setdefault(broker_id, []).append(item)
         self._send_waiting(broker_id)
+
+    def resume(self) -> list[T]:
+        """Send what an exception has left waiting, and return the items without a response."""
+        for broker_id in list(self._waiting):
+            self._send_waiting(broker_id)
+        return list(chain(*self._waiting.values(), *self._in_flight.values()))
 
     def _send_waiting(self, broker_id: int) -> None:
         waiting = self._waiting.get(broker_id)
@@ -160,23 +178,34 @@ class BatchedRequests(Generic[T]):
             return
         sent: dict[object, T] = {}
         kind, size = self._kind_of(waiting[0]), 0
-        later = self._waiting[broker_id] = []
+        later = []
         for each in waiting:
             fits = size < MAX_ELEMENTS_PER_REQUEST and self._kind_of(each) == kind
             if fits and sent.setdefault(self._key_of(each), each) is each:
                 size += self._size_of(each)
             else:
                 later.append(each)
-        items = list(sent.values())
+        items, self._waiting[broker_id] = list(sent.values()), later
         if not self._channels.is_own(broker_id):  # Local requests are not limited.
             self._busy[broker_id] = None
 
+        self._in_flight[id(items)] = items
+
         def received(response: Any) -> None:
+            del self._in_flight[id(items)]
             self._busy.pop(broker_id, None)
-            self._on_response(broker_id, items, response)
+            try:
+                self._on_response(broker_id, items, response)
+            except Exception:  # The waiting items must still be sent.
+                logger.exception("handling the response of broker %d failed", broker_id)
             self._send_waiting(broker_id)
 
-        self._channels.send(broker_id, self._request_of(items), received)
+        try:
+            self._channels.send(broker_id, self._request_of(items), received)
+        except Exception as error:  # The caller retries it like any lost request.
+            if id(items) not in self._in_flight:
+                raise
+            received(_failed_request(error))
 
 
 class _Connection:
