@@ -1,9 +1,14 @@
 """Supervised asyncio tasks. Every task has an owner, and every failure is reported to it."""
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
 from contextvars import Context
 from typing import Any
+
+from minikafka.runtime.retries import RetryDelay
+
+_LONGEST_RETRY_S = 2.0
 
 
 async def yield_to_loop() -> None:
@@ -40,15 +45,6 @@ def _close(awaitable: object) -> None:
         awaitable.close()
 
 
-async def fail_with(error: Exception) -> None:
-    """Raise `error`.
-
-    A plain callback can run this coroutine as a supervised task (`Scope.spawn`) to report a failure
-    to the component that owns the tasks.
-    """
-    raise error
-
-
 class Scope:
     """Owns the tasks of one component, reports their failures, and cancels them on close.
 
@@ -56,9 +52,11 @@ class Scope:
     own cancellation, the event loop calls `on_failure(name, exception)`. The other tasks keep
     running, and the owner decides how to react. Each task starts with a copy of `context`, or by
     default a copy of the spawning code's context.
+
+    A failure that the owner cannot survive goes to `on_fatal`, which defaults to `on_failure`.
     """
 
-    __slots__ = ("_closed", "_on_failure", "_tasks", "context", "name")
+    __slots__ = ("_closed", "_on_failure", "_tasks", "context", "name", "on_fatal")
 
     def __init__(
         self,
@@ -68,7 +66,7 @@ class Scope:
     ) -> None:
         self.name = name
         self.context = context
-        self._on_failure = on_failure
+        self._on_failure = self.on_fatal = on_failure
         # Use a dict for a deterministic order. Tasks hash by identity, so a set's order would vary.
         self._tasks: dict[asyncio.Task[Any], object] = {}
         self._closed = False
@@ -106,6 +104,38 @@ class Scope:
             task.add_done_callback(lambda _: coroutine.close())
         task.add_done_callback(self._ended)
         return task
+
+    def spawn_vital(self, coroutine: Coroutine[Any, Any, Any], name: str) -> asyncio.Task[Any]:
+        """Like `spawn`, but report an exception to `on_fatal`."""
+
+        async def run() -> None:
+            try:
+                await coroutine
+            except Exception as error:  # noqa: BLE001  # The owner stops.
+                self.on_fatal(f"{self.name}/{name}", error)
+
+        return self.spawn(run(), name, awaits=coroutine)
+
+    def keep_running(self, work: Callable[[], Awaitable[object]], name: str) -> asyncio.Task[Any]:
+        """Await `work()` in a new task until it returns. After an exception, which is reported to
+        `on_failure`, call it again with backoff.
+        """
+
+        async def run() -> None:
+            delay = RetryDelay(_LONGEST_RETRY_S)
+            while True:
+                try:
+                    await work()
+                    return
+                except Exception as error:  # noqa: BLE001  # The work must go on.
+                    # Even the report can fail while memory is short.
+                    with suppress(MemoryError):
+                        self._on_failure(f"{self.name}/{name}", error)
+                if self._closed:
+                    return
+                await asyncio.sleep(delay.next_s())
+
+        return self.spawn(run(), name)
 
     async def _start_after_registration(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
         if asyncio.current_task() not in self._tasks:

@@ -15,6 +15,7 @@ See docs/design/quorum.md#departed-brokers.
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import is_refusal
@@ -65,8 +66,9 @@ class DepartedBrokers:
         for broker_id in sorted((before - self._unfenced) & image.brokers.keys()):
             if broker_id in self._grace_periods:
                 self._grace_periods[broker_id].cancel()
-            self._grace_periods[broker_id] = self._scope.spawn(
-                self._keep_listed(image.brokers[broker_id]), f"list departed broker {broker_id}"
+            self._grace_periods[broker_id] = self._scope.keep_running(
+                partial(self._keep_listed, image.brokers[broker_id]),
+                f"list departed broker {broker_id}",
             )
 
     async def _keep_listed(self, broker: BrokerImage) -> None:

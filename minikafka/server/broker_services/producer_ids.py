@@ -76,25 +76,17 @@ class ProducerIdManager:
     def _fetch(self) -> None:
         if not self._fetching and self._reserve is None:
             self._fetching = True
-            self._scope.spawn(self._fetch_block(), "fetch a block of producer ids")
+            self._scope.keep_running(self._fetch_block, "fetch a block of producer ids")
 
     async def _fetch_block(self) -> None:
-        try:
-            while True:
-                try:
-                    block = await self._allocate_block()
-                except KafkaError as error:
-                    # Producers that find no id get COORDINATOR_LOAD_IN_PROGRESS until this
-                    # succeeds.
-                    logger.info(
-                        "could not get producer ids from the controller, retrying: %s", error
-                    )
-                    await asyncio.sleep(_RETRY_BACKOFF_S)
-                else:
-                    self._reserve = block
-                    return
-        finally:
-            self._fetching = False
+        while self._reserve is None:
+            try:
+                self._reserve = await self._allocate_block()
+            except KafkaError as error:
+                # Producers that find no id get COORDINATOR_LOAD_IN_PROGRESS until this succeeds.
+                logger.info("could not get producer ids from the controller, retrying: %s", error)
+                await asyncio.sleep(_RETRY_BACKOFF_S)
+        self._fetching = False
 
     async def _allocate_block(self) -> range:
         broker = self._image.brokers.get(self._node_id)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.channel.backoff import Backoff
 from minikafka.channel.errors import ChannelError
-from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
 from minikafka.server.controller_core.commands import timeout_ms
 from minikafka.server.controller_runtime.remote import RemoteController
 
@@ -69,7 +69,8 @@ class NodeToControllerChannel:
         `caller` is the client on whose behalf the request is sent, or None for this node's own
         requests. Raises `KafkaError` if the controller rejects the whole request,
         `REQUEST_TIMED_OUT` if no controller responds in time, and `NOT_CONTROLLER` if this node is
-        shutting down.
+        shutting down. An unexpected exception becomes `UNKNOWN_SERVER_ERROR`, as it does when the
+        controller is in another process.
         """
         try:
             async with asyncio.timeout(_limit_s(request)):
@@ -103,6 +104,15 @@ class NodeToControllerChannel:
                 if self._is_closed:
                     raise KafkaError(ErrorCode.NOT_CONTROLLER) from error
                 _LOG.debug("%s: %s", type(request).__name__, error)
+            except TimeoutError:
+                raise
+            except Exception as error:
+                if isinstance(error, ProtocolError) and caller is not None:
+                    raise  # The dispatcher decides whether the client is to blame.
+                _LOG.exception("%s failed", type(request).__name__)
+                if caller is None:  # Some of the node's tasks would retry within milliseconds.
+                    await asyncio.sleep(_LAST_BACKOFF_MS / 1000)
+                raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR) from error
             with suppress(TimeoutError):
                 async with asyncio.timeout(backoff.next_delay_s()):
                     await self._leader_change.wait()

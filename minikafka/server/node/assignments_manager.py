@@ -127,7 +127,8 @@ class AssignmentsManager:
         The broker must already be registered.
         """
         while True:
-            await self._found.wait()
+            if not self._misplaced:
+                await self._found.wait()
             if self._short_directories:
                 await asyncio.sleep(_MAX_JITTER_S * self._random.random())
             self._found.clear()

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.runtime.tasks import yield_to_loop
+from minikafka.server.log.errors import LogFailedError
 from minikafka.server.metadata.record_versions import record_version
 from minikafka.server.metadata.snapshot import snapshot_records
 from minikafka.server.raft_core.snapshots import Snapshot, parse_snapshot_name, snapshot_name
@@ -170,6 +171,9 @@ class MetadataSnapshots:
             self._end_offset = end_offset
             self._quorum_log.snapshot_written(end_offset, epoch)
             await self._clean()
+        except LogFailedError as error:
+            self._scope.on_fatal("metadata snapshot", error)
+            return
         except OSError as error:
             _LOG.error("failed to write metadata snapshot %s/%s: %s", self._directory, name, error)
             return

@@ -61,7 +61,23 @@ class ChannelBuilder:
         any step fails, or if another node than the `expected` one answers. If only a later response
         shows that, the channel calls `on_wrong_node` and closes.
         """
-        address = host, port
+        try:
+            return await self._open((host, port), client_id, timeout_s, expected, on_wrong_node)
+        except ConnectFailed:
+            raise
+        except Exception as error:  # An address or a peer's bytes must not stop this node.
+            connection_logger.exception("connection to %s:%d failed", host, port)
+            raise ConnectFailed(f"{host}:{port}: {error!r}") from error
+
+    async def _open(
+        self,
+        address: tuple[str, int],
+        client_id: str,
+        timeout_s: float,
+        expected: ExpectedNode | None,
+        on_wrong_node: Callable[[], None],
+    ) -> Channel:
+        host, port = address
         if self._login is None:
             return await self._connect(
                 Channel, address, client_id, timeout_s, expected, on_wrong_node

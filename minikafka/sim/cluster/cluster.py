@@ -12,9 +12,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import BatchHeader
-from minikafka.server.controller_runtime.quorum_controller import ACTIVATE_TASK
 from minikafka.sim.cluster.branch_probes import (
     count_branches,
     frequent_snapshots,
@@ -330,11 +328,6 @@ def report_logged_exceptions(report: Callable[[str], None]) -> AbstractContextMa
 
     def watch(record: logging.LogRecord) -> None:
         error = record.exc_info[1] if record.exc_info and record.levelno >= logging.ERROR else None
-        is_disk_error = (
-            isinstance(error, KafkaError) and error.code is ErrorCode.KAFKA_STORAGE_ERROR
-        )
-        if is_disk_error and ACTIVATE_TASK in record.getMessage():
-            return  # A controller that has no disk space for its first records stops on purpose.
         if isinstance(error, Exception) and not isinstance(error, OSError):
             report(f"{record.getMessage()}: {error!r}")
 

@@ -232,12 +232,14 @@ class SpaceMonitor:
 
     def _check(self) -> None:
         has_grown = False
-        for each in self.directories:
-            each.check_hidden_shortage()
-            each.refresh()
-            if self._ballast_since_s is not None and not has_grown:
-                has_grown = each.grow_ballast(self._loop.time() - self._ballast_since_s)
-        self._timer = self._loop.call_later(0 if has_grown else CHECK_INTERVAL_S, self._check)
+        try:
+            for each in self.directories:
+                each.check_hidden_shortage()
+                each.refresh()
+                if self._ballast_since_s is not None and not has_grown:
+                    has_grown = each.grow_ballast(self._loop.time() - self._ballast_since_s)
+        finally:
+            self._timer = self._loop.call_later(0 if has_grown else CHECK_INTERVAL_S, self._check)
 
     def _changed(self) -> None:
         # The level can change in the middle of an append.

@@ -88,33 +88,32 @@ class AlterPartitionManager:
         self._unsent[change.partition] = change
         if not self._is_sending:
             self._is_sending = True
-            self._scope.spawn(self._send_all(), "alter partitions")
+            self._scope.keep_running(self._send_all, "alter partitions")
 
     async def _send_all(self) -> None:
         """Send the queued ISR changes in AlterPartition requests, and retry each one until the
         controller accepts or rejects it or it becomes outdated.
         """
-        try:
-            while self._controller is not None:
-                changes = [change for change in self._unsent.values() if change.is_pending]
-                self._unsent.clear()
-                if not changes:
-                    return
-                logger.info("proposing ISR changes: %s", _summary(changes))
-                try:
-                    unanswered = await self._send(self._controller, changes)
-                except KafkaError as error:
-                    logger.info("the AlterPartition request failed and will be retried: %s", error)
-                    unanswered = changes
-                if unanswered:
-                    for change in unanswered:
-                        if change.is_pending:
-                            self._unsent[change.partition] = change
-                    await asyncio.sleep(self._backoff.next_delay_s())
-                else:
-                    self._backoff.reset()
-        finally:
-            self._is_sending = False
+        while self._controller is not None:
+            self._unsent = {key: each for key, each in self._unsent.items() if each.is_pending}
+            if not (changes := list(self._unsent.values())):
+                break
+            logger.info("proposing ISR changes: %s", _summary(changes))
+            try:
+                unanswered = await self._send(self._controller, changes)
+            except KafkaError as error:
+                logger.info("the AlterPartition request failed and will be retried: %s", error)
+                unanswered = changes
+            # A change stays queued until now, so that an exception cannot lose it.
+            retried = {change.partition for change in unanswered}
+            for change in changes:
+                if change.partition not in retried and self._unsent[change.partition] is change:
+                    del self._unsent[change.partition]
+            if unanswered:
+                await asyncio.sleep(self._backoff.next_delay_s())
+            else:
+                self._backoff.reset()
+        self._is_sending = False
 
     async def _send(self, controller: Controller, changes: list[IsrChange]) -> list[IsrChange]:
         """Send ISR changes to the controller in one AlterPartition request, and return the changes

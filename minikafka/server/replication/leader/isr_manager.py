@@ -131,8 +131,11 @@ class IsrManager:
         self._timer = asyncio.get_running_loop().call_later(delay_s, self._check_all)
         for partition in self._leading:
             if partition.followers:
-                self.maybe_expand_isr(partition)
-                self.maybe_shrink_isr(partition)
+                try:
+                    self.maybe_expand_isr(partition)
+                    self.maybe_shrink_isr(partition)
+                except Exception:  # One partition must not hold up the rest.
+                    logger.exception("%r: checking the ISR failed", partition)
 
     def _handle_answer(
         self, change: IsrChange, answer: AlterPartitionResponsePartitionData

@@ -70,7 +70,7 @@ class LogChecker:
 
     def start(self, scope: Scope) -> None:
         if self._settings.minikafka_log_check_bytes_per_second:
-            self._task = scope.spawn(self._run(), "check the logs")
+            self._task = scope.keep_running(self._run, "check the logs")
 
     async def stop(self) -> None:
         """Stop checking, and save the progress."""
@@ -140,6 +140,9 @@ class LogChecker:
                 offset = await self._check_segment(partition.log, offset)
             except (KafkaError, OSError) as error:
                 _LOG.debug("%s: the background check has stopped: %s", partition.name, error)
+                return
+            except Exception:  # noqa: BLE001  # One log must not hold up the rest.
+                _LOG.exception("%s: the background check failed", partition.name)
                 return
 
     async def _check_segment(self, log: PartitionLog, offset: int) -> int:

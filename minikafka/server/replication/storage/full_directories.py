@@ -61,6 +61,7 @@ class FullDirectories:
 
     def _check(self) -> None:
         self._timer = None
+        self._check_later()  # This comes first, so that an exception cannot end the checks.
         for directory in list(self._full):
             try:
                 free_bytes = directory.disk.free_space(directory.path)
@@ -74,7 +75,6 @@ class FullDirectories:
                     logger.info("log directory %s is writable again", directory.path)
                 # Recovery and the logs of internal topics may use the reserve.
                 self._on_space_available()
-        self._check_later()
 
     def close(self) -> None:
         if self._timer is not None:

@@ -69,6 +69,9 @@ class NodeLogin:
                 await self.log_in(channel, timeout_s, busy_s)
         except (ChannelError, TimeoutError) as error:
             channel.close(f"re-authentication failed: {str(error) or 'timed out'}")
+        except Exception:
+            channel.close("re-authentication failed")
+            raise
 
     def _warn(self, address: tuple[str, int], error: AuthenticationFailed) -> None:
         """Log a rate-limited warning about a failed authentication. Without this warning, callers
