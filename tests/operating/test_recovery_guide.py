@@ -2,9 +2,18 @@
 
 import re
 import shutil
+import time
 
+import pytest
+from harness.brokers.broker import free_port
+from harness.documents import shell_blocks
 from harness.guides import blocks
 from harness.hosts.machines import (
+    FORMAT,
+    SETTINGS,
+    UNIT,
+    UNTIL_HEALTHY,
+    Machine,
     assert_no_problems,
     assert_orders,
     machines,
@@ -20,6 +29,9 @@ from minikafka_client import Producer
 
 PAGE = "operating/recovery.md"
 HEADING = "Recovering the metadata"
+DATA = "var/lib/minikafka/data"
+METADATA = f"{DATA}/__cluster_metadata-0"
+EAGER_RETENTION = "printf 'log.initial.task.delay.ms=0\\n' >> /etc/minikafka/server.properties\n"
 
 
 async def test_the_doctor_finds_a_stopped_node_and_its_wrong_setting() -> None:
@@ -76,3 +88,81 @@ async def test_the_metadata_is_recovered_after_two_voters_have_lost_their_disks(
         second.run("systemctl restart minikafka")
         assert_no_problems(first)
         await assert_orders(third, b"before")
+
+
+async def outdate_the_metadata(machine: Machine, loss: str) -> None:
+    """Keep old records by a config that comes after the damage, and lose the voter's metadata."""
+    segment = machine.root / METADATA / f"{0:020d}.log"
+    position = segment.stat().st_size + 65
+    machine.run("minikafka configs alter topic orders --set retention.ms=-1")
+    machine.run("systemctl restart minikafka\necho young | minikafka produce newer")
+    async with Producer(machine.bootstrap) as producer:
+        month_ago_ms = int(1000 * time.time()) - 30 * 86_400_000
+        for value in b"old", b"older":
+            await producer.send("orders", value, timestamp_ms=month_ago_ms)
+    machine.run("systemctl stop minikafka")
+    if loss == "corrupt":
+        flip_bit(segment, position)
+    else:
+        shutil.rmtree(segment.parent)
+    for line in "systemctl start minikafka", "minikafka doctor /etc/minikafka/server.properties":
+        said = " ".join(machine.run(f"! {line}").split())
+        assert "recovery.md#a-corrupt-metadata-log" in said
+        assert "committed-offset" not in said
+
+
+@pytest.mark.parametrize("loss", ["corrupt", "gone"])
+async def test_another_brokers_copy_of_the_metadata_keeps_everything(loss: str) -> None:
+    heading = "Using another broker's copy"
+    with machines(2) as (voter, broker), Terminal(broker) as terminal:
+        voter.borrow_software()
+        voter.run(SETTINGS + EAGER_RETENTION + FORMAT + UNIT)
+        await write_orders(voter, b"first")
+        broker.borrow_software()
+        broker.run(re.sub(",controller|,CONTROLLER:.*", "", SETTINGS) + UNIT)
+        await outdate_the_metadata(voter, loss)
+        broker.run("systemctl stop minikafka")
+        terminal.follow(PAGE, heading)
+        shutil.copytree(broker.root / METADATA, voter.root / "var/backups/longest")
+        voter.run(*(each.text for each in blocks(PAGE, heading) if each.language == "bash"))
+        broker.run("systemctl start minikafka")
+        voter.run(f"{UNTIL_HEALTHY}\necho last | minikafka produce orders")
+        await assert_orders(voter, b"first", b"old", b"older", b"last")
+        assert voter.run("minikafka consume newer -e") == "young\n"
+
+
+@pytest.mark.parametrize(("loss", "is_restored"), [("corrupt", True), ("gone", False)])
+async def test_newer_records_are_exported_from_a_copy(loss: str, is_restored: bool) -> None:
+    """The first case has a dynamic quorum, and the second has a static one."""
+    saving, restoring = shell_blocks("operating/upgrading.md", "Back up and restore")
+    ports = {"19092": str(free_port()), "19093": str(free_port())}
+    copying, starting, exporting, importing = (
+        re.sub("1909[23]", lambda port: ports[port[0]], each.text)
+        for each in blocks(PAGE, "Exporting the records")
+    )
+    static = SETTINGS.replace("bootstrap.servers=", "voters=1@")
+    with machines(1) as (machine,), Terminal(machine) as terminal:
+        machine.borrow_software()
+        static += FORMAT.replace(" --standalone", "")
+        machine.run((SETTINGS + FORMAT if is_restored else static) + UNIT)
+        await write_orders(machine, b"first")
+        machine.run(f"{saving}cp -a /{METADATA} /var/backups/metadata")
+        await outdate_the_metadata(machine, loss)
+        originals = {path: path.read_bytes() for path in (machine.root / DATA).glob("*/*.log")}
+
+        machine.run(copying)
+        if loss == "gone":
+            machine.run("cp -a /var/backups/metadata /var/backups/export/data/__cluster_metadata-0")
+        copy = terminal.start(starting)
+        copy.expect("...Server started...")
+        machine.run(exporting)
+        copy.stop()
+        assert "young" in machine.run(f"minikafka dump-log --print-data-log /{DATA}/newer-0/*.log")
+        assert {path: path.read_bytes() for path in originals} == originals
+
+        anew = f"mv /{DATA} /{DATA}.before\n{SETTINGS}{FORMAT}systemctl start minikafka"
+        machine.run(restoring if is_restored else f"{anew}\nminikafka topics create orders")
+        machine.run("minikafka configs alter topic orders --set retention.ms=-1")
+        machine.run(importing.replace("100", "2" if is_restored else "0"))
+        assert machine.run("minikafka consume orders -e").split() == ["first", "old", "older"]
+        assert (machine.root / f"{DATA}.before/newer-0").exists()

@@ -10,6 +10,7 @@ from minikafka.doctor.judging.wording import command, duration, set_config, size
 from minikafka.doctor.observations import ClusterState, Directory
 from minikafka.operations.health import is_full, is_nearly_full
 from minikafka.server.disk_reserve import Reserve
+from minikafka_client import LogDirDescription
 
 _WORTH_DELETING_BYTES = 1 << 20
 
@@ -18,7 +19,7 @@ def judge_brokers_disks(state: ClusterState) -> Iterator[Finding]:
     """Yield a finding for each log directory for which its broker reports little free space."""
     for broker_id, directories in sorted(state.log_dirs.items()):
         for each in directories:
-            if not (is_full(each) or is_nearly_full(each.total_bytes, each.usable_bytes)):
+            if not _is_short(each):
                 continue
             sizes = Counter[str]()
             for topic_partition, replica in each.replicas.items():
@@ -33,9 +34,8 @@ def judge_brokers_disks(state: ClusterState) -> Iterator[Finding]:
                 "disk-full",
                 f"The disk of {each.path} on broker {broker_id} {condition}. Partitions use "
                 f"{size(sizes.total())}{of_total}.",
-                f"{_ways_to_delete(state, sizes)}To keep all records, enlarge the disk or remove "
-                "other files. `minikafka doctor server.properties` on that machine lists the "
-                "directories that end in -stray, which are never deleted.",
+                f"{_ways_to_delete(state, sizes)}To keep all records, enlarge the disk"
+                f"{_way_to_move(state, broker_id, sizes)}.",
                 (each.path,),
             )
 
@@ -60,7 +60,28 @@ def _ways_to_delete(state: ClusterState, sizes: Counter[str]) -> str:
             f"all its records with {command('topics', 'delete-records', topic)}",
         ]
     ways.append(f"the topic with {command('topics', 'delete', topic)}")
-    return f"{text}If you can spare data of {topic}, delete {', or '.join(ways)}. "
+    return f"{text}If you can spare data of {topic} on all brokers, delete {', or '.join(ways)}. "
+
+
+def _way_to_move(state: ClusterState, broker_id: int, sizes: Counter[str]) -> str:
+    """Name the command that moves the largest topic for which the other brokers suffice."""
+    others = [
+        each
+        for each, directories in sorted(state.log_dirs.items())
+        if each != broker_id and not any(map(_is_short, directories))
+    ]
+    for name, count in sizes.most_common():
+        topic = state.health.topics.get(name)
+        factors = (len(each.replicas) for each in topic.partitions.values()) if topic else ()
+        if count >= _WORTH_DELETING_BYTES and 0 < max(factors, default=0) <= len(others):
+            brokers = ",".join(map(str, others))
+            moving = command("partitions", "reassign", name, "--brokers", brokers, "--execute")
+            return f", or move {name} to other brokers with {moving}"
+    return ""
+
+
+def _is_short(directory: LogDirDescription) -> bool:
+    return is_full(directory) or is_nearly_full(directory.total_bytes, directory.usable_bytes)
 
 
 def judge_local_disk(directory: Directory, reserve_bytes: int | None) -> Iterator[Finding]:
@@ -79,7 +100,8 @@ def judge_local_disk(directory: Directory, reserve_bytes: int | None) -> Iterato
         "disk-full",
         f"The disk of {directory.path} has only {free}.",
         "Stop any other program that is filling the disk, and start the node if it is not running. "
-        f"Then find the largest topics with {command('topics', 'sizes')}, and delete them or lower "
-        "their retention.ms. Do not delete segment files manually.",
+        f"Then find the largest topics with {command('topics', 'sizes')}, and move them to other "
+        "brokers, or delete them or lower their retention.ms, which affects all their replicas. Do "
+        "not delete segment files manually.",
         (directory.path,),
     )

@@ -174,7 +174,7 @@ def _missing_metadata(settings: BrokerSettings, host: Host) -> Iterator[Finding]
             "metadata-missing",
             f"{first.path} has no meta.properties, although this node has data.",
             "Check that the disk is mounted and that the order of log.dirs has not changed, or "
-            "restore the directory from a backup.",
+            "restore the whole node from a backup, which keeps its present directories.",
             (first.path,),
         )
     elif (
@@ -225,8 +225,9 @@ def _strays(directory: Directory) -> Iterator[Finding]:
             "and voters with empty logs form a majority. These directories may hold the only "
             "copy of your topics, so keep them."
             if not directory.partition_count
-            else "These partitions are unknown to the cluster's metadata. They were deleted while "
-            "the node was down, or lost when voters with empty logs formed a majority. A repair "
+            else "These partitions are unknown to the cluster's metadata. If the metadata was lost "
+            "or rolled back, they may be the only copy of a topic. They can also have been deleted "
+            "while the node was down. A repair "
             "also keeps a damaged log here if its new copy may lack records, and a power failure "
             "can leave a new log here with its first, unflushed records."
         )
@@ -235,8 +236,8 @@ def _strays(directory: Directory) -> Iterator[Finding]:
             f"{path} holds {size(sum(count for _, count in directory.strays))} in "
             f"{counted(len(names), '-stray folder')}, which retention never deletes: "
             f"{some(names)}.",
-            f"{cause} Inspect their contents with `minikafka dump-log`, and remove only what you "
-            "do not need.",
+            f"{cause} Inspect their contents with `minikafka dump-log`, and move them out of the "
+            "log directory instead of deleting them.",
             tuple(f"{path}/{name}" for name in names),
         )
 

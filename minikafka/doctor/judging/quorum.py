@@ -115,7 +115,7 @@ def _never_formatted(details: str, subjects: tuple[str, ...]) -> Finding:
         "This node has no list of voters, and no controller in controller.quorum.bootstrap.servers "
         "provides one. New nodes that were never formatted as a quorum wait for each other "
         f"indefinitely{details and f' ({details})'}.",
-        "If all nodes are new, stop them, empty their log directories, and run "
+        "If all nodes are new, stop them, move their log directories away, and run "
         f"{formatting} on each controller, with the same ID and the same "
         "list of NODE@HOST:PORT:DIRECTORY-ID as VOTERS. "
         f"{command('storage', 'random-uuid')} prints a new id. If this node should join an "
@@ -151,8 +151,9 @@ def _other_clusters(
                 f"{path}/meta.properties belongs to cluster {cluster_id}, but the controller at "
                 f"{probe.address} belongs to another cluster ({probe.cluster_id}).",
                 f"{ANOTHER_CLUSTER} If the other voters are new, they started with empty logs and "
-                "formed a new cluster. In that case, keep this node's data, delete theirs, and "
-                'see "From one node to three" in docs/operating/growing.md.',
+                "formed a new cluster. In that case, keep this node's data, and move theirs away, "
+                "because clients may have written to them. "
+                'See "From one node to three" in docs/operating/growing.md.',
                 (path,),
             )
             return

@@ -211,8 +211,10 @@ def _future_times(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
             "in the future. Until that time, retention.ms deletes neither these records nor "
             f"later ones{_unit(largest_ms, now_ms)}.",
             "Fix the producer's clock or time unit, or let the broker set the timestamps with "
-            f"{set_config(topic.name, *_BY_BROKERS_CLOCK)}. Remove the existing records with "
-            "retention.bytes or `minikafka topics delete-records`.",
+            f"{set_config(topic.name, *_BY_BROKERS_CLOCK)}. Limit the existing records with "
+            "retention.bytes. Alternatively, delete a partition's records up to the last wrong "
+            "one, by giving `minikafka topics delete-records` the options --partition and "
+            "--before. Without them, it deletes all records of the topic.",
             tuple(found),
         )
 

@@ -1,17 +1,20 @@
 """The only voter does not start without its metadata, but nothing else is taken for that loss."""
 
 import asyncio
+import re
 from contextlib import suppress
 
 import pytest
+from harness.guides import blocks
 from simulation.node.test_descriptor_shortage import start
 from simulation.node.test_power_failures import DYNAMIC, LAYOUTS, run, write
 from simulation.quorum.test_lost_disks import play
 
 from minikafka.server.raft_runtime.committed import COMMITTED_FILE
 from minikafka.server.raft_runtime.storage import METADATA_LOG
+from minikafka.sim.cluster.watcher import quorum_of
 from minikafka.sim.node import LOG_DIR
-from minikafka_client import Admin, NewTopic
+from minikafka_client import EARLIEST, Admin, NewTopic, TopicPartition
 
 SNAPSHOTS = {"metadata.log.max.record.bytes.between.snapshots": "1"}
 LOSSES = {
@@ -80,15 +83,25 @@ def test_each_start_is_refused_until_the_metadata_is_back(layout, quorum, has_sn
     run(scenario, LAYOUTS[layout] | quorum)
 
 
-def test_log_that_ends_early_starts_with_a_warning(caplog):
+def test_log_that_ends_early_starts_with_a_warning_and_can_be_completed(caplog):
     async def scenario(node):
         await start(node)
         await write(node)
         await stop(node)
         (path,), disk = segments(node), node.disk.mount()
+        complete = {name: data for name, data in node.copy_files().items() if METADATA_LOG in name}
         disk.replace(path, disk.read_bytes(path)[:700])
         await start(node)
         assert node.is_serving
+        await stop(node)
+        others = {
+            re.sub(r"\.\w+-stray", "", name): data
+            for name, data in node.copy_files().items()
+            if METADATA_LOG not in name
+        }
+        node.replace_files(others | complete)
+        await start(node)
+        assert await write(node) == 1
 
     run(scenario, {})
     assert "the log ends early" in caplog.text
@@ -160,3 +173,55 @@ def test_broker_with_partitions_can_become_the_only_voter():
         assert await write(broker) == 1
 
     play("1+3", scenario)
+
+
+@pytest.mark.parametrize("remedy", ["a broker's copy", "rolling back"])
+def test_voters_that_have_all_lost_their_last_records_get_a_leader(remedy, caplog):
+    async def scenario(nodes):
+        voters, broker = nodes[:3], nodes[3]
+        for node in nodes:
+            node.start()
+        await asyncio.sleep(5)
+        await write(broker)
+        await asyncio.sleep(1)
+        for node in nodes:
+            node.crash(power=False)
+        for node in voters:
+            (path,), disk = segments(node), node.disk.mount()
+            disk.replace(path, disk.read_bytes(path)[:700])
+            node.start()
+        await asyncio.sleep(10)
+        assert not any(quorum_of(node.broker).is_leader for node in voters)
+        assert "If none of them has it, see docs/operating/recovery.md#" in caplog.text
+        for node in voters:
+            node.crash(power=False)
+        if remedy == "rolling back":
+            for node in voters:
+                node.disk.mount().unlink(f"{metadata_of(node)}/{COMMITTED_FILE}")
+        else:
+            files = voters[0].copy_files()
+            own = {name: data for name, data in files.items() if METADATA_LOG not in name}
+            voters[0].replace_files(own | broker.copy_files(metadata_of(broker)))
+        for node in voters:
+            node.start()
+        await asyncio.sleep(10)
+        (leader,) = (each for node in voters if (each := quorum_of(node.broker)).is_leader)
+        assert ("t" in leader.image.topics) == (remedy != "rolling back")
+
+    play("3+3", scenario)
+
+
+@pytest.mark.parametrize("is_as_documented", [True, False])
+def test_settings_of_the_export_keep_expired_records(is_as_documented):
+    async def scenario(node):
+        await start(node)
+        async with Admin(node.address) as admin:
+            await admin.create_topic(NewTopic("t", 1, configs={"retention.ms": 1}))
+            await write(node)
+            await asyncio.sleep(35)
+            found = await admin.list_offsets({TopicPartition("t", 0): EARLIEST})
+        assert found["t", 0].offset == (not is_as_documented)
+
+    block, *_ = blocks("operating/recovery.md", "Exporting the records")
+    settings = dict(re.findall(r"(?m)^(log\.(?!dirs).*)=(.*)", block.text))
+    run(scenario, settings if is_as_documented else {})

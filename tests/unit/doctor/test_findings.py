@@ -176,6 +176,25 @@ def test_online_cure_is_advised_only_if_all_replicas_have_lost_their_start() -> 
     assert "storage repair" in finding.remedy
 
 
+def test_running_replica_that_may_have_the_records_is_saved_first() -> None:
+    hopeless = dict.fromkeys((1, 2, 3), "no_copy")
+    (finding,) = damaged(hopeless, starts=(30, 40, 20))
+    assert "safe place" not in finding.remedy
+    (finding,) = damaged(hopeless)  # Each may be damaged elsewhere.
+    assert "on the running brokers 1 and 3," in finding.remedy
+    finding, _ = damaged({1: "no_copy", 2: "no_copy"}, isr=(1, 2), starts=(30, 40))
+    assert "on the running broker 3," in finding.remedy, "it has not reported its replica"
+
+
+def test_full_disk_is_relieved_without_a_loss_if_other_brokers_have_room() -> None:
+    roomy = [LogDirDescription("/data", ErrorCode.NONE, 100 * GIB, 90 * GIB, {})]
+    full = [FULL[1][0]._replace(replicas={PARTITION: ReplicaSize(GIB, 0, False)})]
+    (finding,) = judge_brokers_disks(cluster(4, log_dirs={1: full, 2: roomy, 3: roomy, 4: roomy}))
+    assert "`minikafka partitions reassign orders --brokers 2,3,4 --execute`" in finding.remedy
+    finding, _ = judge_brokers_disks(cluster(4, log_dirs={1: full, 2: roomy, 3: roomy, 4: full}))
+    assert finding.remedy.endswith("To keep all records, enlarge the disk.")
+
+
 def test_lossy_repair_is_advised_for_one_node_once_no_replica_expects_a_copy() -> None:
     assert codes(damaged({1: "no_copy", 2: "waiting"})) == ["replica-damaged"] * 2
     assert codes(damaged({1: "no_copy"})) == ["replica-damaged"]  # The leader is intact.

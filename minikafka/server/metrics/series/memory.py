@@ -18,8 +18,9 @@ if TYPE_CHECKING:
     from minikafka.server.metrics.status import NodeStatus
 
 SHORTAGE_REMEDY: Final = (
-    "Give the node more memory, or delete the topics and groups that you no longer need. The node "
-    "does not drop state to save memory, so the operating system may kill it."
+    "Give the node more memory, move partitions to other brokers, or delete the topics and groups "
+    "that you no longer need. The node does not drop state to save memory, so the operating system "
+    "may kill it."
 )
 
 
