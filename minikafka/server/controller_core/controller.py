@@ -132,5 +132,14 @@ class ClusterController:
         """
         return self._periodic_tasks.decide(now_ms, wall_ms, has_other_nodes=has_other_nodes)
 
+    def take_skipped(self, now_ms: int) -> tuple[str, Exception] | None:
+        """Return a partition that a decision has left out since the last call, and its exception.
+        The periodic tasks then repeat the elections soon.
+        """
+        skipped, self.state.skipped = self.state.skipped, None
+        if skipped is not None:
+            self._periodic_tasks.retry_skipped(now_ms)
+        return skipped
+
     def next_due_ms(self, *, has_other_nodes: bool) -> float:
         return self._periodic_tasks.next_due_ms(has_other_nodes=has_other_nodes)

@@ -6,7 +6,7 @@
   every `leader.imbalance.check.interval.seconds`.
 - Every `unclean.leader.election.interval.ms`, it tries to elect leaders for leaderless partitions,
   because their topics may now allow unclean elections. It also does so when it stops awaiting a
-  broker.
+  broker, and soon after a decision has skipped a partition (see `leadership`).
 - It removes expired delegation tokens every `delegation.token.expiry.check.interval.ms`.
 - If the cluster has other nodes and `metadata.max.idle.interval.ms` is not 0, it writes a no-op
   record at that interval, so that those nodes see the metadata log advance.
@@ -14,7 +14,7 @@
 
 from __future__ import annotations
 
-from itertools import islice
+from itertools import chain, islice
 from math import inf
 from typing import TYPE_CHECKING, Final
 
@@ -22,7 +22,7 @@ from minikafka.protocol.records.metadata.no_op_record import NoOpRecord
 from minikafka.server.controller_core.access.delegation_tokens import expired_tokens
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.nodes.brokers import fence
-from minikafka.server.controller_core.replicas.leadership import leader_elections
+from minikafka.server.controller_core.replicas.leadership import leader_elections, skipped_failovers
 from minikafka.server.controller_core.replicas.partition_change import Election
 from minikafka.server.metadata.topic_image import NO_LEADER
 
@@ -37,6 +37,7 @@ MAX_ELECTIONS_PER_DECISION: Final = 1000
 """The maximum number of leader elections that a background task of the controller performs in one
 step. The controller serves requests between steps.
 """
+_RETRY_SKIPPED_MS: Final = 2000
 
 
 class PeriodicTasks:
@@ -58,6 +59,9 @@ class PeriodicTasks:
         self._unclean_ms = now_ms + self._state.settings.unclean_leader_election_interval_ms
         self._no_op_ms = now_ms + self._idle_interval_ms
         self._tokens_ms = now_ms + self._state.settings.delegation_token_expiry_check_interval_ms
+
+    def retry_skipped(self, now_ms: int) -> None:
+        self._unclean_ms = min(self._unclean_ms, now_ms + _RETRY_SKIPPED_MS)
 
     def next_due_ms(self, *, has_other_nodes: bool) -> float:
         """Return the time at which the controller's next background task is due, including the next
@@ -87,7 +91,8 @@ class PeriodicTasks:
                 self._balance_ms = now_ms + self._balance_interval_ms
             return Decision(records, True, atomic=False)
         if now_ms >= self._unclean_ms:
-            records = list(islice(_unclean_elections(state), MAX_ELECTIONS_PER_DECISION))
+            elections = chain(skipped_failovers(state), _unclean_elections(state))
+            records = list(islice(elections, MAX_ELECTIONS_PER_DECISION))
             if len(records) < MAX_ELECTIONS_PER_DECISION:
                 self._unclean_ms = now_ms + state.settings.unclean_leader_election_interval_ms
             return Decision(records, True, atomic=False)

@@ -13,6 +13,7 @@ from minikafka.server.broker_services.transactions.marker_channel_manager import
     TransactionMarkerChannelManager,
 )
 from minikafka.server.controller_core.controller import ClusterController
+from minikafka.server.controller_core.replicas import leadership
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.server.node.fatal_errors import describe_fatal
 from minikafka.server.node.lifecycle import BrokerLifecycleManager
@@ -136,6 +137,35 @@ def test_controller_still_fences_a_frozen_broker(monkeypatch, name):
         world.nodes[leader].machine.pause()
         await world.until(lambda: world.partition.leader in others)
         world.nodes[leader].machine.resume()
+
+    run(scenario)
+
+
+def test_partition_whose_election_fails_does_not_end_the_failovers_of_others(monkeypatch):
+    async def scenario(world, leader, *others):
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.create_topic(NewTopic("bad", assignments={0: [leader, *others]}))
+        await asyncio.sleep(1)
+        topics = world.cluster.metadata.image.topics
+        fault = inject(
+            monkeypatch,
+            leadership,
+            "change_partition",
+            when=lambda topic_id, *_: topic_id == topics["bad"].topic_id,
+        )
+        world.nodes[leader].crash(power=True)
+        await world.until(lambda: world.partition.leader in others)
+        world.nodes[leader].start()
+        await asyncio.sleep(10)
+        # The broker may have lost records, so it must not return while it leads that partition.
+        assert (topics["bad"].partitions[0].leader, world.nodes[leader].is_serving) == (
+            leader,
+            False,
+        )
+        await world.stop(leader)
+        fault.end()
+        await world.until(lambda: topics["bad"].partitions[0].leader in others, at_most_s=4)
+        await world.start(leader)
 
     run(scenario)
 

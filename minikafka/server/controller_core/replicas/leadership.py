@@ -1,8 +1,13 @@
-"""Updates leaders and ISRs across the cluster when a broker starts or stops, or a disk fails."""
+"""Updates leaders and ISRs across the cluster when a broker starts or stops, or a disk fails.
+
+A partition whose decision raises an exception is skipped if that is safe, so that it cannot end the
+failovers of the others. `periodic_tasks` then repeats its election.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
 
 from minikafka.server.controller_core.replicas.partition_change import (
     PartitionTarget,
@@ -21,25 +26,27 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.metadata.topic_image import PartitionImage, TopicImage
 
+T = TypeVar("T")
+
 
 def handle_broker_unfenced(state: ControllerState, broker_id: int) -> Iterator[MetadataRecord]:
-    """Yield the metadata records that elect leaders for leaderless partitions when a broker is
+    """Return the metadata records that elect leaders for leaderless partitions when a broker is
     unfenced.
     """
-    for topic, index, partition, rules in _affected_partitions(
-        state, lambda p: p.leader == NO_LEADER
-    ):
 
-        def is_electable(replica: int, partition: PartitionImage = partition) -> bool:
+    def elect(
+        topic: TopicImage, index: int, partition: PartitionImage, rules: PartitionRules
+    ) -> PartitionChangeRecord | None:
+        def is_electable(replica: int) -> bool:
             return (replica == broker_id or state.is_active(replica)) and is_directory_online(
                 state, partition, replica
             )
 
-        record = change_partition(
+        return change_partition(
             topic.topic_id, index, PartitionTarget(partition), may_lead=is_electable, rules=rules
         )
-        if record is not None:
-            yield record
+
+    return _decide_each(state, _is_leaderless, elect)
 
 
 def leader_elections(
@@ -51,21 +58,36 @@ def leader_elections(
 
     If `election` is None, each topic's settings determine the election type.
     """
-    for topic, index, partition, rules in _affected_partitions(state, is_affected):
 
-        def is_electable(replica: int, partition: PartitionImage = partition) -> bool:
-            return may_lead(state, partition, replica)
-
-        record = change_partition(
+    def elect(
+        topic: TopicImage, index: int, partition: PartitionImage, rules: PartitionRules
+    ) -> PartitionChangeRecord | None:
+        return change_partition(
             topic.topic_id,
             index,
             PartitionTarget(partition),
-            may_lead=is_electable,
+            may_lead=partial(may_lead, state, partition),
             rules=rules,
             election=election,
         )
-        if record is not None:
-            yield record
+
+    return _decide_each(state, is_affected, elect)
+
+
+def skipped_failovers(state: ControllerState) -> Iterator[PartitionChangeRecord]:
+    """Yield the records that move the leaderships that fenced or unregistered brokers have kept."""
+    leaders = {partition.leader for _, _, partition in state.image.partitions()} - {NO_LEADER}
+    for leader in sorted(leaders):
+        if leader not in state.image.brokers or state.image.brokers[leader].fenced:
+            yield from _handle_replicas_offline(state, leader, partial(_is_led_by, leader))
+
+
+def _is_led_by(broker_id: int, partition: PartitionImage) -> bool:
+    return partition.leader == broker_id
+
+
+def _is_leaderless(partition: PartitionImage) -> bool:
+    return partition.leader == NO_LEADER
 
 
 def awaited_brokers(state: ControllerState) -> Iterator[int]:
@@ -74,9 +96,14 @@ def awaited_brokers(state: ControllerState) -> Iterator[int]:
     The metadata does not say why a broker was fenced. A late election only prolongs an outage,
     whereas an early one loses records, so this includes brokers whose sessions had expired.
     """
-    for _, _, partition, rules in _affected_partitions(state, lambda p: p.leader == NO_LEADER):
-        if rules.unclean:
-            yield from (*partition.isr, *partition.elr)
+
+    def awaited(
+        topic: TopicImage, index: int, partition: PartitionImage, rules: PartitionRules
+    ) -> list[int] | None:
+        return [*partition.isr, *partition.elr] if rules.unclean else None
+
+    for broker_ids in _decide_each(state, _is_leaderless, awaited):
+        yield from broker_ids
 
 
 def handle_broker_offline(
@@ -93,6 +120,8 @@ def handle_broker_offline(
         broker_id,
         lambda p: broker_id in p.isr or (unclean and broker_id in p.elr),
         unclean_shutdown=broker_id if unclean else None,
+        # A replica that may have lost records must not stay eligible while others have them.
+        may_skip=lambda p: not unclean or len(p.replicas) == 1,
     )
 
 
@@ -106,6 +135,7 @@ def handle_directories_offline(
         state,
         broker_id,
         lambda p: broker_id in p.isr and p.directory_of(broker_id) in directories,
+        may_skip=lambda p: False,  # The broker repeats its report until it is accepted.
     )
 
 
@@ -114,15 +144,17 @@ def _handle_replicas_offline(
     broker_id: int,
     is_affected: Callable[[PartitionImage], bool],
     unclean_shutdown: int | None = None,
-) -> Iterator[MetadataRecord]:
-    for topic, index, partition, rules in _affected_partitions(state, is_affected):
-
-        def is_electable(replica: int, partition: PartitionImage = partition) -> bool:
+    may_skip: Callable[[PartitionImage], bool] = lambda partition: True,
+) -> Iterator[PartitionChangeRecord]:
+    def remove(
+        topic: TopicImage, index: int, partition: PartitionImage, rules: PartitionRules
+    ) -> PartitionChangeRecord | None:
+        def is_electable(replica: int) -> bool:
             return replica != broker_id and may_lead(state, partition, replica)
 
         target = PartitionTarget(partition)
         target.isr = [replica for replica in partition.isr if replica != broker_id]
-        record = change_partition(
+        return change_partition(
             topic.topic_id,
             index,
             target,
@@ -130,8 +162,8 @@ def _handle_replicas_offline(
             rules=rules,
             unclean_shutdown=unclean_shutdown,
         )
-        if record is not None:
-            yield record
+
+    return _decide_each(state, is_affected, remove, may_skip)
 
 
 def may_lead(state: ControllerState, partition: PartitionImage, replica: int) -> bool:
@@ -148,19 +180,28 @@ def is_directory_online(state: ControllerState, partition: PartitionImage, repli
     return is_online_directory(directory, state.image.brokers[replica].log_dirs)
 
 
-def _affected_partitions(
-    state: ControllerState, is_affected: Callable[[PartitionImage], bool]
-) -> Iterator[tuple[TopicImage, int, PartitionImage, PartitionRules]]:
-    """Yield each partition that `is_affected` selects, together with its topic's settings for ISR
-    changes and leader elections.
+def _decide_each(
+    state: ControllerState,
+    is_affected: Callable[[PartitionImage], bool],
+    decide: Callable[[TopicImage, int, PartitionImage, PartitionRules], T | None],
+    may_skip: Callable[[PartitionImage], bool] = lambda partition: True,
+) -> Iterator[T]:
+    """Call `decide` for each partition that `is_affected` selects, and yield the results that are
+    not None.
 
-    The settings are computed once per topic.
+    It also gets the topic's settings for ISR changes and elections, which are computed once.
     """
     defaults = state.topic_defaults()
     for topic in state.image.topics.values():
         rules: PartitionRules | None = None
         for index, partition in topic.partitions.items():
             if is_affected(partition):
-                if rules is None:
-                    rules = state.partition_rules(topic, defaults)
-                yield topic, index, partition, rules
+                try:
+                    rules = rules or state.partition_rules(topic, defaults)
+                    result = decide(topic, index, partition, rules)
+                except Exception as error:
+                    if not may_skip(partition):
+                        raise
+                    state.skipped, result = (f"{topic.name}-{index}", error), None
+                if result is not None:
+                    yield result
