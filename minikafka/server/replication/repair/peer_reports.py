@@ -12,6 +12,7 @@ import asyncio
 import logging
 from collections import defaultdict
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import ChannelError
@@ -67,7 +68,8 @@ class PeerReports:
         for peer in replica.active_peers():
             if peer not in self._watches:
                 is_due = asyncio.Event()
-                task = self._context.scope.spawn(self._watch(peer, is_due), f"ask broker {peer}")
+                watch = partial(self._watch, peer, is_due)
+                task = self._context.scope.keep_running(watch, f"ask broker {peer}")
                 self._watches[peer] = task, is_due
             self._watches[peer][1].set()
 
@@ -93,7 +95,7 @@ class PeerReports:
                         await is_due.wait()
         finally:
             endpoint.disconnect()
-            del self._watches[peer]
+        del self._watches[peer]
 
 
 async def _ask(
