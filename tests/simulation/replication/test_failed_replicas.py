@@ -117,6 +117,31 @@ def test_interrupted_switch_to_a_moved_log_stops_both_copies(monkeypatch):
     run(scenario, {"log.dirs": f"{LOG_DIR},{SECOND_DIR}"}, topology="1")
 
 
+@pytest.mark.parametrize(
+    ("owner", "name", "when"),
+    [
+        (PartitionLog, "read_recent", lambda self, *_: self.topic == "bad"),
+        (PartitionLog, "append", lambda self, *_: self.topic == "bad"),
+        (PartitionLog, "append_replicated", lambda self, *_: self.topic == "bad"),
+    ],
+)
+def test_failing_partition_does_not_hold_up_others_in_its_requests(monkeypatch, owner, name, when):
+    async def scenario(world, *brokers):
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.create_topic(NewTopic("bad", assignments={0: brokers}))
+        fault = inject(monkeypatch, owner, name, when=when)
+        async with Producer(world.cluster.bootstrap, acks=1, linger_ms=100) as producer:
+            sends = [producer.send("bad", b"poison"), *(producer.send("t", each) for each in MORE)]
+            await asyncio.gather(*sends, return_exceptions=True)
+        replicas = [world.replicas(each).partition("t", 0) for each in brokers]
+        await world.until(lambda: {r.high_watermark for r in replicas} == {COUNT + len(MORE)}, 3)
+        assert fault.count
+        fault.end()
+        await assert_everywhere(world, VALUES + MORE)
+
+    run(scenario)
+
+
 @pytest.mark.parametrize("topology", ["1", "3"])
 @pytest.mark.parametrize(
     ("owner", "name", "when"),
@@ -124,8 +149,9 @@ def test_interrupted_switch_to_a_moved_log_stops_both_copies(monkeypatch):
         (LogSegments, "batch_appended", lambda self, *_: "/bad-0" in self._directory),
         (LogSegments, "configure", lambda self, *_: "/bad-0" in self._directory),
         (PartitionLog, "_check_invariants", lambda self: self.topic == "bad"),
+        (PartitionLog, "assign_leader_epoch", lambda self, _: self.topic == "bad"),
     ],
-    ids=["append", "configure", "open"],
+    ids=["append", "configure", "open", "lead"],
 )
 def test_bug_that_one_partition_triggers_on_every_node_ends_no_cluster(
     monkeypatch, topology, owner, name, when

@@ -26,6 +26,7 @@ from minikafka.records.control import EndTransactionMarker, end_transaction_batc
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.replication.delayed_produce import DelayedProduce, Errors
+from minikafka.server.replication.partition_errors import error_for_response
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
@@ -144,8 +145,8 @@ def _write(
             )
         )
         appended = services.appender.append_own_batch(partition, batch, read_header(batch), wall_ms)
-    except KafkaError as error:
-        result.error_code = int(error.code)
+    except Exception as error:  # noqa: BLE001  # It must not fail the other partitions.
+        result.error_code = int(error_for_response(error, topic, index).code)
         return result
     required_offsets[partition] = appended.required_offset
     results.append((partition, result))

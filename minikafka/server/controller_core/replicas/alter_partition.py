@@ -72,6 +72,9 @@ def alter_partition(
                 )
             except KafkaError as error:
                 result = _refusal(index, error.code)
+            except Exception as error:  # noqa: BLE001  # It must not fail the other partitions.
+                state.skip(requested.topic_id, index, error)
+                result = _refusal(index, ErrorCode.UNKNOWN_SERVER_ERROR)
             else:
                 if record is not None:
                     changes[requested.topic_id, index] = record

@@ -202,6 +202,7 @@ def _decide_each(
                 except Exception as error:
                     if not may_skip(partition):
                         raise
-                    state.skipped, result = (f"{topic.name}-{index}", error), None
+                    state.skip(topic.topic_id, index, error)
+                    continue
                 if result is not None:
                     yield result
