@@ -27,6 +27,10 @@ def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningB
     settings = {"log.initial.task.delay.ms": "3600000"}
     settings["group.share.min.record.lock.duration.ms"] = "1000"
     settings["share.coordinator.state.topic.num.partitions"] = "1"
+    # By default, a member learns of a new assignment only after up to five seconds.
+    for kind in ("consumer", "share"):
+        settings[f"group.{kind}.min.heartbeat.interval.ms"] = "200"
+        settings[f"group.{kind}.heartbeat.interval.ms"] = "200"
     with RunningBroker(tmp_path_factory.mktemp("shared"), settings) as running:
         yield running
         running.assert_alive()

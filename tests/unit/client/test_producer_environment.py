@@ -12,6 +12,7 @@ from uuid import UUID
 import pytest
 from harness.protocol.scripted import TOPIC
 
+from minikafka.channel.backoff import Backoff
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.init_producer_id import InitProducerIdResponse
 from minikafka.runtime.clock import WALL_TIME_NS
@@ -40,7 +41,9 @@ async def test_a_replaced_cluster_does_not_mistake_records_for_duplicates(script
         scripted.expected[7, 0] = 2  # Another producer has written two records under our id.
         for node in scripted.nodes:
             node.answers[ApiKey.INIT_PRODUCER_ID] = lambda _: InitProducerIdResponse(producer_id=8)
-        producer._pipeline.cluster.connected(0).close()
+        cluster = producer._pipeline.cluster
+        cluster.backoff = lambda: Backoff(cluster.random, 1, 1)  # The refresh has its own.
+        cluster.connected(0).close()
         await producer.send(TOPIC, b"new")
     assert scripted.stored == [b"old", b"new"]
 
