@@ -136,3 +136,23 @@ def test_a_log_with_any_trace_of_use_is_kept(name, content):
 
 def test_a_log_that_cannot_be_examined_is_kept():
     assert strays_after(lambda disk, device: device.fail("open", f"{LOG}/{FIRST}"))
+
+
+@pytest.mark.parametrize("file", [f"t-0/{FIRST}", "__cluster_metadata-0/0000000000"])
+def test_flush_that_fails_as_the_node_stops_leaves_no_marker(file):
+    async def scenario(node):
+        await start(node)
+        assert [await write(node), await write(node)] == [0, 1]
+        close = node.broker.quorum._log.close
+
+        def close_on_failing_disk():
+            node.disk.fail("fsync", f"{LOG_DIR}/{file}")
+            return close()
+
+        node.broker.quorum._log.close = close_on_failing_disk
+        node.stop()
+        await node.down.wait()
+        assert node.disk.has_failed_fsync
+        assert not node.has_shutdown_marker(LOG_DIR)
+
+    run(scenario, {})
