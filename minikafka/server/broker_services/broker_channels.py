@@ -141,6 +141,7 @@ class BatchedRequests(Generic[T]):
     for them. They also do if `key_of` returns the same key, because responses identify items by
     key. `on_response` receives the broker id, the items, and the response or a `ChannelError`.
     `size_of` returns the number of elements, such as partitions, that an item adds to a request.
+    If `on_response` raises an exception, `on_failure` receives the same items.
     """
 
     def __init__(
@@ -151,7 +152,9 @@ class BatchedRequests(Generic[T]):
         on_response: Callable[[int, list[T], Any], None],
         kind_of: Callable[[T], object] = lambda item: None,
         size_of: Callable[[T], int] = lambda item: 1,
+        on_failure: Callable[[list[T]], None] = lambda items: None,
     ) -> None:
+        self._on_failure = on_failure
         self._channels = channels
         self._kind_of = kind_of
         self._size_of = size_of
@@ -198,6 +201,7 @@ class BatchedRequests(Generic[T]):
                 self._on_response(broker_id, items, response)
             except Exception:  # The waiting items must still be sent.
                 logger.exception("handling the response of broker %d failed", broker_id)
+                self._on_failure(items)
             self._send_waiting(broker_id)
 
         try:

@@ -54,6 +54,7 @@ class _Call:
     done: Callable[[Any], None]
     give_up_at: float
     backoff: Backoff | None = None
+    awaits_result: bool = False
 
 
 def _element_count(call: _Call) -> int:
@@ -95,6 +96,7 @@ class Persister:
             self._take_response,
             kind_of=attrgetter("api_key", "key.group_id"),
             size_of=_element_count,
+            on_failure=self._retry_unanswered,
         )
 
     def initialize(
@@ -166,6 +168,7 @@ class Persister:
         if leader == NO_LEADER:
             self._take_result(call, None)
         else:
+            call.awaits_result = True
             self._requests.add(leader, call)
 
     def _take_response(self, broker_id: int, calls: list[_Call], response: Any) -> None:
@@ -176,6 +179,11 @@ class Persister:
         }
         for call in calls:
             self._take_result(call, results.get((call.key.topic_id, call.key.partition)))
+
+    def _retry_unanswered(self, calls: list[_Call]) -> None:
+        for call in calls:
+            if call.awaits_result:
+                self._take_result(call, None)
 
     def _take_result(self, call: _Call, result: Any) -> None:
         """Pass a share coordinator's result to the caller's callback, or schedule a retry if the
@@ -194,7 +202,9 @@ class Persister:
         ):
             call.backoff = call.backoff or Backoff(self._random, *_BACKOFF_MS)
             self._loop.call_later(call.backoff.next_delay_s(), self._send, call)
+            call.awaits_result = False
         else:
+            call.awaits_result = False
             call.done(result)
 
     def _is_retriable(self, key: SharePartitionKey, code: int) -> bool:
