@@ -16,6 +16,7 @@ from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.findings import Findings
 
 EXPECTED_CODES: Final = "a classic member gets only the error codes that Kafka sends it"
+OTHERS_UNAFFECTED: Final = "a rejected write affects no other request"
 # The SDK retries after other codes too, so it would hide them, but they stop an aiokafka consumer.
 # The codes for an invalid request or a full group are missing, because no workload causes them.
 _MEMBER_CODES: Final = frozenset(
@@ -56,7 +57,7 @@ def watch_refused_writes(findings: Findings) -> AbstractContextManager[object]:
             )
             findings.require(
                 not lost and self.unavailable is None,
-                "a rejected write affects no other request",
+                OTHERS_UNAFFECTED,
                 message,
             )
         return is_written

@@ -23,7 +23,12 @@ from itertools import islice
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from minikafka.protocol.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+)
 from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
@@ -49,6 +54,10 @@ _FEW_BYTES: Final = 300
 _MANY_BYTES: Final = 1 << 20
 
 
+def _error_code(response: FetchResponse) -> int:
+    return response.error_code or response.responses[0].partitions[0].error_code
+
+
 class _Replica:
     """Fetches from one replica with read_committed, whether or not it is the leader."""
 
@@ -67,7 +76,7 @@ class _Replica:
         wanted = FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=max_bytes)
         topic = FetchTopic(topic_id=self.partition.topic_id, partitions=[wanted])
         request = FetchRequest(isolation_level=1, max_wait_ms=200, min_bytes=1, topics=[topic])
-        call = Call(None, request, 13, lambda done: done.responses[0].partitions[0].error_code)
+        call = Call(None, request, 13, _error_code)
         try:
             data = (await client.call_at(self._node_id, call)).responses[0].partitions[0]
         except KafkaError as error:

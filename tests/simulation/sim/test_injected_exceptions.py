@@ -1,0 +1,52 @@
+"""A few seeded injections of `make injected-exceptions`, and proof that its rules notice a bug.
+
+Each run has its own process, because it forks.
+"""
+
+import os
+import subprocess
+import sys
+
+import pytest
+from harness.brokers.broker import PROJECT
+
+pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="the run forks")
+
+AFTER_A_WRITE = "log/partition_log.py:append>LogSegments.batch_appended"
+IGNORE_FAILED_CHANGES = """
+from minikafka.server.log.segments.pending_operations import PendingOperations
+PendingOperations.fail = lambda self, cause: cause
+"""
+
+
+def inject(*arguments: str, bug: str = "") -> tuple[int, str]:
+    program = (
+        f"{bug}\nimport runpy; runpy.run_module('long_runs.injected_exceptions', {{}}, '__main__')"
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", program, *arguments],
+        env=os.environ | {"PYTHONPATH": str(PROJECT / "tests")},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    return done.returncode, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(
+    "seed", [pytest.param(0, id="three nodes"), pytest.param(1, id="one node")]
+)
+def test_exceptions_lose_nothing_and_hang_nothing(seed: int) -> None:
+    status, output = inject(f"--seed={seed}", "--count=3", "--share=0.005")
+    assert status == 0, output
+    assert "3 injections" in output
+
+
+def test_log_that_continues_after_half_an_append_is_noticed() -> None:
+    arguments = "--seed=1", f"--site={AFTER_A_WRITE}"
+    status, output = inject(*arguments)
+    assert status == 0, output
+    status, output = inject(*arguments, bug=IGNORE_FAILED_CHANGES)
+    assert status == 1
+    assert "1 broken" in output
+    assert f"SEED=1 SITE='{AFTER_A_WRITE}'" in output
