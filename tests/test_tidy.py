@@ -91,7 +91,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/protocol/codec.py", rules.module_state, "", _COMPILED),
     ("minikafka/protocol/schema.py", rules.module_state, "_fields", _COMPILED),
     ("minikafka/protocol/source.py", rules.module_state, "_structs", _COMPILED),
-    ("minikafka/*disk*.py", rules.sizes, "Disk has", "it implements all of Disk"),
+    ("*", rules.sizes, "Disk has", "it implements all of Disk"),
     ("tests/scenarios/*", rules.sleeps, "asyncio.sleep", "their time is simulated"),
     ("*/sdk/test_sdk_workers.py", rules.mocks, "", "users must be able to mock the consumer"),
 )

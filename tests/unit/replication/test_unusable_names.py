@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 import pytest
+from harness.waiting import eventually
 from unit.replication.conftest import BrokerReplicas
 
 from minikafka.protocol.errors import ErrorCode
@@ -87,7 +88,7 @@ def test_creation_is_tried_again_after_a_passing_error(
             device.fail(operation, "/sim/data-0/orders-0", error=errno.ETIMEDOUT, times=times)
         broker.create("orders")
         assert broker.replicas.absence("orders", 0).code == ErrorCode.KAFKA_STORAGE_ERROR
-        await asyncio.sleep(125)
+        await eventually(lambda: served(broker), timeout_s=125, interval_s=1)
         assert (served(broker), broker.offline) == ({"orders"}, [])
 
     with simulation(1) as loop:
