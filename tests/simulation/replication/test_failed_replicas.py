@@ -5,7 +5,7 @@ from contextlib import suppress
 
 import pytest
 from harness.injection import inject
-from simulation.damage_world import COUNT, VALUES, run
+from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
 from minikafka.server.log.directories import future_log
 from minikafka.server.log.directories.directory import LogDirectory
@@ -68,6 +68,46 @@ def test_failed_log_is_not_closed_cleanly(monkeypatch):
         await assert_everywhere(world, VALUES + MORE[:1])
 
     run(scenario, topology="1")
+
+
+def test_failed_leader_does_not_resume_while_its_isr_proposal_is_open(monkeypatch):
+    async def scenario(world, leader, follower, third):
+        replicas, network = world.replicas(leader), world.cluster.loop.network
+        (controller,) = (
+            node for key, node in world.nodes.items() if key not in world.partition.replicas
+        )
+        network.cut(world.nodes[leader].machine.name, controller.machine.name)
+        world.nodes[follower].machine.pause()
+        partition = replicas.partition("t", 0)
+        async with Producer(world.cluster.bootstrap, acks=1) as producer:
+            await producer.send("t", b"unreplicated")
+            await world.until(lambda: partition.pending_isr)
+            inject(monkeypatch, LogSegments, "batch_appended", times=1)
+            sent = producer.send("t", b"interrupted")
+            await world.until(lambda: partition.retired)
+            await asyncio.sleep(3)
+            assert replicas.find("t", partition.topic_id, 0) is None
+            network.heal(world.nodes[leader].machine.name, controller.machine.name)
+            world.nodes[follower].machine.resume()
+            await sent
+        await assert_everywhere(world, VALUES)
+
+    run(scenario, {"replica.lag.time.max.ms": "1000", "broker.session.timeout.ms": "60000"})
+
+
+def test_recovery_that_would_cut_off_records_takes_the_directory_offline(monkeypatch):
+    async def scenario(world, broker):
+        node, log = world.nodes[broker], world.log(broker)
+        node.disk.flip(world.segment(broker, -1), log.unsealed_bytes - 10)
+        inject(monkeypatch, LogSegments, "batch_appended", times=1)
+        writer = world.cluster.loop.machine("writer")
+        writer.start(lambda: world.write([b"more"]))
+        await world.until(node.down.is_set)
+        writer.crash(power=False)
+        assert "all log directories are offline" in str(node.failure)
+        await world.start(broker)
+
+    run(scenario, NO_CHECK, topology="1")
 
 
 def test_interrupted_swap_leaves_a_compacted_partition_readable(monkeypatch):

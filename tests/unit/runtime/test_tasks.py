@@ -134,3 +134,19 @@ async def test_each_task_begins_with_the_context_of_its_scope() -> None:
         return variable.set("task").old_value
 
     assert [await scope.spawn(work(), "work") for _ in range(2)] == ["owner", "owner"]
+
+
+async def test_the_starting_code_decides_what_a_failure_means() -> None:
+    reports, fatal = Reports(), Reports()
+    scope = Scope("host", reports)
+    scope.on_fatal = fatal
+
+    async def fail_at_first() -> None:
+        if len(reports.seen) < 2:
+            raise ValueError("broken")
+
+    await scope.spawn_vital(fail_at_first(), "vital")
+    await scope.keep_running(fail_at_first, "lasting")
+    assert fatal.seen == [("host/vital", "ValueError('broken')")]
+    assert reports.seen == 2 * [("host/lasting", "ValueError('broken')")]
+    assert len(scope) == 0
