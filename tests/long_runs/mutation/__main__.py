@@ -71,7 +71,7 @@ SELECTIONS = [
     unit/api/test_list_offsets.py unit/api/test_offset_for_leader_epoch.py
     """,
     """
-    unit/coordinators/transaction unit/coordinators/group scenarios/groups scenarios/transactions
+    unit/coordinators/transaction unit/coordinators/group scenarios/groups
     unit/api/test_*group_requests.py
     """,
     "unit/controller_core scenarios/controller",
@@ -83,7 +83,7 @@ SELECTIONS = [
     unit/replication/test_log_flusher.py unit/replication/test_reserve.py
     """,
     "unit/coordinators/test_*.py unit/controller_runtime",
-    "simulation/groups",
+    "scenarios/transactions simulation/groups",
     "simulation/sdk/consumer",
     "scenarios/cluster simulation/sim",
     "simulation/quorum",

@@ -131,7 +131,9 @@ class _Rewriter(ast.NodeTransformer):
     def visit_Call(self, node: ast.Call) -> ast.AST:
         self.generic_visit(node)
         match node:
-            case ast.Call(ast.Name("min" | "max"), [first, second], []):
+            case ast.Call(ast.Name("min" | "max"), [first, second], []) if not any(
+                isinstance(argument, ast.Starred) for argument in (first, second)
+            ):
                 index = self._add(node, f"`{self._text(node)}` ignores its first argument")
                 self._add(node, f"`{self._text(node)}` ignores its second argument")
                 return _switch("limit", node, index, node.func, first, second)

@@ -14,7 +14,7 @@ import pytest
 from long_runs.mutation.guards import SwitchedSource
 from long_runs.mutation.results import Outcome, Results
 
-CPU_PER_GUARD_S = 1.5
+CPU_PER_GUARD_S = 1.0
 """A guard's trial starts no further test after tests that usually take this long."""
 
 _CRASHES = (TypeError, AttributeError, NameError)
@@ -127,8 +127,8 @@ class Trials:
             for test, following in zip(tests, [*items[1:], None], strict=True):
                 os.write(progress, b".")
                 # Each of these signals ends the process.
-                signal.setitimer(signal.ITIMER_PROF, 2 + 4 * test.cpu_s)
-                signal.setitimer(signal.ITIMER_REAL, 20 + 4 * test.elapsed_s)
+                signal.setitimer(signal.ITIMER_PROF, 1 + 2 * test.cpu_s)
+                signal.setitimer(signal.ITIMER_REAL, 10 + 4 * test.elapsed_s)
                 test.item.ihook.pytest_runtest_protocol(item=test.item, nextitem=following)
             status = 0
         finally:
