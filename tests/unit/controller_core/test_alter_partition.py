@@ -24,6 +24,11 @@ from minikafka.protocol.messages.create_topics import (
     CreatableTopic,
     CreateTopicsRequest,
 )
+from minikafka.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 
 
 def create(bench: Any, *replicas: int, name: str = "orders") -> None:
@@ -253,6 +258,23 @@ def test_recovering_leader_must_be_alone_in_the_isr(make_bench: Any) -> None:
     assert (lost.leader, lost.isr, lost.elr, lost.leader_recovery_state) == (2, [2], [], 1)
     bench.heartbeat(1)
     assert refusal(bench, [2, 1], leader_recovery_state=1) == ErrorCode.INVALID_REQUEST
+    assert refusal(bench, [2], leader_recovery_state=2) == ErrorCode.INVALID_REQUEST
     recovered = report(bench, [2, 1])
     assert (recovered.error_code, recovered.leader_recovery_state) == (ErrorCode.NONE, 0)
     assert refusal(bench, [2], leader_recovery_state=1) == ErrorCode.INVALID_REQUEST
+
+
+def test_changed_minimum_clears_the_elr_of_a_partition_with_a_leader(bench: Any) -> None:
+    report(bench, [1])
+    config = AlterableConfig(name="min.insync.replicas", value="3")
+    resource = AlterConfigsResource(resource_type=2, resource_name="orders", configs=[config])
+    bench.take(bench.decide(IncrementalAlterConfigsRequest(resources=[resource])))
+    assert bench.partition("orders").elr == []
+
+
+def test_new_topic_avoids_a_broker_that_is_shutting_down(bench: Any) -> None:
+    bench.heartbeat(1, want_shut_down=True)
+    topic = CreatableTopic(name="new", num_partitions=4, replication_factor=3)
+    bench.take(bench.decide(CreateTopicsRequest(topics=[topic])))
+    replicas = {r for index in range(4) for r in bench.partition("new", index).replicas}
+    assert replicas == {2, 3, 4}

@@ -144,3 +144,17 @@ def test_unknown_election_type_is_rejected_unless_the_request_is_empty(bench: An
         bench.decide(request, 2)
     request.topic_partitions = []
     assert bench.decide(request, 2).response == ElectLeadersResponse()
+
+
+def test_electing_all_partitions_reports_those_that_cannot_be_elected(bench: Any) -> None:
+    assert elect(bench, PREFERRED) == [("orders", 0, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE)]
+
+
+def test_damaged_replica_is_not_preferred_but_may_lead_as_a_last_resort(bench: Any) -> None:
+    topic_id = bench.image.topics["orders"].topic_id
+    bench.controller.state.sessions.set_damaged(2, [(topic_id, 0)])
+    set_isr(bench, "orders", 1, 2)
+    assert elect(bench, PREFERRED) == [("orders", 0, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE)]
+    set_isr(bench, "orders", 1)
+    bench.heartbeat(1, want_fence=True)
+    assert elect(bench, UNCLEAN) == [("orders", 0, ErrorCode.NONE)]

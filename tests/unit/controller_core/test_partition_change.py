@@ -141,3 +141,30 @@ def test_epochs_never_decrease() -> None:
             epochs.append((now.leader_epoch, now.partition_epoch))
     assert epochs == sorted(epochs)
     assert len({partition_epoch for _, partition_epoch in epochs}) == len(epochs)
+
+
+def test_last_known_leader_waits_for_the_eligible_replicas() -> None:
+    assert change(partition([], -1, elr=[2], last_known_elr=[1]), [], [1, 3]) is None
+
+
+def test_last_known_leader_is_not_elected_once_it_is_no_replica() -> None:
+    assert change(partition([], -1, last_known_elr=[4]), [], [4]) is None
+
+
+def test_without_elr_a_formerly_eligible_replica_does_not_lead() -> None:
+    after = change(partition([1], 1, elr=[2], last_known_elr=[3]), [], [2, 3], PLAIN)
+    assert after is not None
+    assert (after.isr, after.leader, after.elr) == ([1], -1, [])
+
+
+def test_at_old_metadata_versions_only_a_smaller_isr_starts_a_leader_epoch() -> None:
+    rules = PartitionRules(elr=False, min_isr=1, unclean=False, shrink_starts_epoch=True)
+    changed = [change(partition([1, 2], 1), isr, [1, 2, 3], rules) for isr in ([1], [1, 2, 3])]
+    assert [after and after.leader_epoch for after in changed] == [5, 4]
+
+
+def test_reassignment_that_keeps_the_size_does_not_wait_for_a_lagging_old_replica() -> None:
+    before = partition([3], 3, removing_replicas=[3], adding_replicas=[2])
+    after = change(before, [3, 2], [1, 2, 3])
+    assert after is not None
+    assert (after.replicas, after.isr, after.leader) == ([1, 2], [2], 2)

@@ -27,7 +27,10 @@ from minikafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
+from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
+from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
+from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.coordinators.group import records
 
 UNKNOWN, ILLEGAL = ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION
@@ -189,7 +192,26 @@ def test_classic_member_of_a_consumer_group_commits_with_an_old_version(bench: B
     member = ClassicMember(bench)
     member.join()
     assert commit(bench, member.member_id, member.generation) == ErrorCode.NONE
+    assert commit(bench, member.member_id, member.generation + 1) == ILLEGAL
     assert commit(bench, "other", member.generation) == UNKNOWN
+
+
+def test_former_member_cannot_commit_to_an_empty_consumer_group(bench: Bench) -> None:
+    member = ConsumerMember(bench, "a")
+    epoch = member.beat().member_epoch
+    member.beat(member_epoch=-1)
+    assert commit(bench, "a", epoch, version=9) == UNKNOWN
+
+
+@pytest.mark.parametrize(("member_id", "epoch"), [("a", -1), (None, 1)])
+def test_fetch_that_partly_names_a_consumer_is_validated(
+    bench: Bench, member_id: str | None, epoch: int
+) -> None:
+    ConsumerMember(bench, "a").beat()
+    request = OffsetFetchRequestGroup(group_id="g", member_id=member_id, member_epoch=epoch)
+    with pytest.raises(KafkaError) as raised:
+        bench.shard.fetch_offsets(request, require_stable=False)
+    assert raised.value.code == (ErrorCode.STALE_MEMBER_EPOCH if member_id else UNKNOWN)
 
 
 # -- deletion -------------------------------------------------------------------------------------
@@ -224,6 +246,12 @@ def test_deletion_of_a_topic_keeps_the_offsets_of_other_topics(bench: Bench) -> 
     assert (fetch(bench), fetch(bench, "v")) == (7, UNSTABLE)
 
 
+def test_transaction_does_not_replace_the_members_of_its_group(bench: Bench) -> None:
+    member = stable_member(bench)
+    add_pending(bench, 1, 7)
+    assert member.beat() == ErrorCode.NONE
+
+
 def test_offset_is_unstable_until_every_transaction_has_ended(bench: Bench) -> None:
     add_pending(bench, 1, 7)
     add_pending(bench, 2, 8)
@@ -242,6 +270,14 @@ def test_open_transaction_keeps_its_group_from_expiring(bench: Bench) -> None:
     assert expire(bench) == ["g"]
     end_transaction(bench, 1, committed=False)
     assert fetch(bench) == 5
+
+
+def test_group_without_a_state_timestamp_keeps_offsets_from_their_commit(bench: Bench) -> None:
+    """Group records before version 2 do not say when the last member left."""
+    value = GroupMetadataValue(protocol_type="consumer", generation=1, current_state_timestamp=-1)
+    bench.shard.replay(CoordinatorRecord(GroupMetadataKey(group="g"), value), bench.now_ms)
+    commit(bench)
+    assert expire(bench, RETENTION_MS - 1) == ["g"]
 
 
 def test_retention_time_of_a_request_replaces_the_brokers(bench: Bench) -> None:
