@@ -12,7 +12,13 @@ from harness.environment import normalized
 
 from minikafka.runtime.system import raise_descriptor_limit
 
-pytest_plugins = ["harness.areas", "harness.examples", "harness.selection"]
+pytest_plugins = [
+    "harness.areas",
+    "harness.brokers.forking",
+    "harness.examples",
+    "harness.selection",
+    "harness.stacks.plugin",
+]
 
 LASTING_FILES_MAX = 2
 """A module may be the first to open the port reservations or the lock of a shared cluster."""

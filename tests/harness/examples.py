@@ -10,8 +10,6 @@ from random import Random
 
 import pytest
 
-pytest_plugins = ["harness.brokers.forking", "harness.stacks.plugin"]
-
 SEEDED_SUITES = ("tests/property/", "tests/unit/")
 """The seeds of the other suites belong to the simulation, which has its own search."""
 
