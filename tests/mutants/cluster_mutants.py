@@ -295,12 +295,11 @@ def respond_before_commit(patch: pytest.MonkeyPatch) -> None:
     """Make a coordinator respond before its records are committed."""
 
     def apply(self: CoordinatorContext[Any], decision: Any, now: Any) -> bool:
-        if decision.records and not self._append(decision, now):
-            return False
+        is_written = not decision.records or self._append(decision, now)
         self._schedule_timer()
         for waiter, response in decision.answers:
             coordinator_context._answer(waiter, response)
-        return True
+        return is_written
 
     patch.setattr(CoordinatorContext, "_apply", apply)
 

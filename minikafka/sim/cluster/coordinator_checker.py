@@ -47,7 +47,8 @@ def watch_refused_writes(findings: Findings) -> AbstractContextManager[object]:
     def watched(apply: Any, self: Any, decision: Decision, now: CurrentTime) -> bool:
         waiting = {id(waiter) for waiter in self._shard.waiters()}
         is_written: bool = apply(self, decision, now)
-        if not is_written:
+        # An unexpected exception closes the coordinator, which fails all its requests.
+        if not is_written and self.unavailable is not ErrorCode.NOT_COORDINATOR:
             findings.reach("write to a coordinator refused")
             answered = {id(waiter) for waiter, _ in decision.answers}
             lost = waiting - answered - {id(waiter) for waiter in self._shard.waiters()}
