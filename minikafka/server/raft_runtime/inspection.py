@@ -24,6 +24,7 @@ from minikafka.server.log.formats.indexes import OffsetIndex
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
 from minikafka.server.log.segments.discovery import attach_segments, list_files
 from minikafka.server.log.segments.log_segments import index_of_segment
+from minikafka.server.log.segments.scan_past_damage import WholeBatch, scan_for_damage
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.metadata.features import KRAFT_VERSION
 from minikafka.server.metadata.image import BROKER_RESOURCE
@@ -94,6 +95,16 @@ def inspect_stored(disk: Disk, metadata_directory: str) -> StoredMetadata:
             with closing(segment):
                 _inspect_segment(stored, segment, offset)
     return stored
+
+
+def has_batch(disk: Disk, directory: str) -> bool:
+    """Return whether any segment of a metadata log has an intact batch, even after some damage."""
+    for segment in attach_segments(disk, directory, list_files(disk, directory)):
+        with closing(segment):
+            parts = scan_for_damage(segment.open_file().pread, 0, segment.size, segment.base_offset)
+            if any(isinstance(part, WholeBatch) for part in parts):
+                return True
+    return False
 
 
 def inspect_snapshot(end_offset: int, snapshot: Snapshot) -> CompatibilityCheck:
