@@ -47,7 +47,8 @@ def watch_producer_state(
         try:
             return append(self, batches, *args, **named)
         except OSError:
-            _check_run(self, batches, start, findings)
+            if not self.has_failed:  # A failed log is recovered before its next use.
+                _check_run(self, batches, start, findings)
             raise
 
     with (

@@ -9,6 +9,7 @@ This run cannot show what happens after:
   assignments, or one in the middle of a function outside `minikafka.server`;
 - an exception in the code that the simulation replaces or lacks, such as the real disk, threads,
   TLS, the metrics endpoint and the process's own exit;
+- an exception inside asyncio, such as in a future that wakes its waiters;
 - a second exception, or one that lasts, which includes any in the reaction to the first;
 - an exception in the features and faults that `trial` leaves out to stay fast, such as repairs.
 """

@@ -59,7 +59,8 @@ class Sampler:
 
     def _draw(self, caller: CodeType, callee: CodeType) -> tuple[int, float]:
         is_site = caller.co_filename.startswith(_SERVER) and callee.co_filename.startswith(_PACKAGE)
-        if not is_site or callee.co_flags & _RESUMABLE:
+        # A future's C code also calls `call_soon`, and no caller could repair that future.
+        if not is_site or callee.co_flags & _RESUMABLE or callee.co_name == "call_soon":
             return 0, 0.0
         name = _name(caller, callee)
         random = Random(f"{self._seed} {name}")

@@ -49,6 +49,7 @@ class Judge(Part):
     def patches(self) -> Patches:
         cluster = self._cluster
         yield wrap(cluster.findings, "violate", self._violate)
+        yield wrap(cluster.loop, "call_exception_handler", self._unhandled)
         yield wrap(cluster, "until", self._wait)
         yield wrap(cluster, "within", self._wait)
         for node in cluster.nodes.values():
@@ -90,12 +91,17 @@ class Judge(Part):
 
     def _is_excused(self, rule: str, message: str) -> bool:
         """Return whether a violation only says that the victim has failed a request or a task."""
-        loop = self._cluster.loop
-        if rule == NO_EXCEPTION and not loop.is_running():
-            return "injected" in message  # The loop's errors are reported at the end.
         if rule in (NO_EXCEPTION, EXPECTED_CODES, OTHERS_UNAFFECTED):
-            return self._victim is not None and loop.current.machine is self._victim.machine
+            return self._is_in_victim()
         return rule == INTACT and "UNKNOWN_SERVER_ERROR" in message
+
+    def _is_in_victim(self) -> bool:
+        return bool(self._victim and self._cluster.loop.current.machine is self._victim.machine)
+
+    def _unhandled(self, report: Callable[[dict[str, Any]], None], context: dict[str, Any]) -> None:
+        # A task whose exception nobody has read is reported only when its process ends.
+        if not (self._is_in_victim() or isinstance(context.get("exception"), MemoryError)):
+            report(context)
 
     async def _wait(self, wait: Callable[..., Awaitable[None]], *arguments: Any) -> None:
         hang = self._hang

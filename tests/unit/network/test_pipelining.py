@@ -4,6 +4,7 @@ import asyncio
 from functools import partial
 
 import pytest
+from harness.injection import inject
 from unit.network.rig import OTHER, framed
 from unit.network.wire import Wire
 
@@ -11,6 +12,7 @@ from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.slices import Turns, slices_of
 from minikafka.runtime.tasks import let_loop_poll, yield_to_loop
 from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.request_receiver import RequestReceiver
 from minikafka.server.network.server import Server
 
 
@@ -28,6 +30,17 @@ async def test_pipelined_requests_are_served_in_order_over_several_iterations():
     for _ in range(50):
         await yield_to_loop()
     assert served == list(range(50))
+
+
+async def test_exception_while_requests_wait_closes_the_connection(monkeypatch):
+    server, served = timed_server()
+    wire = Wire(server)
+    wire.feed(framed(OTHER) * 50)
+    inject(monkeypatch, RequestReceiver, "_must_wait", times=1)
+    for _ in range(50):
+        await yield_to_loop()
+    assert len(served) < 50
+    assert wire.is_closing()
 
 
 def timed_server():

@@ -87,8 +87,8 @@ class AlterPartitionManager:
         """Queue an ISR change for the next AlterPartition request."""
         self._unsent[change.partition] = change
         if not self._is_sending:
-            self._is_sending = True
             self._scope.keep_running(self._send_all, "alter partitions")
+            self._is_sending = True
 
     async def _send_all(self) -> None:
         """Send the queued ISR changes in AlterPartition requests, and retry each one until the

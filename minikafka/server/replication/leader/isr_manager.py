@@ -116,15 +116,26 @@ class IsrManager:
         if update_joining(partition, now_ms, self._lag_max_ms):
             self._purgatory.committed(partition)
         if self._alter_partition.is_running:
-            change = prepare_isr_expand(partition, now_ms, self._lag_max_ms)
-            if change is not None:
-                self._alter_partition.submit(change)
+            self._propose(prepare_isr_expand, partition, now_ms)
 
     def maybe_shrink_isr(self, partition: Partition) -> None:
         """Propose removing the followers that have fallen behind from the partition's ISR."""
-        change = prepare_isr_shrink(partition, loop_time_ms(), self._lag_max_ms)
-        if change is not None:
-            self._alter_partition.submit(change)
+        self._propose(prepare_isr_shrink, partition, loop_time_ms())
+
+    def _propose(
+        self,
+        prepare: Callable[[Partition, int, int], IsrChange | None],
+        partition: Partition,
+        now_ms: int,
+    ) -> None:
+        was_proposing = partition.pending_isr is not None
+        try:
+            if (change := prepare(partition, now_ms, self._lag_max_ms)) is not None:
+                self._alter_partition.submit(change)
+        except Exception:
+            if not was_proposing:
+                partition.withdraw()  # It was not sent, and would block all later proposals.
+            raise
 
     def _check_all(self) -> None:
         delay_s = max(1, self._lag_max_ms // 2) / 1000

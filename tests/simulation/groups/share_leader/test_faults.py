@@ -9,6 +9,8 @@ from functools import partial
 from random import Random
 from uuid import UUID
 
+import pytest
+from harness.injection import inject
 from harness.protocol.share_worker import ACCEPT, RELEASE, queue_scenario
 from harness.waiting import eventually
 
@@ -21,6 +23,8 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     Subtopology,
     Topology,
 )
+from minikafka.server.broker_services.share.led_partition import LedSharePartition
+from minikafka.server.broker_services.share.persister import Persister
 from minikafka_client import NewTopic, Producer, ResourceType, TopicPartition
 
 REPLICATED = {
@@ -402,3 +406,16 @@ async def test_the_log_names_members_that_time_out(queue, world, caplog):
         "group g: member m",
         "group app: member m",
     ]
+
+
+@pytest.mark.parametrize(
+    ("owner", "name"),
+    [(Persister, "read"), (Persister, "_take_result"), (LedSharePartition, "_loaded")],
+)
+@queue_scenario(simulated="1")
+async def test_share_partition_recovers_from_an_exception(queue, world, monkeypatch, owner, name):
+    await queue.create()
+    await queue.put(3)
+    fault = inject(monkeypatch, owner, name, times=1)
+    assert await (await queue.worker()).take() == [(0, 2, 1)]
+    assert fault.count == 1
