@@ -107,6 +107,7 @@ async def test_the_buffer_is_bounded(own_broker: RunningBroker) -> None:
         await producer.send("sdk-full", b"last")
 
 
+@pytest.mark.real_start  # `waitpid` needs a child of this process.
 async def test_acks_0_notices_a_broker_that_does_not_read(
     own_broker: RunningBroker, caplog: pytest.LogCaptureFixture
 ) -> None:

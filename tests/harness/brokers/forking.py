@@ -1,7 +1,7 @@
 """A pytest plugin that lets `processes` fork the brokers of the tests.
 
-A test that is about the start itself, or that measures a broker's memory, has the mark
-`real_start`. Its brokers get a new interpreter.
+A test has the mark `real_start` if it is about the start itself, measures a broker's memory, or
+needs the broker to be its child. Its brokers then get a new interpreter.
 """
 
 import pytest
