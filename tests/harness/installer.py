@@ -32,6 +32,7 @@ _IRRELEVANT = {
     *("break-system-packages", "cache-dir", "default-timeout", "disable-pip-version-check"),
     *("no-cache-dir", "no-color", "no-input", "progress-bar", "quiet", "require-virtualenv"),
     *("retries", "root-user-action", "timeout", "verbose"),
+    "config-file",  # pip also lists the settings in that file.
 }
 """These settings of pip change neither which packages are installed nor where they come from."""
 

@@ -9,6 +9,11 @@ def test_uv_needs_nothing_where_pip_has_its_defaults():
     assert uv_variables("global.timeout='60'\ndownload.no-index='true'\n") == {}
 
 
+def test_uv_follows_the_file_that_a_variable_names():
+    config = ":env:.config-file='/etc/ci/pip.conf'\nglobal.index-url='https://mirror.example'\n"
+    assert uv_variables(config) == {"UV_DEFAULT_INDEX": "https://mirror.example"}
+
+
 def test_the_environment_overrides_the_files_as_it_does_for_pip():
     config = (
         ":env:.index-url='https://user:a=b@mirror.example/simple'\n"
