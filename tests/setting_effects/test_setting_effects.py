@@ -147,7 +147,7 @@ def test_every_topic_setting_has_a_test():
         if declared.acted_upon and of_brokers.isdisjoint(declared.synonyms)
     }
     for key, file in ONLY_FOR_TOPICS.items():
-        assert key in (Path(__file__).parents[1] / file).read_text().replace("_", ".")
+        assert key in code_in(Path(__file__).parents[1] / file)
 
 
 def test_every_probe_runs_on_processes():
