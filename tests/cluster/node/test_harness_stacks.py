@@ -52,9 +52,9 @@ def test_killed_before_the_failure(child):
 def test_condition(child):
     wait_until(child.poll, timeout_s=0.01)
 
-@pytest.mark.timeout(0.01, func_only=True)
+@pytest.mark.timeout(3600, method="signal")
 def test_limit_of_the_test(child):
-    child.stdout.read()
+    signal.raise_signal(signal.SIGALRM)  # A short limit could expire outside of this function.
 
 def test_no_timeout(child):
     assert child.poll() == 0
