@@ -18,9 +18,8 @@ def run(kind, directory):
     cluster = RunningCluster(directory, kind.node_count, dict(kind.settings), Software.MINIKAFKA)
     try:
         cluster.format()
-        return kind(OldLogs(directory), 50_000).run(cluster), cluster.nodes[
-            0
-        ].output_file.read_text()
+        figures = kind(OldLogs(directory), 50_000).run(cluster)
+        return figures, cluster.nodes[0].output_file.read_text()
     finally:
         cluster.kill()
 

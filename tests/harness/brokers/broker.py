@@ -27,7 +27,7 @@ from harness.brokers.processes import ForkedProcess, Process, start_process
 from harness.protocol.wire import Wire
 from harness.third_party import apache
 from harness.waiting import TIMEOUT_S, WaitTimedOut, wait_until
-from minikafka.runtime.ports import is_port_taken
+from minikafka.runtime.ports import CAN_RESERVE_PORTS, is_port_taken
 
 if sys.platform == "win32":
     import msvcrt
@@ -109,7 +109,7 @@ def reserve_port(port: int) -> bool:
     _handed_out.add(port)
     probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     _held.append(probe)
-    _release_ports(keep=_HELD_MAX if sys.platform == "linux" else 0)
+    _release_ports(keep=_HELD_MAX if CAN_RESERVE_PORTS else 0)
     return True
 
 
