@@ -14,6 +14,8 @@ from minikafka.cli.commands.cluster import membership
 from minikafka.doctor import examine_cluster
 from minikafka.operations import OperationError, Survey, list_groups, transactions
 from minikafka.runtime.clock import WallClock
+from minikafka.server.coordinators.runtime.coordinator_runtime import partition_for
+from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.sim.cluster.topologies import SASL_PORT
 from minikafka.sim.cluster.watcher import quorum_of
@@ -94,9 +96,12 @@ async def kill(world, broker_id):
 
 
 @asynccontextmanager
-async def old_transaction(world, coordinators=(2,)):
+async def old_transaction(world, coordinators=(2,), partitions=1):
     """Keep a transaction of two old records open in `t`, and commit it afterwards."""
-    await create(world, t=[1], **{STATE_TOPIC: coordinators})
+    async with connect(world) as admin:
+        assignments = dict.fromkeys(range(partitions), coordinators)
+        await admin.create_topic(NewTopic(STATE_TOPIC, assignments=assignments))
+    await create(world, t=[1])
     old_ms = WallClock().now_ms() - 3_600_000
     options = {"transactional_id": "pay", "transaction_timeout_ms": 600_000}
     async with Producer(world.bootstrap, **options) as producer, producer.transaction():
@@ -140,6 +145,30 @@ async def test_transaction_is_undecided_while_its_coordinator_is_down(world, cap
         await kill(world, 2)
         await assert_undecided(world, capsys, "no leader")
         await assert_undecided(world, capsys, f"not authorized to describe {STATE_TOPIC}", "app")
+        world.nodes[2].start()
+        await asyncio.sleep(8)
+        await assert_running(world, capsys)
+    assert await world.stored() == [b"a", b"b"]
+
+
+@secured
+async def test_transaction_is_undecided_until_its_coordinators_replica_starts(world, capsys):
+    delayed = STATE_TOPIC, partition_for("pay", 5)
+    open_replica = ReplicaManager._open_replica
+
+    def open_the_others(manager, *key):
+        if key != delayed:
+            open_replica(manager, *key)
+
+    async with old_transaction(world, partitions=5):
+        await kill(world, 2)
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(ReplicaManager, "_open_replica", open_the_others)
+            world.nodes[2].start()
+            await asyncio.sleep(8)
+            assert quorum_of(world.nodes[2].broker).image.partition(*delayed).leader == 2
+            await assert_undecided(world, capsys, "COORDINATOR_LOAD_IN_PROGRESS")
+        await kill(world, 2)
         world.nodes[2].start()
         await asyncio.sleep(8)
         await assert_running(world, capsys)

@@ -44,11 +44,14 @@ def list_all(context: RequestContext, request: ListTransactionsRequest) -> Steps
     """List the transactions that this broker coordinates, that match the request's filters and that
     the client may describe.
 
-    The whole request fails while the coordinator is loading any partition of `__transaction_state`.
-    Raises INVALID_REGULAR_EXPRESSION if the transactional id pattern is invalid.
+    The whole request fails while the coordinator is loading any partition of `__transaction_state`,
+    or has yet to begin that, because tools take an unlisted transaction for a hanging one. Raises
+    INVALID_REGULAR_EXPRESSION if the transactional id pattern is invalid.
     """
     caller, describe = context.caller, Permission.DESCRIBE_TRANSACTIONAL_ID
     pattern = _pattern(request.transactional_id_pattern)
+    if context.services.transactions.awaits_replica(context.services.settings.node_id):
+        raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
     wall_ms = context.services.wall_clock.now_ms()
     unknown_states = [each for each in request.state_filters if each not in STATES]
 
