@@ -11,7 +11,7 @@ from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.disks import judge_local_disk
 from minikafka.doctor.judging.wording import named, size, some
 from minikafka.doctor.observations import Directory, Host, Obstacle, Probe
-from minikafka.server.raft_runtime.storage import is_sole_voter
+from minikafka.server.raft_runtime.storage import empty_directory_remedy, is_sole_voter
 from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
@@ -173,8 +173,7 @@ def _missing_metadata(settings: BrokerSettings, host: Host) -> Iterator[Finding]
         yield Finding(
             "metadata-missing",
             f"{first.path} has no meta.properties, although this node has data.",
-            "Check that the disk is mounted and that the order of log.dirs has not changed, or "
-            "restore the whole node from a backup, which keeps its present directories.",
+            empty_directory_remedy(settings),
             (first.path,),
         )
     elif (

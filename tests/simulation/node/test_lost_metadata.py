@@ -83,6 +83,26 @@ def test_each_start_is_refused_until_the_metadata_is_back(layout, quorum, has_sn
     run(scenario, LAYOUTS[layout] | quorum)
 
 
+def test_empty_metadata_disk_leads_to_the_recovery_steps():
+    async def scenario(node):
+        await start(node)
+        directory = node.settings.metadata_directory
+        backup = node.copy_files(directory)[f"{directory}/meta.properties"]
+        await write(node)
+        await stop(node)
+        longest = node.copy_files(metadata_of(node))
+        node.disk.mount().rename(directory, "/elsewhere")
+        await start(node)
+        assert "recovery.md#a-corrupt-metadata-log" in str(node.failure)
+        (disk := node.disk.mount()).mkdir(metadata_of(node), parents=True)
+        for path, content in (longest | {f"{directory}/meta.properties": backup}).items():
+            disk.replace(path, content)
+        await start(node)
+        assert await write(node) == 1
+
+    run(scenario, LAYOUTS["separate"] | DYNAMIC)
+
+
 def test_log_that_ends_early_starts_with_a_warning_and_can_be_completed(caplog):
     async def scenario(node):
         await start(node)
