@@ -347,3 +347,12 @@ def test_the_only_voter_is_reported_while_it_cannot_write() -> None:
         quorum = QuorumDescription(1, 1, 9, [QuorumReplica(1, 9, fetch_ms, -1)], [])
         overview = cluster().health.overview._replace(quorum=quorum)
         assert judged(cluster(health={"overview": overview})) == codes
+
+
+def test_advised_election_is_limited_by_its_partitions_if_no_broker_is_lost() -> None:
+    partitions = {n: PartitionInfo(n, -1, 0, (1, 2), (), ()) for n in range(20)}
+    topics = {"orders": TopicDescription("orders", ZERO_UUID, False, partitions)}
+    offline = [TopicPartition("orders", n) for n in partitions]
+    findings = judge_replication(cluster(health={"topics": topics, "offline": offline}))
+    (remedy,) = (each.remedy for each in findings if each.code == "no-leader")
+    assert "partitions elect orders:0,1,2," in remedy
