@@ -348,7 +348,7 @@ MUTANTS: dict[str, Mutant] = {
     "flush trusted across a truncation": Mutant(
         trust_flushes_across_a_truncation,
         partial(simulate, depend_on_a_truncated_log),
-        (DURABLE, "flush metadata quorum failed: AssertionError"),
+        (DURABLE, "metadata quorum: flush failed: AssertionError"),
     ),
     "truncated metadata stays pending": mutant(
         keep_truncated_batches_pending,
