@@ -15,6 +15,7 @@ def test_commands_and_advice_lose_no_records(seed):
     assert outcome.counts["records acknowledged"] > outcome.counts["records lost to faults"]
 
 
+@pytest.mark.slow
 def test_advice_heals_a_cluster_that_has_lost_a_last_leader():
     outcomes = (run_operator(seed, ["last copy", "factor"]) for seed in range(20))
     outcome = next(each for each in outcomes if each.counts["advice for no-leader"])
