@@ -2,17 +2,19 @@
 
 from pathlib import PurePath
 from traceback import walk_tb
+from types import NoneType
 
 from minikafka.protocol.errors import KafkaError
-from minikafka.server.log.errors import LogFailedError
 from minikafka.server.raft_runtime.storage import StorageError
+
+_EXPECTED = (OSError, StorageError, KafkaError, NoneType)
 
 
 def describe_fatal(error: BaseException | None) -> str:
     """Return one line about an error. For an unexpected one, it names the type and the place."""
-    if isinstance(error, LogFailedError):
-        error = error.__cause__
-    if error is None or isinstance(error, (OSError, StorageError, KafkaError)):
+    if isinstance(error, OSError) and not isinstance(error.__cause__, _EXPECTED):
+        error = error.__cause__  # It has failed a log or a directory.
+    if isinstance(error, _EXPECTED):
         return str(error)
     places = [
         f" in {frame.f_code.co_qualname} ({PurePath(frame.f_code.co_filename).name}:{line})"

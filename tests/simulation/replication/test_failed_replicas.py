@@ -151,6 +151,7 @@ def test_interrupted_switch_to_a_moved_log_stops_both_copies(monkeypatch):
         replicas.alter_log_dirs.move(replicas.partition("t", 0), target)
         await node.down.wait()
         assert replicas.log_manager.online_directories == []
+        assert "InjectedError('log_replaced') in ReplicaAlterLogDirsManager." in str(node.failure)
         await world.start(broker)
         assert await world.read() == VALUES
 
