@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from harness.injection import inject
 from harness.protocol.share_worker import ACCEPT, GAP, REJECT, RELEASE, RENEW, queue_scenario
 from harness.waiting import eventually
 
@@ -10,6 +11,7 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import read_share_group_state as read
 from minikafka.protocol.messages.share_fetch import ForgottenTopic
+from minikafka.server.broker_services.share.led_partition import LedSharePartition
 from minikafka_client import LATEST, NewTopic, Producer
 
 RECORD_LIMIT = {"share_acquire_mode": 1}
@@ -73,6 +75,17 @@ async def test_renewed_lock_is_kept_while_the_other_expires(queue, world):
     assert await other.fetch(max_wait_ms=20_000) == [(1, 1, 2)]
     assert await one.acknowledge((1, 1, ACCEPT)) == ErrorCode.INVALID_RECORD_STATE
     assert await one.acknowledge((0, 0, ACCEPT)) == ErrorCode.NONE
+
+
+@queue_scenario(simulated="1")
+async def test_record_is_redelivered_although_its_lock_timer_raises(queue, world, monkeypatch):
+    await queue.create(record_lock_duration_ms=1000)
+    await queue.put(1)
+    one, other = await queue.worker(), await queue.worker()
+    fault = inject(monkeypatch, LedSharePartition, "_expire_locks", times=1)
+    assert await one.take() == [(0, 0, 1)]
+    await asyncio.sleep(2)
+    assert (fault.count, [first for first, *_ in await other.take()]) == (1, [0])
 
 
 @queue_scenario()
