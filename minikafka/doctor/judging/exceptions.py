@@ -19,6 +19,6 @@ def judge_exceptions(count: int, age_s: float) -> Iterator[Finding]:
             f"The node has logged {counted(count, 'unexpected exception')} since it started, most "
             f"recently {ago} ago.",
             'Search the node\'s log for "Traceback". For a MemoryError, give the node more memory. '
-            "Anything else is a bug, so please report it. The node repeats the failed work by "
-            "itself.",
+            "Anything else is a bug, so please report it. The node repeats the failed work, "
+            "except for a compaction, a move between log directories or a change of its listeners.",
         )
