@@ -99,9 +99,9 @@ class AutoTopicCreationManager:
     ) -> None:
         fresh = {topic.name: topic for topic in topics if topic.name not in self._inflight}
         if fresh:
-            self._inflight.update(dict.fromkeys(fresh))
             creation = self._create(fresh, client_id, caller, pause_s)
             self._scope.spawn(creation, f"create topics {', '.join(fresh)}")
+            self._inflight.update(dict.fromkeys(fresh))
 
     async def _create(
         self,

@@ -75,8 +75,8 @@ class ProducerIdManager:
 
     def _fetch(self) -> None:
         if not self._fetching and self._reserve is None:
-            self._fetching = True
             self._scope.keep_running(self._fetch_block, "fetch a block of producer ids")
+            self._fetching = True
 
     async def _fetch_block(self) -> None:
         while self._reserve is None:

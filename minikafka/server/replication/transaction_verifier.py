@@ -55,7 +55,8 @@ class TransactionVerifier(Protocol):
         """Ask the transaction coordinator to add `partitions` to a producer's transaction, or to
         verify that they are already part of it.
 
-        `operation` selects which. `on_verified` is called exactly once with the errors of the
-        rejected partitions, possibly before this method returns.
+        `operation` selects which. `on_verified` is called once with the errors of the
+        rejected partitions, possibly before this method returns. If it raises an exception, it is
+        called again with retriable errors.
         """
         ...

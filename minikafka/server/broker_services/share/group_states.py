@@ -76,8 +76,8 @@ class GroupStates:
         retry failed attempts and finish the work of a previous coordinator.
         """
         if group_id not in self._initializing:
-            self._initializing.add(group_id)
             self._scope.spawn(self._initialize(group_id), "initialize a share group")
+            self._initializing.add(group_id)
 
     async def _initialize(self, group_id: str) -> None:
         try:

@@ -56,7 +56,7 @@ class _Verification:
     callback that receives the result.
     """
 
-    __slots__ = ("give_up_at", "on_verified", "operation", "partitions", "producer")
+    __slots__ = ("give_up_at", "is_answered", "on_verified", "operation", "partitions", "producer")
 
     def __init__(
         self,
@@ -71,6 +71,7 @@ class _Verification:
         self.operation = operation
         self.on_verified = on_verified
         self.give_up_at = give_up_at
+        self.is_answered = False
 
     def answer(self, codes: dict[TopicPartition, int]) -> None:
         """Report the result of a transaction verification to its callback.
@@ -78,14 +79,16 @@ class _Verification:
         The callback receives an error for each partition that failed, converted to an error that
         the producer understands.
         """
-        operation = self.operation
+        if self.is_answered:
+            return
         self.on_verified(
             {
-                partition: _for_producer(error_code(code), operation)
+                partition: _for_producer(error_code(code), self.operation)
                 for partition, code in codes.items()
                 if code
             }
         )
+        self.is_answered = True
 
     def fail(self, code: ErrorCode) -> None:
         self.answer(dict.fromkeys(self.partitions, int(code)))
@@ -95,7 +98,7 @@ class AddPartitionsToTxnManager:
     """Asks transaction coordinators to add partitions to a transaction, or to verify that they are
     part of it.
 
-    The callback of each such request is called exactly once.
+    The callback of each such request is called once, and again with an error if that call raises.
     """
 
     def __init__(
@@ -114,6 +117,7 @@ class AddPartitionsToTxnManager:
             _add_partitions_to_txn,
             self._take_response,
             size_of=_element_count,
+            on_failure=_fail_unanswered,
         )
 
     def add_or_verify(
@@ -200,6 +204,11 @@ class AddPartitionsToTxnManager:
             loop.call_later(backoff_s, self._send, verification)
         else:
             verification.answer(codes)
+
+
+def _fail_unanswered(verifications: list[_Verification]) -> None:
+    for verification in verifications:
+        verification.fail(ErrorCode.NETWORK_EXCEPTION)  # The producer retries its request.
 
 
 def _top_level_error(response: Any) -> ErrorCode | None:
