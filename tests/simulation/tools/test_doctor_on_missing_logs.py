@@ -1,6 +1,5 @@
 """The doctor reports a leader that has no log, until the broker has created it."""
 
-import asyncio
 import errno
 
 import pytest
