@@ -70,7 +70,7 @@ jobs:
 
   macos:
     runs-on: macos-latest
-    timeout-minutes: 45
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
@@ -80,7 +80,7 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}
-      - run: make test-all PYTEST_ARGS="-m 'not slow'"
+      - run: make test-all
 
   # The Makefile needs a POSIX system, so this job calls pip and pytest directly.
   windows:
