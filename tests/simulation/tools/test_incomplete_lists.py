@@ -268,6 +268,20 @@ async def test_retirement_notices_a_hidden_topic_that_is_created_meanwhile(world
 
 
 @secured
+async def test_move_of_a_hidden_topic_is_not_cancelled_unchecked(world):
+    await create(world, payroll=[2])
+    await allow(world, ["t"])
+    await kill(world, 3)
+    async with connect(world) as admin:
+        await admin.alter_partition_reassignments({TopicPartition("payroll", 0): [3]})
+        assert "a user who may describe" in await run(world, "partitions cancel", "app")
+        assert await admin.list_partition_reassignments()
+        await allow(world, ["*"])
+        assert await run(world, "partitions cancel", "app") == ""
+        assert not await admin.list_partition_reassignments()
+
+
+@secured
 async def test_tools_say_that_they_may_have_seen_only_a_part(world, capsys):
     await create(world, t=[1], payroll=[2])
     await allow(world, ["t"])
