@@ -17,6 +17,7 @@ from minikafka.doctor.observing.cluster import observe_cluster
 from minikafka.operations import Survey
 from minikafka.protocol.messages.describe_log_dirs import DescribeLogDirsResponse
 from minikafka.sim.cluster.watcher import partitions_of
+from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
 from minikafka_client import Admin, Producer
 
 ELECT = "partitions elect t --unclean"
@@ -179,3 +180,30 @@ async def test_new_disk_wins_only_over_a_broker_that_is_named(world, returns, ca
     assert "unclean leader election (records may be lost)" in caplog.text
     await write(world, b"new")
     assert await world.stored() == [b"kept"] * returns + [b"new"]
+
+
+@on_three_brokers
+async def test_lost_broker_that_is_not_fenced_yet_does_not_win(world):
+    await leave_only_a_stale_replica(world, [1, 3, 2])
+    await start(world, 2)
+    world.network.cut("app", world.nodes[3].host)
+    (skipped,) = await run(world, f"{ELECT} --lost 1,3")
+    assert "broker 3 would become the leader, although it does not respond" in skipped
+    await kill(world, 3)
+    assert await run(world, f"{ELECT} --lost 1,3") == []
+    assert partition(world).leader == 2
+
+
+@simulated("1+3", SETTINGS | {"log.dirs": f"{LOG_DIR},{SECOND_LOG_DIR}"})
+async def test_replica_on_an_offline_disk_is_given_up_only_if_it_is_named(world):
+    await leave_only_a_stale_replica(world, [1, 2, 3], [1, 2, 3])
+    node = world.nodes[1]
+    assert node.partition_dir("t-1").startswith(SECOND_LOG_DIR)
+    node.disk.mount().rename(SECOND_LOG_DIR, "/unmounted")
+    await start(world, 1)
+    (skipped,) = await run(world, "partitions elect t:1 --unclean --lost 2")
+    assert "broker 1 may have more records" in skipped
+    remedy = (await advice(world))["t-1",]
+    assert command_in(remedy).endswith("--lost 1,2")
+    assert await run(world, command_in(remedy)) == []
+    assert partition(world, 1).leader == 3
