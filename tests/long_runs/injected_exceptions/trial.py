@@ -22,6 +22,7 @@ from minikafka.runtime.tasks import yield_to_loop
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.schedule import Fault
 from minikafka.sim.combined import catalog, workload
+from minikafka.sim.combined.ledger import MAIN
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import BrokerNode
 from minikafka.sim.runner import Options, Part, Plan, simulate
@@ -59,7 +60,7 @@ class Injection(NamedTuple):
 
 
 class _Injector(Part):
-    """Watches every call from the start of the cluster to the end of the other faults."""
+    """Watches every call from the creation of the first topic to the end of the other faults."""
 
     def __init__(
         self, sampler: Sampler, report: Callable[[Injection], None], *, tells_story: bool
@@ -111,8 +112,10 @@ class _Injector(Part):
         loop = self._cluster.loop
         if loop.now < earliest_s or (node := self._nodes.get(loop.current.machine)) is None:
             return False
-        # A start has very many sites, which mostly just end it. The first has nothing to lose.
-        return node.is_serving or (earliest_s == 0 and loop.now >= self._clients_began_s + 0.1)
+        if MAIN not in self._cluster.metadata.image.topics:
+            return False  # The workload's preparations do not expect a request to fail.
+        # A start has very many sites, which mostly just end it.
+        return node.is_serving or earliest_s == 0
 
     def _fork(self, site: str, frame: FrameType, victim: BrokerNode) -> None:
         loop = self._cluster.loop

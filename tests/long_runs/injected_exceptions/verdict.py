@@ -5,8 +5,9 @@ lost, and no aborted record may be read. No other node may stop or see an except
 fail requests and may exit, but must then start again.
 
 If the cluster does not recover by itself, that is a *hang*. The victim is then killed, as an
-operator would do, so that the audit can still look for a loss. It is no hang if the cleaner has
-*isolated* a log, which it reports and then skips until a restart.
+operator would do, so that the audit can still look for a loss. It is no hang if the victim has
+*isolated* the fault until its next start, and reports that: the cleaner may skip a log, and a log
+directory may go offline.
 """
 
 import asyncio
@@ -43,7 +44,7 @@ class Judge(Part):
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
         self._victim: BrokerNode | None = None
-        self._has_exited = self._has_isolated_log = False
+        self._has_exited = self._has_isolated = False
         self._hang = ""
 
     def patches(self) -> Patches:
@@ -59,11 +60,19 @@ class Judge(Part):
         self._victim = victim
         victim.had_disk_fault = True  # Like a disk fault, the exception excuses an unclean exit.
 
+    def calm_down(self) -> None:
+        self._restart_if_isolated()
+
     async def finish(self) -> None:
+        self._restart_if_isolated()
+
+    def _restart_if_isolated(self) -> None:
         victim = self._victim
-        replicas = replicas_of(victim.broker) if victim and victim.broker else None
-        if victim and replicas and replicas.uncleanable:
-            self._has_isolated_log = True
+        if not (victim and victim.broker and (replicas := replicas_of(victim.broker))):
+            return
+        online = replicas.log_manager.online_directories
+        if replicas.uncleanable or len(online) < len(victim.log_dirs):
+            self._has_isolated = True
             victim.crash(power=False)
 
     def verdict(self) -> Verdict:
@@ -75,7 +84,7 @@ class Judge(Part):
             return Verdict(BROKEN, ENDED_EARLY)
         if self._hang:
             return Verdict(HUNG, self._hang)
-        if self._has_isolated_log:
+        if self._has_isolated:
             return Verdict(ISOLATED)
         return Verdict(EXITED if self._has_exited else SURVIVED)
 
