@@ -34,6 +34,13 @@ COORDINATORS = {
 T0 = TopicPartition("t", 0)
 
 
+def break_elections(monkeypatch, topic):
+    def is_of_topic(topic_id, *others):
+        return topic_id == topic.topic_id
+
+    return inject(monkeypatch, leadership, "change_partition", when=is_of_topic)
+
+
 def active_controller(world):
     return next(node for node in world.nodes.values() if node.broker.quorum.is_leader)
 
@@ -147,25 +154,77 @@ def test_partition_whose_election_fails_does_not_end_the_failovers_of_others(mon
             await admin.create_topic(NewTopic("bad", assignments={0: [leader, *others]}))
         await asyncio.sleep(1)
         topics = world.cluster.metadata.image.topics
-        fault = inject(
-            monkeypatch,
-            leadership,
-            "change_partition",
-            when=lambda topic_id, *_: topic_id == topics["bad"].topic_id,
-        )
+        fault = break_elections(monkeypatch, topics["bad"])
         world.nodes[leader].crash(power=True)
         await world.until(lambda: world.partition.leader in others)
-        world.nodes[leader].start()
         await asyncio.sleep(10)
-        # The broker may have lost records, so it must not return while it leads that partition.
-        assert (topics["bad"].partitions[0].leader, world.nodes[leader].is_serving) == (
-            leader,
-            False,
-        )
-        await world.stop(leader)
+        assert topics["bad"].partitions[0].leader == leader
         fault.end()
         await world.until(lambda: topics["bad"].partitions[0].leader in others, at_most_s=4)
         await world.start(leader)
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("release", [None, "3.9-IV0", "3.5-IV2"])  # Only the first has the ELR.
+def test_leader_that_lost_power_leaves_a_partition_whose_election_fails(monkeypatch, release):
+    async def scenario(world, crashed, *others):
+        fault = break_elections(monkeypatch, world.cluster.metadata.image.topics["t"])
+        world.nodes[crashed].crash(power=True)
+        await world.start(crashed)
+        assert (world.partition.leader, world.partition.isr) == (-1, list(others))
+        fault.end()
+        await world.until(lambda: world.partition.leader not in (-1, crashed), at_most_s=4)
+        await world.assert_all_intact()
+
+    run(scenario, release=release)
+
+
+@pytest.mark.parametrize(
+    ("release", "is_deleted"), [(None, False), (None, True), ("3.9-IV0", False)]
+)
+def test_all_brokers_return_from_a_crash_although_an_election_fails(
+    monkeypatch, release, is_deleted
+):
+    async def scenario(world, *brokers):
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.create_topic(NewTopic("good", assignments={0: brokers}))
+        fault = break_elections(monkeypatch, world.cluster.metadata.image.topics["t"])
+        world.nodes[brokers[0]].crash(power=True)
+        await world.start(brokers[0])
+        for each in brokers:
+            world.nodes[each].crash(power=False)
+        await world.start(*brokers)
+        async with Producer(world.cluster.bootstrap) as producer:
+            await producer.send("good", b"value")
+        partition = world.partition
+        assert (partition.leader, len(partition.isr), partition.elr) == (-1, bool(release), [])
+        assert (partition.isr or partition.last_known_elr) in ([brokers[1]], [brokers[2]])
+        if is_deleted:
+            async with Admin(world.cluster.bootstrap) as admin:
+                await admin.delete_topic("t")
+        else:
+            fault.end()
+            await world.until(lambda: world.partition.leader != -1, at_most_s=4)
+            await world.assert_all_intact()
+
+    run(scenario, release=release)
+
+
+def test_crashed_broker_leaves_the_elr_although_the_election_fails(monkeypatch):
+    async def scenario(world, leader, follower, third):
+        await world.stop(third, follower, leader)
+        assert world.partition.elr == [leader, follower]
+        fault = break_elections(monkeypatch, world.cluster.metadata.image.topics["t"])
+        await world.start(leader)
+        world.nodes[leader].crash(power=True)
+        await world.start(leader, third)
+        assert world.partition.elr == [follower]
+        fault.end()
+        await asyncio.sleep(5)
+        assert world.partition.leader == -1
+        await world.start(follower)
+        await world.assert_all_intact()
 
     run(scenario)
 

@@ -1,7 +1,8 @@
 """Updates leaders and ISRs across the cluster when a broker starts or stops, or a disk fails.
 
-A partition whose decision raises an exception is skipped if that is safe, so that it cannot end the
-failovers of the others. `periodic_tasks` then repeats its election.
+A partition whose decision raises an exception is skipped, so that it cannot end the failovers of
+the others. `periodic_tasks` then repeats its election. A replica that may have lost records still
+loses its roles at once, in a change that elects nobody.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.server.controller_core.replicas.partition_change import (
     PartitionTarget,
     change_partition,
@@ -20,7 +22,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
     from uuid import UUID
 
-    from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
     from minikafka.server.controller_core.replicas.partition_change import Election, PartitionRules
     from minikafka.server.controller_core.state import ControllerState
     from minikafka.server.metadata.record_types import MetadataRecord
@@ -120,8 +121,7 @@ def handle_broker_offline(
         broker_id,
         lambda p: broker_id in p.isr or (unclean and broker_id in p.elr),
         unclean_shutdown=broker_id if unclean else None,
-        # A replica that may have lost records must not stay eligible while others have them.
-        may_skip=lambda p: not unclean or len(p.replicas) == 1,
+        must_leave=unclean,
     )
 
 
@@ -135,7 +135,7 @@ def handle_directories_offline(
         state,
         broker_id,
         lambda p: broker_id in p.isr and p.directory_of(broker_id) in directories,
-        may_skip=lambda p: False,  # The broker repeats its report until it is accepted.
+        must_leave=True,
     )
 
 
@@ -143,8 +143,9 @@ def _handle_replicas_offline(
     state: ControllerState,
     broker_id: int,
     is_affected: Callable[[PartitionImage], bool],
+    *,
     unclean_shutdown: int | None = None,
-    may_skip: Callable[[PartitionImage], bool] = lambda partition: True,
+    must_leave: bool = False,
 ) -> Iterator[PartitionChangeRecord]:
     def remove(
         topic: TopicImage, index: int, partition: PartitionImage, rules: PartitionRules
@@ -163,7 +164,30 @@ def _handle_replicas_offline(
             unclean_shutdown=unclean_shutdown,
         )
 
-    return _decide_each(state, is_affected, remove, may_skip)
+    fallback = partial(_remove_without_election, state, broker_id) if must_leave else None
+    return _decide_each(state, is_affected, remove, fallback)
+
+
+def _remove_without_election(
+    state: ControllerState, broker_id: int, topic_id: UUID, index: int, partition: PartitionImage
+) -> PartitionChangeRecord:
+    """Return the record that takes the leadership, ISR and ELR membership from a broker.
+
+    This replaces a decision that has raised, so it uses neither `change_partition` nor the topic's
+    configs. Without the ELR feature, the last member stays in the ISR. With it, the last known
+    leader is the member that would have taken over, because this broker may lack records.
+    """
+    leader = NO_LEADER if partition.leader == broker_id else partition.leader
+    # Naming the leader starts a new epoch, which the oldest metadata.versions need for a shrink.
+    record = PartitionChangeRecord(partition_id=index, topic_id=topic_id, leader=leader)
+    isr = [replica for replica in partition.isr if replica != broker_id]
+    if isr or state.elr_enabled:
+        record.isr = isr
+    if state.elr_enabled:
+        record.eligible_leader_replicas = [each for each in partition.elr if each != broker_id]
+        if leader == NO_LEADER and broker_id in partition.isr:
+            record.last_known_elr = isr[:1] or [broker_id]
+    return record
 
 
 def may_lead(state: ControllerState, partition: PartitionImage, replica: int) -> bool:
@@ -184,12 +208,13 @@ def _decide_each(
     state: ControllerState,
     is_affected: Callable[[PartitionImage], bool],
     decide: Callable[[TopicImage, int, PartitionImage, PartitionRules], T | None],
-    may_skip: Callable[[PartitionImage], bool] = lambda partition: True,
+    fallback: Callable[[UUID, int, PartitionImage], T] | None = None,
 ) -> Iterator[T]:
     """Call `decide` for each partition that `is_affected` selects, and yield the results that are
     not None.
 
     It also gets the topic's settings for ISR changes and elections, which are computed once.
+    If it raises, the result comes from `fallback`.
     """
     defaults = state.topic_defaults()
     for topic in state.image.topics.values():
@@ -199,10 +224,8 @@ def _decide_each(
                 try:
                     rules = rules or state.partition_rules(topic, defaults)
                     result = decide(topic, index, partition, rules)
-                except Exception as error:
-                    if not may_skip(partition):
-                        raise
+                except Exception as error:  # noqa: BLE001  # It must not fail the others.
                     state.skip(topic.topic_id, index, error)
-                    continue
+                    result = fallback(topic.topic_id, index, partition) if fallback else None
                 if result is not None:
                     yield result
