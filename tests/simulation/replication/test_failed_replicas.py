@@ -54,6 +54,45 @@ def test_interrupted_append_or_roll_loses_no_record(monkeypatch, topology, victi
     run(scenario, topology=topology)
 
 
+@pytest.mark.parametrize(
+    ("victim", "name"), [(0, "batch_appended"), (1, "run_appended")], ids=["leader", "follower"]
+)
+def test_failed_replica_is_reopened_without_directory_assignments(monkeypatch, victim, name):
+    async def scenario(world, *brokers):
+        node = world.nodes[brokers[victim]]
+        failed_log, process = world.log(brokers[victim]), node.broker
+        fault = inject(monkeypatch, LogSegments, name, on=node, times=1)
+        await world.write(MORE)
+        await assert_everywhere(world, VALUES + MORE)
+        assert (fault.count, failed_log.has_failed, node.broker) == (1, True, process)
+        assert (world.partition.leader, world.partition.leader_epoch) == (brokers[0], 0)
+
+    run(scenario, release="3.7-IV1")
+
+
+def test_open_isr_proposal_without_directory_assignments_fails_the_directory(monkeypatch):
+    async def scenario(world, leader, follower, third):
+        node, network = world.nodes[leader], world.cluster.loop.network
+        (controller,) = (n for key, n in world.nodes.items() if key not in world.partition.replicas)
+        network.cut(node.machine.name, controller.machine.name)
+        world.nodes[follower].machine.pause()
+        partition = world.replicas(leader).partition("t", 0)
+        async with Producer(world.cluster.bootstrap, acks=1) as producer:
+            await producer.send("t", b"unreplicated")
+            await world.until(lambda: partition.pending_isr)
+            inject(monkeypatch, LogSegments, "batch_appended", times=1)
+            sent = producer.send("t", b"interrupted")
+            await world.until(node.down.is_set)
+            assert "InjectedError('batch_appended')" in str(node.failure)
+            network.heal(node.machine.name, controller.machine.name)
+            world.nodes[follower].machine.resume()
+            await world.start(leader)
+            await sent
+        await assert_everywhere(world, VALUES)
+
+    run(scenario, {"replica.lag.time.max.ms": "1000"}, release="3.7-IV1")
+
+
 def test_failed_log_is_not_closed_cleanly(monkeypatch):
     async def scenario(world, broker):
         node = world.nodes[broker]
