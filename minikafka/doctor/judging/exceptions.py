@@ -20,5 +20,6 @@ def judge_exceptions(count: int, age_s: float) -> Iterator[Finding]:
             f"recently {ago} ago.",
             'Search the node\'s log for "Traceback". For a MemoryError, give the node more memory. '
             "Anything else is a bug, so please report it. The node repeats the failed work, "
-            "except for a compaction, a move between log directories or a change of its listeners.",
+            "except for a compaction, a move between log directories or a change of its listeners. "
+            "Request such a move again, and restart the node for the other two.",
         )

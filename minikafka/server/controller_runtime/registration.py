@@ -43,19 +43,23 @@ async def stay_registered(
     node_id: int,
     incarnation_id: UUID,
     endpoints: Sequence[Endpoint],
+    has_changed: asyncio.Event,
 ) -> None:
     """Register this controller, and do so again whenever it is unregistered (KIP-1312) or a late
     request of its previous process has replaced the registration.
 
     Without a registration, the feature levels could be raised beyond what this node supports.
+    The caller sets `has_changed` after each change of the metadata.
     """
     if not quorum.is_leader:
         # A node that must refuse the cluster's feature levels leaves no registration behind.
         await quorum.has_joined.wait()
-    has_changed = asyncio.Event()
-    quorum.on_publish(lambda image, delta: has_changed.set())
     while True:
-        await register_controller(controller, node_id, incarnation_id, endpoints)
+        try:
+            await register_controller(controller, node_id, incarnation_id, endpoints)
+        except KafkaError as error:  # A refusal is not an unexpected exception.
+            _LOG.error("the active controller refused to register this controller: %s", error)
+            return
         await asyncio.sleep(_RETRY_S)  # This node may not have replicated its registration yet.
         while quorum.image.metadata_version < FEATURE_3_7_IV0 or (
             (known := quorum.image.controllers.get(node_id))

@@ -128,10 +128,10 @@ class AssignmentsManager:
         """
         while True:
             if not self._misplaced:
+                self._found.clear()
                 await self._found.wait()
             if self._short_directories:
                 await asyncio.sleep(_MAX_JITTER_S * self._random.random())
-            self._found.clear()
             while directories := self._next_directories():
                 request = AssignReplicasToDirsRequest(
                     broker_id=self._node_id,
@@ -146,13 +146,15 @@ class AssignmentsManager:
                         error,
                     )
                 await asyncio.sleep(_PAUSE_S)
+            if self._misplaced:  # Only replicas whose check has raised are left.
+                await asyncio.sleep(_PAUSE_S)
 
     async def report_damage(self) -> None:
         """Wait for a while until the controller knows which damaged replicas it must not elect."""
         with suppress(TimeoutError):
             async with asyncio.timeout(_REPORT_TIMEOUT_S):
                 while any(
-                    self._actual_directory(each.partition.topic, each.partition.index) == DAMAGED
+                    self._check(each.partition.topic, each.partition.index) == DAMAGED
                     for each in self._replicas.repairs
                 ):
                     self._published.clear()
@@ -171,10 +173,20 @@ class AssignmentsManager:
     def _started(self, partition: Partition) -> None:
         self._check(partition.topic, partition.index)
 
-    def _check(self, topic: str, index: int) -> None:
-        if self._actual_directory(topic, index) is not None:
-            self._misplaced[topic, index] = None
-            self._found.set()
+    def _check(self, topic: str, index: int) -> UUID | None:
+        """Return the directory to report for a replica, and track it until there is none."""
+        directory = None
+        try:
+            if (directory := self._actual_directory(topic, index)) is None:
+                self._misplaced.pop((topic, index), None)
+                return None
+        except Exception:  # noqa: BLE001  # One replica must not hold up the others.
+            _LOG.exception(
+                "%s-%d: the check of its directory failed and will be retried", topic, index
+            )
+        self._misplaced[topic, index] = None
+        self._found.set()
+        return directory
 
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
         """Return the id of the log directory that holds a replica if the cluster metadata records a
@@ -227,9 +239,8 @@ class AssignmentsManager:
         found: dict[UUID, dict[UUID, AssignReplicasToDirsRequestTopicData]] = {}
         count = 0
         for key in list(self._misplaced):
-            directory = self._actual_directory(*key)
+            directory = self._check(*key)
             if directory is None:
-                del self._misplaced[key]
                 continue
             topic_id = self._image.topics[key[0]].topic_id
             topics = found.setdefault(directory, {})

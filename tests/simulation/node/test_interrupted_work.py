@@ -4,13 +4,18 @@ import asyncio
 
 import pytest
 from harness.injection import inject
-from simulation.damage_world import run
+from simulation.damage_world import CONFIGS, VALUES, run
 
 from minikafka.runtime.tasks import Scope
 from minikafka.server.broker_services.transactions.add_partitions_to_txn_manager import (
     AddPartitionsToTxnManager,
 )
+from minikafka.server.controller_core.controller import ClusterController
+from minikafka.server.controller_runtime import registration
 from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.node import provisioning
+from minikafka.server.node.assignments_manager import AssignmentsManager
+from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka_client import Admin, ClientError, NewTopic, Producer, TopicPartition
 
 COORDINATORS = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
@@ -88,3 +93,84 @@ def test_producers_expire_although_another_partition_always_raises(monkeypatch):
         "producer.id.expiration.check.interval.ms": "1000",
     }
     run(scenario, expiry, topology="1")
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "when"),
+    [
+        (DamagedReplica, "next_state", lambda self, *_: self.partition.topic == "bad"),
+        (AssignmentsManager, "_actual_directory", lambda self, topic, _: topic == "bad"),
+    ],
+    ids=["review", "assignment"],
+)
+def test_replica_is_repaired_although_another_always_raises(monkeypatch, owner, name, when):
+    async def scenario(world, leader, follower, third):
+        node = world.nodes[follower]
+
+        def damage(topic):
+            node.disk.flip(next(node.segments(f"{topic}-0"))[0], 1000)
+
+        async with Admin(world.cluster.bootstrap) as admin:
+            bad = NewTopic("bad", assignments={0: [leader, follower, third]}, configs=CONFIGS)
+            await admin.create_topic(bad)
+        async with Producer(world.cluster.bootstrap) as producer:
+            for value in VALUES:
+                await producer.send("bad", value)
+        await world.stop(follower)
+        damage("bad")
+        damage("t")
+        fault = inject(monkeypatch, owner, name, when=when)
+        await world.start(follower)
+        replicas = world.replicas(follower)
+        await world.until(
+            lambda: replicas.repairs.repaired_count and not world.log(follower).damage, 60
+        )
+        await world.until(lambda: len(world.partition.isr) == 3)
+        assert fault.count
+        fault.end()
+        await world.assert_all_intact()
+        assert replicas.repairs.repaired_count == 2
+
+    run(scenario)
+
+
+def test_controller_registers_although_its_first_attempts_raise(monkeypatch):
+    async def scenario(world, broker):
+        def incarnation_id():
+            return world.cluster.metadata.image.controllers[broker].incarnation_id
+
+        await world.stop(broker)
+        former, fault = (
+            incarnation_id(),
+            inject(monkeypatch, registration, "register_controller", times=2),
+        )
+        await world.start(broker)
+        await world.until(lambda: incarnation_id() != former)
+        assert fault.count == 2
+
+    run(scenario, topology="1")
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "when"),
+    [
+        (provisioning, "_create", lambda *_: True),
+        (ClusterController, "decide", lambda self, request, _: hasattr(request, "validate_only")),
+    ],
+    ids=["broker", "controller"],
+)
+def test_delayed_initial_topic_is_created_although_attempts_raise(monkeypatch, owner, name, when):
+    async def scenario(world, *brokers):
+        topics = world.cluster.metadata.image.topics
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.delete_topic("late")
+            await world.stop(*brokers[:2])
+            await admin.unregister_broker(brokers[0])
+        await world.start(brokers[1])
+        fault = inject(monkeypatch, owner, name, when=when, times=2)
+        await world.until(lambda: fault.count == 2)  # Only that broker is waiting to create it.
+        assert "late" not in topics
+        await world.start(brokers[0])
+        await world.until(lambda: "late" in topics)
+
+    run(scenario, {"minikafka.create.topics": "late:1:3"})

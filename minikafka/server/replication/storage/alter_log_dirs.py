@@ -64,7 +64,7 @@ class Replicas(Protocol):
     """
 
     log_manager: LogManager
-    on_misplaced: Callable[[str, int], None]
+    on_misplaced: Callable[[str, int], object]
 
     def partition(self, topic: str, index: int) -> Partition: ...
     def assigned_directory(self, topic: str, index: int) -> UUID | None: ...
