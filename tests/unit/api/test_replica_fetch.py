@@ -285,3 +285,11 @@ async def test_a_full_response_searches_no_more_indexes_but_records_each_positio
     assert len(searches) == 3
     for index, offset in enumerate(offsets[:29]):
         assert cluster.replicas.partition("wide", index).followers[REPLICA].log_end_offset == offset
+
+
+async def test_fetch_beyond_the_log_end_acknowledges_nothing(
+    broker: Broker, replica: Replica
+) -> None:
+    data = partitions_of(replica.ask(9, last_fetched_epoch=-1))[1]
+    assert data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    assert broker.cluster.replicas.partition("orders", 1).high_watermark == 0

@@ -278,3 +278,14 @@ def test_new_topic_avoids_a_broker_that_is_shutting_down(bench: Any) -> None:
     bench.take(bench.decide(CreateTopicsRequest(topics=[topic])))
     replicas = {r for index in range(4) for r in bench.partition("new", index).replicas}
     assert replicas == {2, 3, 4}
+
+
+@pytest.mark.parametrize(("is_clean", "eligible"), [(True, [2, 3]), (False, [3])])
+def test_only_a_clean_restart_keeps_a_replica_eligible(
+    bench: Any, is_clean: bool, eligible: list[int]
+) -> None:
+    report(bench, [1])
+    bench.heartbeat(2, want_shut_down=True)
+    bench.now_ms += 60_000
+    bench.register(2, previous_epoch=bench.image.brokers[2].epoch if is_clean else -1)
+    assert bench.partition("orders").elr == eligible

@@ -523,3 +523,13 @@ def test_crash_that_undoes_the_deletion_of_an_epoch_is_not_damage(
     log = open_log(tmp_path / "t-0", recovery_point=150, **SMALL)
     assert log.leader_epochs.entries() == [(0, 0), (1, 50), (2, 100)]
     assert not [each for each in caplog.records if each.levelno >= logging.WARNING]
+
+
+def test_batch_of_an_earlier_epoch_is_no_duplicate_after_a_restart(directory: Path) -> None:
+    log = open_log(directory)
+    for producer in (7, 0, 5), (8, 1, 5), (7, 1, 0):
+        append(log, batch(producer=producer))
+    log.close()
+    again = open_log(directory, clean=True)
+    with pytest.raises(KafkaError, match="OUT_OF_ORDER"):
+        again.producers.check(read_header(batch(producer=(7, 1, 5))))

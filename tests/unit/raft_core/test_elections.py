@@ -27,6 +27,7 @@ from minikafka.server.raft_core.events import (
 from minikafka.server.raft_core.fetch_messages import fetch_response
 from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
 from minikafka.server.raft_core.timeouts import Timeouts
+from minikafka.server.raft_core.voters import NO_DIRECTORY
 
 
 def ask_for_vote(driven: DrivenNode, candidate: Any, epoch: int, **fields: Any) -> Any:
@@ -51,6 +52,7 @@ def test_one_replica_gets_the_vote_of_an_epoch_even_across_a_restart() -> None:
         assert ask_for_vote(each, key(3), 4) is False
         assert ask_for_vote(each, (2, UUID(int=999)), 4) is False
         assert ask_for_vote(each, key(2), 4) is True
+        assert ask_for_vote(each, (2, NO_DIRECTORY), 4) is True
         assert ask_for_vote(each, key(3), 5) is True
 
 
@@ -103,7 +105,7 @@ def test_node_that_has_lost_records_elects_only_a_node_that_has_them() -> None:
 def test_pre_vote_is_refused_only_while_the_leader_is_known_to_be_alive() -> None:
     driven = DrivenNode().become("Follower")
     assert ask_for_vote(driven, key(3), 3, pre_vote=True) is True
-    driven.answer(driven.last(FetchRequest), fetch_response(LeaderAndEpoch(2, 3)))
+    driven.answer(driven.last(FetchRequest), fetch_response(LeaderAndEpoch(2, 3), high_watermark=4))
     assert ask_for_vote(driven, key(3), 3, pre_vote=True) is False
     driven.step(RequestFailed(3, driven.last(FetchRequest).message, refused=True))
     assert ask_for_vote(driven, key(3), 3, pre_vote=True) is False
@@ -230,7 +232,13 @@ def test_leader_is_deposed_by_a_voter_in_a_later_epoch() -> None:
 
 def test_former_leader_follows_nobody_in_its_epoch() -> None:
     driven = DrivenNode().become("Leader")
-    driven.announce(2, 4)
-    assert driven.role == ("Leader", 4)
     driven.step(ResignRequested())
+    driven.announce(2, 4)
     assert driven.role == ("Resigned", 4)
+
+
+def test_pre_vote_continues_although_another_node_still_names_the_silent_leader() -> None:
+    driven = DrivenNode().become("Follower").become("Prospective")
+    response = fetch_response(LeaderAndEpoch(2, 3), ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    driven.answer(driven.last(FetchRequest), response)
+    assert driven.role == ("Prospective", 3)

@@ -9,6 +9,7 @@ from unit.raft_core.driven_node import DrivenNode, key, voters
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import FetchRequest
 from minikafka.protocol.messages.fetch_snapshot import FetchSnapshotRequest
+from minikafka.server.raft_core.control_records import kraft_version_record
 from minikafka.server.raft_core.events import (
     AppendRequested,
     Flushed,
@@ -26,6 +27,7 @@ from minikafka.server.raft_core.fetch_messages import (
 from minikafka.server.raft_core.leader import MAX_REPLAYED_RECORDS
 from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
 from minikafka.server.raft_core.leader_state import ReplicaFetchState
+from minikafka.server.raft_core.snapshots import control_batch
 from minikafka.server.raft_core.timeouts import MAX_FETCH_WAIT_MS, FetchSizes
 from minikafka.server.raft_core.voters import NO_REPLICA, VoterSetHistory
 
@@ -94,6 +96,12 @@ def test_snapshot_goes_to_a_replica_that_is_empty_or_needs_deleted_records(
     leader.log.latest_snapshot, leader.log.log_start_offset = (4, 3), log_start_offset
     named = leader.ask(fetch(offset, last_epoch)).snapshot_id
     assert (named is not None and named.end_offset == 4) is needs_snapshot
+
+
+def test_snapshot_of_a_new_cluster_is_never_sent(leader: DrivenNode) -> None:
+    leader.log.latest_snapshot = (0, 0)
+    named = leader.ask(fetch(0, 0)).snapshot_id
+    assert named is None or named.end_offset < 0
 
 
 def test_snapshot_goes_to_a_replica_that_is_far_behind(leader: DrivenNode) -> None:
@@ -246,6 +254,14 @@ def test_follower_fetches_again_only_after_the_outcome_of_a_snapshot(follower: D
     follower.step(SnapshotRejected())
     (sent,) = follower.wait(100).send
     assert sent.message.topics[0].partitions[0].fetch_offset == 4
+
+
+def test_follower_learns_the_kraft_version_from_the_log(follower: DrivenNode) -> None:
+    response = fetch_response(LEADER)
+    data = control_batch([kraft_version_record(1)], base_offset=4, epoch=3, wall_ms=0)
+    response.responses[0].partitions[0].records = data
+    follower.answer(follower.last(FetchRequest), response)
+    assert follower.node.kraft_version == 1
 
 
 # -- the voter set --------------------------------------------------------------------------------

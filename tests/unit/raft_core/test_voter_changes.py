@@ -14,6 +14,7 @@ from minikafka.protocol.messages.begin_quorum_epoch import (
     BeginQuorumEpochRequestPartitionData,
     BeginQuorumEpochRequestTopicData,
 )
+from minikafka.protocol.messages.remove_raft_voter import RemoveRaftVoterResponse
 from minikafka.protocol.messages.update_raft_voter import (
     KRaftVersionFeature,
     Listener,
@@ -365,3 +366,28 @@ def test_new_leader_changes_no_voters_before_it_commits_in_its_epoch(cluster: Ra
     assert answer.error_code == ErrorCode.REQUEST_TIMED_OUT
     assert "to establish HWM" in answer.error_message
     assert leader_of(cluster).node.voters.ids == (0, 1, 2)
+
+
+def test_voter_change_names_a_valid_voter(cluster: RaftCluster) -> None:
+    requests = cluster.add_request(3), cluster.remove_request(0), cluster.remove_request(0)
+    requests[0].voter_id = requests[1].voter_id = -1
+    requests[2].voter_directory_id = UUID(int=0)
+    codes = [ask(cluster, request, 0).error_code for request in requests]
+    assert codes == [ErrorCode.INVALID_REQUEST] * 3
+
+
+@pytest.mark.parametrize(
+    ("resigns", "code"),
+    [(False, ErrorCode.REQUEST_TIMED_OUT), (True, ErrorCode.NOT_LEADER_OR_FOLLOWER)],
+)
+def test_uncommitted_change_fails_at_its_timeout_or_with_its_leader(
+    cluster: RaftCluster, resigns: bool, code: ErrorCode
+) -> None:
+    leader, answers = leader_of(cluster), []
+    cluster.isolate([leader.node_id])
+    victim = next(node_id for node_id in (0, 1, 2) if node_id != leader.node_id)
+    leader.step(RequestReceived(answers.append, cluster.remove_request(victim)))
+    if resigns:
+        cluster.resign()
+    cluster.run(cluster.now_ms + 2100)
+    assert [(type(each), each.error_code) for each in answers] == [(RemoveRaftVoterResponse, code)]

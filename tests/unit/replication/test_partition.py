@@ -1,5 +1,6 @@
 """Tests a partition's leader checks, high watermark, appends and record deletion."""
 
+import asyncio
 import uuid
 from pathlib import Path
 from typing import Any
@@ -11,8 +12,11 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
 from minikafka.server.metadata.topic_image import PartitionImage
 from minikafka.server.replication.appended import Appended
+from minikafka.server.replication.appending import RecordAppender
+from minikafka.server.replication.delayed_produce import DelayedProduce
 from minikafka.server.replication.fetch.reading import diverging_epoch
 from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
 
 TOPIC_ID = uuid.UUID(int=5 << 90)
 
@@ -234,3 +238,30 @@ async def test_flush_of_each_message_precedes_its_commit_and_acknowledgement(mak
     await partition.log.flush()
     assert partition.is_acknowledged(1, acks=1)
     assert partition.advance_high_watermark()
+
+
+async def test_acks_1_does_not_need_the_minimum_of_replicas_after_a_flush(make: Any) -> None:
+    partition = make({"flush_messages": 1, "min_insync_replicas": 2}, isr=[1])
+    append(partition)
+    results: list[Any] = []
+    purgatory = Purgatory(asyncio.get_running_loop())
+    waiting = DelayedProduce(purgatory, {partition: 1}, 1, 60_000, results.append)
+    await partition.log.flush()
+    waiting.try_complete()
+    assert results == [{}]
+
+
+async def test_brokers_own_batch_for_a_fenced_producer_is_rejected(simulated: Any) -> None:
+    """The group coordinator writes such a batch for the offsets of a transaction."""
+    simulated.create("t")
+    partition = simulated.replicas.partition("t", 0)
+    append(partition, producer=(7, 1, 0))
+    appender = RecordAppender(
+        replicas=simulated.replicas,
+        purgatory=simulated.purgatory,
+        image=simulated.image,
+        wall_clock=simulated.wall_clock,
+    )
+    made = batch(producer=(7, 0, 0), transactional=True)
+    code = refusal(appender.append_own_batch, partition, made, read_header(made), NOW_MS)
+    assert code == ErrorCode.INVALID_PRODUCER_EPOCH

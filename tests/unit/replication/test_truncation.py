@@ -131,3 +131,23 @@ async def test_truncation_of_uncommitted_records_commits_nothing(context, partit
     partition.high_watermark = 1
     await truncate(context, PartitionFetchState(partition), 3)
     assert (partition.log.log_end_offset, partition.high_watermark) == (3, 1)
+
+
+@pytest.mark.parametrize(("high_watermark", "saved_count"), [(2, 0), (5, 1)])
+async def test_only_committed_records_are_saved_before_their_truncation(
+    simulated, context, partition, high_watermark, saved_count
+):
+    partition.high_watermark = high_watermark
+    await truncate(context, PartitionFetchState(partition), 2)
+    names = simulated.disk.listdir(partition.log.directory)
+    assert sum(".cut" in name for name in names) == saved_count
+
+
+async def test_offsets_of_a_former_leader_truncate_nothing(simulated, context, partition):
+    async def list_offset(*_):
+        simulated.change("t", leader=1)
+        return 3
+
+    leader = SimpleNamespace(list_offset=list_offset)
+    assert not await handle_offset_out_of_range(context, PartitionFetchState(partition), leader)
+    assert partition.log.log_end_offset == 5

@@ -340,7 +340,7 @@ def test_new_member_does_not_wait_forever(group: Group) -> None:
 
 def test_empty_group_keeps_its_protocol_type_after_a_failover(group: Group) -> None:
     leave(group, *((member_id, None) for member_id in group.two_stable()))
-    group.restart()
+    group.restart(compacted=True)
     described = group.shard.describe("g", 5)
     assert (described.group_state, described.protocol_type) == ("Empty", "consumer")
 
