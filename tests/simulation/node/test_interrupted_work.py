@@ -16,6 +16,7 @@ from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.node import provisioning
 from minikafka.server.node.assignments_manager import AssignmentsManager
 from minikafka.server.replication.repair.damaged_replica import DamagedReplica
+from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka_client import Admin, ClientError, NewTopic, Producer, TopicPartition
 
 COORDINATORS = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
@@ -95,6 +96,23 @@ def test_producers_expire_although_another_partition_always_raises(monkeypatch):
     run(scenario, expiry, topology="1")
 
 
+async def stop_and_damage_two_replicas(world, leader, follower, third):
+    node = world.nodes[follower]
+
+    def damage(topic):
+        node.disk.flip(next(node.segments(f"{topic}-0"))[0], 1000)
+
+    async with Admin(world.cluster.bootstrap) as admin:
+        bad = NewTopic("bad", assignments={0: [leader, follower, third]}, configs=CONFIGS)
+        await admin.create_topic(bad)
+    async with Producer(world.cluster.bootstrap) as producer:
+        for value in VALUES:
+            await producer.send("bad", value)
+    await world.stop(follower)
+    damage("bad")
+    damage("t")
+
+
 @pytest.mark.parametrize(
     ("owner", "name", "when"),
     [
@@ -105,20 +123,7 @@ def test_producers_expire_although_another_partition_always_raises(monkeypatch):
 )
 def test_replica_is_repaired_although_another_always_raises(monkeypatch, owner, name, when):
     async def scenario(world, leader, follower, third):
-        node = world.nodes[follower]
-
-        def damage(topic):
-            node.disk.flip(next(node.segments(f"{topic}-0"))[0], 1000)
-
-        async with Admin(world.cluster.bootstrap) as admin:
-            bad = NewTopic("bad", assignments={0: [leader, follower, third]}, configs=CONFIGS)
-            await admin.create_topic(bad)
-        async with Producer(world.cluster.bootstrap) as producer:
-            for value in VALUES:
-                await producer.send("bad", value)
-        await world.stop(follower)
-        damage("bad")
-        damage("t")
+        await stop_and_damage_two_replicas(world, leader, follower, third)
         fault = inject(monkeypatch, owner, name, when=when)
         await world.start(follower)
         replicas = world.replicas(follower)
@@ -132,6 +137,25 @@ def test_replica_is_repaired_although_another_always_raises(monkeypatch, owner, 
         assert replicas.repairs.repaired_count == 2
 
     run(scenario)
+
+
+def test_replica_that_the_isr_needs_gets_a_whole_turn_after_a_failed_copy(monkeypatch):
+    failing = {"bad", "t"}
+
+    def is_failing(self, damaged, context):
+        return damaged.partition.topic in failing
+
+    async def scenario(world, leader, follower, third):
+        await stop_and_damage_two_replicas(world, leader, follower, third)
+        inject(monkeypatch, ReplicaRepairs, "_repair", when=is_failing)
+        await world.start(follower)
+        await world.until(lambda: len(list(world.replicas(follower).repairs)) == 2, 120)
+        await asyncio.sleep(30)  # This is longer than a replica may take to leave the ISR.
+        assert world.log(follower).damage
+        failing.remove("t")
+        await world.until(lambda: not world.log(follower).damage)
+
+    run(scenario, configs={"min.insync.replicas": "3"})
 
 
 def test_controller_registers_although_its_first_attempts_raise(monkeypatch):
