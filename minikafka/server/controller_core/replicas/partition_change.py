@@ -2,7 +2,7 @@
 
 Every change goes through `change_partition`, the equivalent of Kafka's PartitionChangeBuilder. It
 is used when a broker is fenced, shuts down or returns, and for ISR changes, reassignments and
-elections.
+elections. Only if it raises does `leadership` remove a replica without it.
 
 Eligible leader replicas (ELR, KIP-966): while the ISR is smaller than `min.insync.replicas`, a
 replica that leaves the ISR still has every record acknowledged with acks=all. Such replicas form
