@@ -232,6 +232,8 @@ def test_leader_is_deposed_by_a_voter_in_a_later_epoch() -> None:
 
 def test_former_leader_follows_nobody_in_its_epoch() -> None:
     driven = DrivenNode().become("Leader")
+    driven.announce(2, 4)
+    assert driven.role == ("Leader", 4)
     driven.step(ResignRequested())
     driven.announce(2, 4)
     assert driven.role == ("Resigned", 4)
