@@ -64,6 +64,18 @@ def test_a_broker_gets_the_environment_that_a_test_has_changed(tmp_path, monkeyp
 
 
 @on_linux
+@forking
+def test_forks_resume_after_a_lasting_change_of_the_environment(tmp_path, monkeypatch):
+    for zone in ("Asia/Tokyo", "Europe/Paris"):
+        monkeypatch.setenv("TZ", zone)
+        FORK_SERVER.adopt_current_conditions()  # The plugin does this before each test.
+        monkeypatch.setattr(FORK_SERVER, "is_enabled", True)
+        with RunningBroker(tmp_path, software=Software.MINIKAFKA) as broker:
+            assert type(broker.process) is ForkedProcess
+            assert f"TZ={zone}".encode() in Path(f"/proc/{broker.pid}/environ").read_bytes()
+
+
+@on_linux
 def test_another_program_does_not_find_a_reserved_port_free():
     address = ("127.0.0.1", free_port())
     with socket.socket() as other, pytest.raises(OSError, match="in use"):

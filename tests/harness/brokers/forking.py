@@ -16,12 +16,9 @@ def pytest_configure(config: pytest.Config) -> None:
     config.add_cleanup(FORK_SERVER.close)
 
 
-def pytest_collection_finish() -> None:
-    if CAN_FORK:  # By now, the imports of the tests have set their variables.
-        FORK_SERVER.adopt_current_conditions()
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
+    if CAN_FORK:  # An import or an earlier test may have set a variable for good.
+        FORK_SERVER.adopt_current_conditions()
     is_real = item.get_closest_marker("real_start") or item.nodeid.startswith(MEASURING_SUITES)
     FORK_SERVER.is_enabled = CAN_FORK and not is_real

@@ -84,8 +84,13 @@ class ForkServer:
         self._requesting = threading.Lock()
 
     def adopt_current_conditions(self) -> None:
-        """Fork only while the environment and the limits of this process are as they are now."""
-        self._inherited = _inherited_conditions()
+        """Fork only while the environment and the limits of this process are as they are now.
+
+        If they have changed, the next fork starts a new server.
+        """
+        if (conditions := _inherited_conditions()) != self._inherited:
+            self.close()
+            self._inherited = conditions
 
     def can_run(self, command: Sequence[str], directory: Path) -> bool:
         return (
