@@ -398,3 +398,20 @@ def test_group_is_not_upgraded_if_it_is_too_large_for_a_consumer_group() -> None
 def test_group_is_not_upgraded_if_its_subscriptions_are_malformed(group: Group) -> None:
     group.join(protocols=[JoinGroupRequestProtocol(name="range", metadata=b"\xff\xff")])
     assert ConsumerMember(group, "new").beat() == ErrorCode.GROUP_ID_NOT_FOUND
+
+
+def test_upgrade_continues_the_generations_and_shows_the_type_of_each_member(group: Group) -> None:
+    leader, follower = group.two_stable()
+    for member_id in (leader, follower) * 3:
+        group.join(member_id)
+        group.sync(member_id, group.shard.state.groups["g"].generation)
+    generation = group.shard.state.groups["g"].generation
+    assert ConsumerMember(group, "new").beat().member_epoch > generation > 2
+    assert [member.member_type for member in group.describe().members] == [0, 0, 1]
+
+
+def test_version_0_member_of_a_consumer_group_has_its_session_to_sync(group: Group) -> None:
+    ConsumerMember(group, "new").beat()
+    joined = group.join(version=0, rebalance_timeout_ms=-1).response
+    group.wait(SESSION_MS - 1)
+    assert group.sync(joined.member_id, joined.generation_id).code == OK

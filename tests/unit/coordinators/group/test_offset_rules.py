@@ -29,6 +29,8 @@ from minikafka.protocol.messages.txn_offset_commit import (
 )
 from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
 from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
+from minikafka.protocol.records.group.legacy_offset_commit_key import LegacyOffsetCommitKey
+from minikafka.protocol.records.group.legacy_offset_commit_value import LegacyOffsetCommitValue
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.coordinators.group import records
@@ -136,7 +138,7 @@ def stable_member(bench: Bench, **options: Any) -> ClassicMember:
     return member
 
 
-# -- who may commit -------------------------------------------------------------------------------
+# -- commits and fetches --------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("send", [commit, commit_in_transaction])
@@ -212,6 +214,12 @@ def test_fetch_that_partly_names_a_consumer_is_validated(
     with pytest.raises(KafkaError) as raised:
         bench.shard.fetch_offsets(request, require_stable=False)
     assert raised.value.code == (ErrorCode.STALE_MEMBER_EPOCH if member_id else UNKNOWN)
+
+
+def test_offset_in_the_oldest_record_format_is_served(bench: Bench) -> None:
+    key = LegacyOffsetCommitKey(group="g", topic="t", partition=0)
+    bench.shard.replay(CoordinatorRecord(key, LegacyOffsetCommitValue(offset=7)), bench.now_ms)
+    assert fetch(bench) == 7
 
 
 # -- deletion -------------------------------------------------------------------------------------

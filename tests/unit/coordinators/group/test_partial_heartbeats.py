@@ -7,6 +7,7 @@ from unit.coordinators.group.bench import Bench, ConsumerMember, settle
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_heartbeat import TopicPartitions
+from minikafka.server.coordinators.group.consumer.topic_patterns import REFRESH_INTERVAL_MS
 
 
 @pytest.fixture
@@ -93,3 +94,25 @@ def test_groups_are_listed_by_their_state(bench: Bench) -> None:
     settle(ConsumerMember(bench, "a"))
     counts = [len(list(bench.shard.list_groups([state], ()))) for state in ("Stable", "Empty")]
     assert counts == [1, 0]
+
+
+def test_instance_id_that_has_left_has_no_place_in_a_full_group() -> None:
+    bench = Bench(group_consumer_max_size="1")
+    static = ConsumerMember(bench, "a", instance_id="i")
+    static.beat()
+    static.beat(member_epoch=-1)
+    ConsumerMember(bench, "b").beat()
+    assert ConsumerMember(bench, "c", instance_id="i").beat() == ErrorCode.GROUP_MAX_SIZE_REACHED
+
+
+def test_unchanged_pattern_finds_a_topic_that_is_created_much_later(bench: Bench) -> None:
+    def keep_beating() -> None:
+        for _ in range(4):
+            bench.wait(REFRESH_INTERVAL_MS)
+            member.beat()
+
+    member = ConsumerMember(bench, "a", subscribed_topic_regex="t.*")
+    keep_beating()
+    bench.add_topic("t2", 1)
+    keep_beating()
+    assert member.partitions == [0, 0, 1, 2, 3]
