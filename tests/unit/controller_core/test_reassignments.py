@@ -22,6 +22,8 @@ from minikafka.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsTopics,
 )
+from minikafka.protocol.records.metadata.config_record import ConfigRecord
+from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.server.controller_core.decision import Decision
 
@@ -231,3 +233,20 @@ def test_topic_defaults_are_resolved_once_for_all_partitions(bench: Any) -> None
     bench.decide(request)
     resolving = calls_of(bench.controller.state.topic_defaults)
     assert calls_of(lambda: bench.decide(request)) < len(moves) * resolving
+
+
+@pytest.mark.parametrize(("elr_level", "recovery_state"), [(0, 0), (1, 1)])
+def test_unclean_cancellation_elects_an_original_replica(
+    bench: Any, elr_level: int, recovery_state: int
+) -> None:
+    unclean = {"name": "unclean.leader.election.enable", "value": "true"}
+    records = [
+        FeatureLevelRecord(name="eligible.leader.replicas.version", feature_level=elr_level),
+        ConfigRecord(resource_type=2, resource_name="orders", **unclean),
+    ]
+    bench.take(Decision(records, None))
+    reassign(bench, [3])
+    set_isr(bench, "orders", 3)
+    assert reassign(bench, None)[0] == ErrorCode.NONE
+    after = bench.partition("orders")
+    assert (after.isr, after.leader, after.leader_recovery_state) == ([1], 1, recovery_state)
