@@ -272,6 +272,14 @@ def test_changed_minimum_clears_the_elr_of_a_partition_with_a_leader(bench: Any)
     assert bench.partition("orders").elr == []
 
 
+def test_new_topic_avoids_a_broker_that_is_shutting_down(bench: Any) -> None:
+    bench.heartbeat(1, want_shut_down=True)
+    topic = CreatableTopic(name="new", num_partitions=4, replication_factor=3)
+    bench.take(bench.decide(CreateTopicsRequest(topics=[topic])))
+    replicas = {r for index in range(4) for r in bench.partition("new", index).replicas}
+    assert replicas == {2, 3, 4}
+
+
 def test_new_topic_gets_no_replica_on_a_broker_that_is_shutting_down(bench: Any) -> None:
     bench.heartbeat(1, want_shut_down=True)
     topic = CreatableTopic(name="new", num_partitions=1, replication_factor=4)

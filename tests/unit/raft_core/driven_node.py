@@ -64,6 +64,7 @@ class DrivenNode:
         epochs: Sequence[int] = (1, 1, 3, 3),
         stored: ElectionState | None = None,
         voter_ids: Sequence[int] = (1, 2, 3),
+        history: VoterSetHistory | None = None,
         **options: Any,
     ) -> None:
         self.log = EpochLog(epochs)
@@ -73,7 +74,7 @@ class DrivenNode:
         self.node = RaftNode(
             node_id=1,
             directory_id=key(1)[1],
-            voter_set_history=VoterSetHistory(voters(*voter_ids), 0),
+            voter_set_history=history or VoterSetHistory(voters(*voter_ids), 0),
             election_state=self.stored,
             log=self.log,
             random=lambda: 0.5,

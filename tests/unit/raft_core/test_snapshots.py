@@ -7,8 +7,13 @@ from uuid import UUID
 import pytest
 
 from minikafka.records.batch import walk
-from minikafka.server.raft_core.snapshots import Snapshot, parse_snapshot_name, snapshot_name
-from minikafka.server.raft_core.voters import Voter, VoterSet
+from minikafka.server.raft_core.snapshots import (
+    Snapshot,
+    parse_snapshot_name,
+    read_last_contained_ms,
+    snapshot_name,
+)
+from minikafka.server.raft_core.voters import Voter, VoterSet, VoterSetHistory
 
 VOTERS = VoterSet([Voter(1, UUID(int=9), [("CONTROLLER", "h", 9093)], (0, 1)), Voter(2)])
 
@@ -57,3 +62,18 @@ def test_snapshot_file_names() -> None:
     assert parse_snapshot_name(name) == (134, 2)
     for other in ("bootstrap.checkpoint", "00000000000000000134.log", "1-2", "a-b.checkpoint"):
         assert parse_snapshot_name(other) is None
+
+
+def test_timestamp_is_read_only_from_a_whole_and_intact_header() -> None:
+    data = Snapshot([b"one"], last_contained_ms=77).encode(epoch=0, wall_ms=1)
+    _, records_at, footer_at = (position for position, _ in walk(data))
+    assert read_last_contained_ms(data) == 77
+    damaged = data[:30] + b"!" + data[31:]
+    for start in (data[:10], data[: records_at - 1], damaged, data[footer_at:]):
+        assert read_last_contained_ms(start) is None
+
+
+def test_static_voters_outlast_the_installation_of_a_snapshot() -> None:
+    history = VoterSetHistory(VOTERS, 0)
+    history.reset(None, 0)
+    assert history.voters is VOTERS

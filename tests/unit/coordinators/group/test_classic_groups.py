@@ -415,3 +415,21 @@ def test_version_0_member_of_a_consumer_group_has_its_session_to_sync(group: Gro
     joined = group.join(version=0, rebalance_timeout_ms=-1).response
     group.wait(SESSION_MS - 1)
     assert group.sync(joined.member_id, joined.generation_id).code == OK
+
+
+@pytest.mark.parametrize(
+    ("protocol_type", "metadata", "expected"),
+    [("consumer", SUBSCRIPTION, False), ("consumer", b"?", True), ("connect", b"?", False)],
+)
+def test_only_consumers_with_an_unreadable_subscription_may_use_any_topic(
+    group: Group, protocol_type: str, metadata: bytes, expected: bool
+) -> None:
+    protocols = [JoinGroupRequestProtocol(name="range", metadata=metadata)]
+    group.join(protocol_type=protocol_type, protocols=protocols)
+    assert group.shard.state.groups["g"].is_subscribed_to("other") is expected
+
+
+def test_classic_group_is_not_described_as_a_missing_consumer_group(group: Group) -> None:
+    group.join()
+    with pytest.raises(KafkaError, match="Group g is not a consumer group"):
+        group.describe()

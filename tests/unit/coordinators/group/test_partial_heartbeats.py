@@ -1,12 +1,18 @@
 """Tests the fields of ConsumerGroupHeartbeat, which a member omits while they are unchanged."""
 
+from functools import partial
 from typing import Any
 
 import pytest
 from unit.coordinators.group.bench import Bench, ConsumerMember, settle
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.messages.consumer_group_heartbeat import TopicPartitions
+from minikafka.protocol.messages.consumer_group_heartbeat import (
+    ConsumerGroupHeartbeatRequest,
+    TopicPartitions,
+)
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.consumer.heartbeat import heartbeat
 from minikafka.server.coordinators.group.consumer.topic_patterns import REFRESH_INTERVAL_MS
 
 
@@ -116,3 +122,23 @@ def test_unchanged_pattern_finds_a_topic_that_is_created_much_later(bench: Bench
     bench.add_topic("t2", 1)
     keep_beating()
     assert member.partitions == [0, 0, 1, 2, 3]
+
+
+def send_bare_heartbeat(bench: Bench, epoch: int, host: str) -> Any:
+    request = ConsumerGroupHeartbeatRequest(group_id="g", member_id="a", member_epoch=epoch)
+    return bench.ask(partial(heartbeat, bench.shard.state, request, Client("c", host, 1)))
+
+
+def test_member_is_described_with_its_latest_host(bench: Bench) -> None:
+    settle(member := ConsumerMember(bench, "a"))
+    send_bare_heartbeat(bench, member.epoch, "/192.0.2.2")
+    assert bench.describe().members[0].client_host == "/192.0.2.2"
+
+
+@pytest.mark.parametrize(("difference", "word"), [(1, "greater"), (-1, "smaller")])
+def test_fenced_member_is_told_how_its_epoch_differs(
+    bench: Bench, difference: int, word: str
+) -> None:
+    settle(member := ConsumerMember(bench, "a"))
+    error = send_bare_heartbeat(bench, member.epoch + difference, "/192.0.2.1")
+    assert f"has a {word} member epoch" in str(error)
