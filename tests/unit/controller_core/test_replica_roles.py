@@ -1,7 +1,7 @@
-"""Tests which roles replicas keep if an election raises, or if the minimum ISR changes."""
+"""Tests which roles replicas keep in rare elections, and if the minimum ISR changes."""
 
 import pytest
-from unit.controller_core.test_periodic_tasks import create
+from unit.controller_core.test_periodic_tasks import allow_unclean, create
 
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
@@ -98,3 +98,23 @@ def test_one_broker_may_have_its_own_minimum_without_the_elr_feature(bench):
     change = bench.controller.state, (BROKER_RESOURCE, "1"), {MIN_INSYNC_REPLICAS: "2"}
     check_min_insync_replicas(*change)
     assert elr_records(*change) == []
+
+
+def test_returning_broker_also_lets_another_eligible_replica_lead(bench):
+    bench.heartbeat(3, want_fence=True)
+    set_roles(bench, -1, [], [2], [])
+    bench.heartbeat(3)
+    assert roles(bench)[:2] == (2, [2])
+
+
+def test_replica_without_a_recorded_directory_may_lead(bench):
+    partition = bench.partition("orders")._replace(directories=[])
+    assert leadership.may_lead(bench.controller.state, partition, 1)
+
+
+def test_new_controller_awaits_brokers_only_before_an_unclean_election(bench):
+    for broker_id in (3, 2, 1):
+        bench.heartbeat(broker_id, want_fence=True)
+    assert list(leadership.awaited_brokers(bench.controller.state)) == []
+    allow_unclean(bench, "orders")
+    assert list(leadership.awaited_brokers(bench.controller.state)) == [1]

@@ -1,4 +1,4 @@
-"""Tests Raft responses that are incomplete, contradictory or late."""
+"""Tests Raft requests that fail, and responses that are incomplete, contradictory or late."""
 
 from struct import pack
 
@@ -17,7 +17,12 @@ from minikafka.protocol.messages.fetch_snapshot import FetchSnapshotResponse
 from minikafka.protocol.messages.vote import VoteRequest
 from minikafka.records.builder import build_batch
 from minikafka.server.raft_core.election_messages import vote_response
-from minikafka.server.raft_core.events import RequestFailed, ResponseReceived, TimerFired
+from minikafka.server.raft_core.events import (
+    RequestFailed,
+    ResponseReceived,
+    TimerFired,
+    WriteFailed,
+)
 from minikafka.server.raft_core.fetch_messages import fetch_response
 from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
 
@@ -94,6 +99,38 @@ def test_failure_of_an_earlier_fetch_does_not_delay_the_next():
     follower.step(RequestFailed(LEADER.leader_id, earlier), 19)
     follower.step(TimerFired(), 20)
     assert follower.request is not earlier
+
+
+@pytest.mark.parametrize(
+    ("code", "is_earlier"),
+    [(ErrorCode.NOT_LEADER_OR_FOLLOWER, True), (ErrorCode.UNKNOWN_LEADER_EPOCH, False)],
+)
+def test_only_a_voter_without_a_leader_brings_the_election_forward(code, is_earlier):
+    driven = DrivenNode()
+    deadline_ms = driven.node.state.deadline_ms
+    driven.answer(driven.last(FetchRequest), fetch_response(LeaderAndEpoch(-1, 3), code))
+    assert (driven.node.state.deadline_ms < deadline_ms) is is_earlier
+
+
+def test_refused_connection_does_not_postpone_the_election():
+    driven = DrivenNode().become("Follower")
+    deadline_ms = driven.node.state.deadline_ms
+    driven.now_ms = deadline_ms - 1
+    driven.step(RequestFailed(2, driven.last(FetchRequest).message, refused=True))
+    assert driven.node.state.deadline_ms == deadline_ms
+
+
+def test_follower_that_cannot_write_does_not_fetch_in_a_tight_loop():
+    driven = DrivenNode().become("Follower")
+    driven.step(WriteFailed())
+    driven.wait(100)
+    sent = driven.last(FetchRequest)
+    driven.answer(sent, fetch_response(LeaderAndEpoch(2, 3)))
+    assert driven.last(FetchRequest) is sent
+
+
+def test_node_that_knows_no_other_sends_nothing():
+    assert DrivenNode(voter_ids=[]).requests == []
 
 
 # -- FetchSnapshot --------------------------------------------------------------------------------

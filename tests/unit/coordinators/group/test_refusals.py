@@ -54,12 +54,15 @@ def test_rebalance_still_times_out_after_a_refused_upgrade(group):
     assert waiting.code == OK
 
 
-def test_member_whose_join_a_refused_upgrade_has_failed_still_expires(group):
+def test_member_whose_join_a_refused_upgrade_has_failed_gets_one_more_session(group):
     leader, follower = group.two_stable()
     group.join(leader)
+    group.wait_beating(SESSION_MS + 5000, 2, follower)
     with refusing(group):
         ConsumerMember(group, "new").beat()
-    group.wait_beating(SESSION_MS + 5000, 2, follower)
+    group.wait_beating(SESSION_MS - 5000, 2, follower)
+    assert group.shown[1] == [leader, follower]
+    group.wait_beating(5000, 2, follower)
     assert group.shown[1] == [follower]
 
 
