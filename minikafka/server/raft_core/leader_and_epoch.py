@@ -41,7 +41,7 @@ class LeaderAndEpoch(NamedTuple):
     epoch: int
 
 
-def _partition_of(response: Any) -> Any:
+def partition_of(response: Any) -> Any:
     """Return a Raft response's entry for the metadata partition, or None if it has none."""
     is_fetch = isinstance(response, fetch.FetchResponse)
     topics = response.responses if is_fetch else getattr(response, "topics", None)
@@ -50,12 +50,12 @@ def _partition_of(response: Any) -> Any:
 
 def error_of(response: Any) -> int:
     """Return the error code of a whole Raft response, or else that of its partition."""
-    return int(response.error_code or getattr(_partition_of(response), "error_code", 0))
+    return int(response.error_code or getattr(partition_of(response), "error_code", 0))
 
 
 def leader_of(response: Message) -> LeaderAndEpoch:
     """Return the leader and epoch that a Raft response names. Each is -1 if it is absent."""
-    data = _partition_of(response) or response
+    data = partition_of(response) or response
     named = getattr(data, "current_leader", data)
     return LeaderAndEpoch(getattr(named, "leader_id", -1), getattr(named, "leader_epoch", -1))
 

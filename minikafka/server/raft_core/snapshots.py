@@ -154,10 +154,12 @@ def read_last_contained_ms(start: bytes) -> int | None:
         size_bytes = read_header(start).size_bytes if len(start) >= HEADER_BYTES else 0
         if not 0 < size_bytes <= len(start) or not has_valid_crc(start[:size_bytes]):
             return None
-        record = next(iter(decode_batch(start[:size_bytes], STORED_LIMITS)))
-    except CorruptRecordError:
+        record = next(iter(decode_batch(start[:size_bytes], STORED_LIMITS)), None)
+        if record is None or not read_header(start).is_control:
+            return None
+        control = decode_control_record(record.key or b"", record.value or b"")
+    except (CorruptRecordError, ValueError):
         return None
-    control = decode_control_record(record.key or b"", record.value or b"")
     if control is None or not isinstance(control[1], SnapshotHeaderRecord):
         return None
     return control[1].last_contained_log_timestamp

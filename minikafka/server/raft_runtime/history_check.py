@@ -30,6 +30,7 @@ from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
 from minikafka.records.batch import HEADER_BYTES, read_header, walk
 from minikafka.server.raft_core.events import RequestFailed, ResponseReceived
 from minikafka.server.raft_core.fetch_messages import fetch_request
+from minikafka.server.raft_core.leader_and_epoch import partition_of
 from minikafka.server.raft_core.voters import NO_REPLICA
 from minikafka.server.raft_runtime.batches import BatchIdentity
 from minikafka.server.raft_runtime.committed import LogPosition
@@ -161,8 +162,8 @@ class HistoryCheck:
             return RequestFailed(node_id, fetch.request, outcome.address, refused=outcome.refused)
         response = outcome.response
         assert isinstance(response, FetchResponse)
-        if not response.error_code and response.responses:
-            data = response.responses[0].partitions[0]
+        data: PartitionData | None = partition_of(response)
+        if not response.error_code and data is not None:
             if data.error_code:
                 self._check_epoch(outcome, data, fetch.committed)
             elif fetch.compared is None:

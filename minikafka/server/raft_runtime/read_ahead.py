@@ -21,13 +21,14 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.channel.errors import ChannelError
-from minikafka.protocol.errors import KafkaError, error_code
+from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.messages.fetch import FetchResponse
 from minikafka.protocol.messages.fetch_snapshot import FetchSnapshotResponse
 from minikafka.records.batch import HEADER_BYTES, read_header, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.raft_core.fetch_messages import fetch_request, fetch_snapshot_request
+from minikafka.server.raft_core.leader_and_epoch import error_of, partition_of
 from minikafka.server.raft_core.snapshots import Snapshot
 from minikafka.server.raft_core.voters import NO_REPLICA
 from minikafka.server.raft_runtime.batches import BatchIdentity, decode_batches
@@ -80,8 +81,7 @@ class _Leader(NamedTuple):
         )
         timeout_s = self.timeout_s + _MAX_WAIT_MS / 1000
         response = await self.channel.call(request, FetchResponse, timeout_s)
-        if code := response.error_code or response.responses[0].partitions[0].error_code:
-            raise KafkaError(error_code(code))
+        _require_success(response)
         return response.responses[0].partitions[0]
 
     async def fetch_snapshot(self, end_offset: int, epoch: int) -> Snapshot:
@@ -97,8 +97,7 @@ class _Leader(NamedTuple):
                 max_bytes=_SNAPSHOT_CHUNK_BYTES,
             )
             response = await self.channel.call(request, FetchSnapshotResponse, self.timeout_s)
-            if code := response.error_code or response.topics[0].partitions[0].error_code:
-                raise KafkaError(error_code(code))
+            _require_success(response)
             data = response.topics[0].partitions[0]
             content += (chunk := _received(data.unaligned_records))
             if not chunk or len(content) >= data.size:
@@ -238,6 +237,13 @@ class ReadAhead:
         self._history.check_ancestry(image, self._replay.image_at)
         self._publish(self._replay.advance_to(image))
         return True
+
+
+def _require_success(response: FetchResponse | FetchSnapshotResponse) -> None:
+    if code := error_of(response):
+        raise KafkaError(error_code(code))
+    if partition_of(response) is None:
+        raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR, "the response has no partition")
 
 
 def _received(records: object) -> Buffer:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from struct import pack
 from uuid import UUID
 
 import pytest
 
 from minikafka.records.batch import walk
+from minikafka.records.builder import build_batch
 from minikafka.server.raft_core.snapshots import (
     Snapshot,
     parse_snapshot_name,
@@ -71,6 +73,28 @@ def test_timestamp_is_read_only_from_a_whole_and_intact_header() -> None:
     damaged = data[:30] + b"!" + data[31:]
     for start in (data[:10], data[: records_at - 1], damaged, data[footer_at:]):
         assert read_last_contained_ms(start) is None
+
+
+def control(key: bytes, value: bytes) -> bytes:
+    return bytes(build_batch([(0, key, value, ())], control=True))
+
+
+UNKNOWN_CONTROL = control(pack(">hh", 0, 99), b"\0\0")
+
+
+def test_snapshot_that_starts_with_another_intact_batch_has_no_timestamp() -> None:
+    data = Snapshot([b"one"], last_contained_ms=77).encode(epoch=0, wall_ms=1)
+    _, records_at, _ = (position for position, _ in walk(data))
+    malformed = control(b"", b""), control(pack(">hh", 0, 3), b"")
+    for start in (data[records_at:], UNKNOWN_CONTROL, *malformed):
+        assert read_last_contained_ms(start) is None
+
+
+def test_control_record_of_an_unknown_type_is_skipped() -> None:
+    data = Snapshot([b"one"]).encode(epoch=0, wall_ms=1)
+    _, _, footer_at = (position for position, _ in walk(data))
+    read = Snapshot.decode(data[:footer_at] + UNKNOWN_CONTROL + data[footer_at:])
+    assert [bytes(value) for value in read.values] == [b"one"]
 
 
 def test_static_voters_outlast_the_installation_of_a_snapshot() -> None:

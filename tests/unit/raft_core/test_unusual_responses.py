@@ -9,11 +9,15 @@ from unit.raft_core.test_follower import LEADER, Following, batch_at, chunk, rec
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import (
     EpochEndOffset,
+    FetchableTopicResponse,
     FetchRequest,
     FetchResponse,
     SnapshotId,
 )
-from minikafka.protocol.messages.fetch_snapshot import FetchSnapshotResponse
+from minikafka.protocol.messages.fetch_snapshot import (
+    FetchSnapshotResponse,
+    FetchSnapshotResponseTopicSnapshot,
+)
 from minikafka.protocol.messages.vote import VoteRequest
 from minikafka.records.builder import build_batch
 from minikafka.server.raft_core.election_messages import vote_response
@@ -52,7 +56,11 @@ def test_vote_in_an_invalid_response_does_not_count(spoil):
 
 @pytest.mark.parametrize(
     "response",
-    [FetchResponse(), FetchResponse(error_code=ERROR, responses=records(batch_at(0)).responses)],
+    [
+        FetchResponse(),
+        FetchResponse(responses=[FetchableTopicResponse()]),
+        FetchResponse(error_code=ERROR, responses=records(batch_at(0)).responses),
+    ],
 )
 def test_fetch_is_repeated_after_an_invalid_response(response):
     follower = Following()
@@ -155,10 +163,11 @@ def chunk_with(**fields):
     ("node_id", "response"),
     [
         (2, FetchSnapshotResponse()),
+        (2, FetchSnapshotResponse(topics=[FetchSnapshotResponseTopicSnapshot()])),
         (2, FetchSnapshotResponse(error_code=ERROR, topics=chunk(0, b"ab").topics)),
         (3, chunk(0, b"ab")),
     ],
-    ids=["no topic", "error", "not the leader"],
+    ids=["no topic", "no partition", "error", "not the leader"],
 )
 def test_invalid_response_ends_the_download(follower, node_id, response):
     assert follower.step(ResponseReceived(node_id, follower.request, response)) is None

@@ -159,3 +159,12 @@ async def test_outdated_node_counts_once_if_it_has_the_address_of_two_voters(fol
     name_a_past_leader(3, "two")
     with pytest.raises(HistoryConflictError, match="a majority follows"):
         name_a_past_leader(3, "three")
+
+
+async def test_response_without_a_partition_confirms_nothing(follower):
+    follower.append(3, committed=3)
+    request, response = follower.fetch(), fetch_response(LeaderAndEpoch(LEADER, 3))
+    response.responses[0].partitions.clear()
+    event = follower.check.receive(ResponseReceived(LEADER, follower.sent[-1], response))
+    assert event.request is request
+    assert follower.fetch() is not follower.sent[-1], "the logs must still be compared"
