@@ -9,6 +9,8 @@ import pytest
 
 from minikafka.records.batch import walk
 from minikafka.records.builder import build_batch
+from minikafka.records.limits import STORED_LIMITS
+from minikafka.records.record import decode_batch
 from minikafka.server.raft_core.snapshots import (
     Snapshot,
     parse_snapshot_name,
@@ -86,7 +88,9 @@ def test_snapshot_that_starts_with_another_intact_batch_has_no_timestamp() -> No
     data = Snapshot([b"one"], last_contained_ms=77).encode(epoch=0, wall_ms=1)
     _, records_at, _ = (position for position, _ in walk(data))
     malformed = control(b"", b""), control(pack(">hh", 0, 3), b"")
-    for start in (data[records_at:], UNKNOWN_CONTROL, *malformed):
+    header = next(iter(decode_batch(data[:records_at], STORED_LIMITS)))
+    imitation = bytes(build_batch([(0, header.key, header.value, ())]))
+    for start in (data[records_at:], imitation, UNKNOWN_CONTROL, *malformed):
         assert read_last_contained_ms(start) is None
 
 

@@ -11,7 +11,7 @@ from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.replication.follower.partition_fetch_state import PartitionFetchState
 from minikafka.server.replication.follower.truncation import handle_offset_out_of_range, truncate
 
-__all__ = ["context", "partition"]
+__all__ = ["context", "partition"]  # fixtures
 
 
 @pytest.mark.parametrize("policy", ["delete", "compact"])

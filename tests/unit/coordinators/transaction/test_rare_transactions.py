@@ -76,3 +76,11 @@ def test_message_of_an_old_format_is_never_transactional():
     assert is_transactional(memoryview(data))
     data[MAGIC_AT] = 1
     assert not is_transactional(memoryview(data))
+
+
+def test_end_by_an_old_client_is_recorded_as_version_0():
+    coordinator = Coordinator()
+    producer = coordinator.init()
+    coordinator.add(producer, P, version=1)
+    coordinator.end(producer, version=1)
+    assert coordinator.log[-1].value.client_transaction_version == 0
