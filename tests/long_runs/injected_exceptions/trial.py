@@ -17,7 +17,8 @@ from types import FrameType
 from typing import Final, NamedTuple, NoReturn
 
 from long_runs.injected_exceptions.sites import Sampler
-from long_runs.injected_exceptions.verdict import BROKEN, Judge, Verdict
+from long_runs.injected_exceptions.verdict import BROKEN, SURVIVED, Judge, Verdict
+from minikafka.protocol.errors import ErrorCode
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.schedule import Fault
@@ -26,6 +27,7 @@ from minikafka.sim.combined.ledger import MAIN
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import BrokerNode
 from minikafka.sim.runner import Options, Part, Plan, simulate
+from minikafka_client import BrokerError
 
 _TOPOLOGIES: Final = ("3", "1", "3", "1", "1+3")
 """A single node has no copy that could hide a loss, and costs a quarter as much."""
@@ -142,6 +144,15 @@ class _Injector(Part):
         self._cluster.findings.log_event(f"{victim.host} HAS AN EXCEPTION at {site}\n{stack}")
         raise MemoryError("injected")  # This also ends the profiling.
 
+    def judge_escaped(self, error: Exception) -> Verdict:
+        """Return the verdict on a run that `error` has ended."""
+        is_refusal = isinstance(error, BrokerError) and error.code == ErrorCode.UNKNOWN_SERVER_ERROR
+        if is_refusal and self.is_child and self._clients_began_s == math.inf:
+            # The victim may fail a request, and no client has written a record that could be lost.
+            return Verdict(SURVIVED, "a request that prepares the run has failed")
+        stack = "".join(traceback.format_exception(error, limit=-3))
+        return Verdict(BROKEN, f"a checker has failed: {stack}")
+
     def end_child(self, verdict: Verdict) -> NoReturn:
         if self._tells_story:
             timeline = self._cluster.findings.timeline
@@ -169,9 +180,7 @@ def run_seed(
         )
         verdict = injector.judge.verdict()
     except Exception as error:  # noqa: BLE001  # A child must never return to the caller.
-        verdict = Verdict(
-            BROKEN, "a checker has failed: " + "".join(traceback.format_exception(error, limit=-3))
-        )
+        verdict = injector.judge_escaped(error)
     finally:
         sys.setprofile(None)
     if injector.is_child:
