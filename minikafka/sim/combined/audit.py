@@ -155,7 +155,10 @@ class _Replica:
                 return
             try:
                 offset, entries = await self.fetch(client, offset, max_bytes)
-            except KafkaError:
+            except KafkaError as error:
+                if error.code is ErrorCode.NETWORK_EXCEPTION:
+                    # With cold reads of tiny index blocks, a large fetch can outlast the timeout.
+                    max_bytes = max(max_bytes // 8, _FEW_BYTES)
                 await asyncio.sleep(0.2)
                 continue
             if partition.log is not log:
