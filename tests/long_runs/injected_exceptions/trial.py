@@ -115,7 +115,7 @@ class _Injector(Part):
         if loop.now < earliest_s or (node := self._nodes.get(loop.current.machine)) is None:
             return False
         if MAIN not in self._cluster.metadata.image.topics:
-            return False  # The workload's preparations do not expect a request to fail.
+            return False  # Most of the preparations, which a failed request would end, come first.
         # A start has very many sites, which mostly just end it.
         return node.is_serving or earliest_s == 0
 
