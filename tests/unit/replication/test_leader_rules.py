@@ -9,13 +9,18 @@ from unit.replication.test_replica_manager import append
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.alter_partition import AlterPartitionResponsePartitionData
 from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
+from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.protocol.records.metadata.register_broker_record import RegisterBrokerRecord
+from minikafka.server.broker_services.audit_log import AuditLog
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.replication.fetch.fetched_partitions import CONSUMER, PartitionFetch
+from minikafka.server.replication.fetch.outcomes import CAUGHT_UP
 from minikafka.server.replication.fetch.reading import FetchParams, PartitionReader
 from minikafka.server.replication.leader.isr import IsrChange
+from minikafka.server.security.authorizer.caller import Caller
+from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
 from minikafka.server.settings.broker import BrokerSettings
 
 DIRECTORY = UUID(int=9 << 80)
@@ -37,11 +42,13 @@ def lead(broker, **fields):
     return partition
 
 
-def read(broker, offset, replica_id=CONSUMER, *, rack="", image=None, settings=None):
+def read(
+    broker, offset, replica_id=CONSUMER, *, image=None, settings=None, is_first_try=True, **fields
+):
     reader = PartitionReader(broker.replicas, image or broker.image, settings or broker.settings)
     wanted = FetchPartition(fetch_offset=offset, log_start_offset=0, partition_max_bytes=1000)
-    params = FetchParams(12, 0, 1, 1000, replica_id, rack=rack)
-    return reader.read(PartitionFetch(FetchTopic(topic="t"), wanted), params, 0, True)
+    params = FetchParams(12, 0, 1, 1000, replica_id, **fields)
+    return reader.read(PartitionFetch(FetchTopic(topic="t"), wanted), params, 0, is_first_try)
 
 
 def fail_reads(monkeypatch, partition, error):
@@ -75,6 +82,42 @@ async def test_follower_does_not_blame_the_epoch_of_a_replica_that_fetches_from_
             simulated.replicas.partition("t", 0), 3, -1, 0
         )
     assert refused.value.code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+async def test_only_a_consumer_needs_the_permission_to_read_the_topic(simulated):
+    lead(simulated)
+    authorizer = StandardAuthorizer(
+        simulated.settings, simulated.image, is_loaded=lambda: True, audit=AuditLog(lambda: 0.0)
+    )
+    caller = Caller(KafkaPrincipal("User", "broker"), "127.0.0.1", authorizer)
+    assert read(simulated, 0, 2, caller=caller).size > 0
+    with pytest.raises(KafkaError) as refused:
+        read(simulated, 0, caller=caller)
+    assert refused.value.code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+
+
+async def test_retried_fetch_counts_if_the_leader_has_not_heard_from_the_follower(simulated):
+    partition = lead(simulated)
+    read(simulated, 1, 2, is_first_try=False)
+    assert partition.high_watermark == 1
+
+
+async def test_only_a_consumer_gets_a_list_of_aborted_transactions(simulated):
+    lead(simulated)
+    assert read(simulated, 0, 2, reads_committed=True).aborted is None
+    read(simulated, 1, 2)
+    assert read(simulated, 0, reads_committed=True).aborted == []
+
+
+async def test_consumer_beyond_the_high_watermark_is_caught_up(simulated):
+    append(lead(simulated))
+    assert read(simulated, 1) is CAUGHT_UP
+
+
+async def test_follower_may_fetch_before_the_leader_has_seen_its_registration(simulated):
+    lead(simulated)
+    assert 2 not in simulated.image.brokers
+    assert read(simulated, 0, 2, broker_epoch=7).size > 0
 
 
 async def test_unreadable_file_does_not_fail_the_directory_during_a_repair(simulated, monkeypatch):
