@@ -4,6 +4,7 @@ import asyncio
 import logging
 import shutil
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -224,3 +225,31 @@ async def test_busy_logs_are_snapshotted_in_the_background(
     await aging.broker.restart(clean=False)
     replayed = {each.topic: each.log.snapshotter.batch_count for each in aging.broker.replicas}
     assert replayed == {"busy": 0, "quiet": 900}
+
+
+@pytest.mark.parametrize("has_started", [False, True])
+async def test_checkpoints_resume_after_their_task_has_failed(
+    aging: Aging, monkeypatch: pytest.MonkeyPatch, has_started: bool
+) -> None:
+    def fail_to_start(_scope: Scope, coroutine: Any, _name: str) -> None:
+        coroutine.close()
+        raise MemoryError
+
+    async def fail(*_: object) -> None:
+        raise MemoryError
+
+    aging.broker.create("orders")
+    aging.append("orders", count=3)
+    due_ms = aging.age_clock.now_ms() + 6_000
+    with monkeypatch.context() as patch:
+        if has_started:
+            patch.setattr(Maintenance, "_in_each_directory", fail)
+        else:
+            patch.setattr(Scope, "spawn", fail_to_start)
+        while aging.age_clock.now_ms() < due_ms:
+            with suppress(MemoryError):
+                await aging.age_clock.advance(1_000)
+    await aging.pass_by(10_000)
+    directory = aging.broker.replicas.log_manager.online_directories[0]
+    written = Path(directory.path, "replication-offset-checkpoint").read_bytes()
+    assert b"orders 0 3" in written
