@@ -212,6 +212,9 @@ class ConsumerRuntime:
         finally:  # If the wait timed out or was cancelled, disconnect immediately.
             self._leaving.cancel()
             await asyncio.wait([self._closing])
+        if self._closing.cancelled():  # A `start` that fails meanwhile cancels all tasks.
+            await self._disconnect()
+            return
         hook_error = self._closing.result()
         if is_first and hook_error is not None and not isinstance(hook_error, ClientError):
             raise hook_error
