@@ -49,7 +49,7 @@ class AddressGuard:
 class _Address:
     """An attribute of a cluster that reveals its address, and tells its `guard` when it is read.
 
-    The value is in the attribute of the same name with a leading underscore.
+    The value is in the cluster's `__dict__`, like that of a plain attribute.
     """
 
     def __set_name__(self, owner: type, name: str) -> None:
@@ -58,10 +58,17 @@ class _Address:
     def __get__(self, cluster: Any, owner: type | None = None) -> Any:
         if cluster is None:
             return self
-        value = getattr(cluster, f"_{self._name}")
+        if self._name not in vars(cluster):
+            raise AttributeError(self._name)
         if not _IS_THE_KIT.get():
             cluster.guard.is_address_read = True
-        return value
+        return vars(cluster)[self._name]
+
+    def __set__(self, cluster: Any, value: object) -> None:
+        vars(cluster)[self._name] = value
+
+    def __delete__(self, cluster: Any) -> None:
+        del vars(cluster)[self._name]
 
 
 class GuardedAddresses:

@@ -13,6 +13,8 @@ _HISTORIES: Final = "_minikafka_histories"
 """The name of the exception attribute that holds the histories of the clusters that were closed
 because of that exception.
 """
+_REPLY_TIMEOUT_S: Final = 2.0
+"""How long a report waits for a node, which the test may have stopped with a signal."""
 
 
 class History(NamedTuple):
@@ -35,7 +37,7 @@ class RunningCluster(NamedTuple):
     def history(self, since_s: float = 0.0) -> History:
         """Return the clients, the startup log, and the events since the monotonic time given."""
         with suppress(ClusterError):  # A report without the idle clients is better than none.
-            self.nodes.call_all("network.note_clients")
+            self.nodes.call_all("network.note_clients", timeout_s=_REPLY_TIMEOUT_S)
         log = self.nodes.events
         events = [
             *log.start_log,
@@ -72,5 +74,8 @@ def attached_histories(error: BaseException | None) -> list[History]:
 
     In an async test, Ctrl-C leaves the `with` block as a cancellation, which is that context.
     """
-    errors = (error, error.__context__) if error is not None else ()
-    return [history for each in errors for history in getattr(each, _HISTORIES, ())]
+    if error is None:
+        return []
+    errors = [error] if error.__context__ is None else [error, error.__context__]
+    # `getattr` would call an exception's own `__getattr__`, which may return or raise anything.
+    return [history for each in errors for history in vars(each).get(_HISTORIES, ())]

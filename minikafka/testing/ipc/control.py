@@ -58,14 +58,14 @@ class ControlChannel:
         self._number += 1
         data = pack((self._number, command, arguments))
         while data:
-            self._wait_for(is_writing=True)
+            self._wait_for(REPLY_TIMEOUT_S, is_writing=True)
             if descriptors:
                 sent, descriptors = send_descriptors(self._socket, data, descriptors), ()
             else:
                 sent = self._socket.send(data)
             data = data[sent:]
 
-    def receive(self) -> Any:
+    def receive(self, timeout_s: float = REPLY_TIMEOUT_S) -> Any:
         """Wait for the child process to reply to the last command. Return the command's result, or
         raise the error that the reply contains.
 
@@ -74,11 +74,11 @@ class ControlChannel:
         while True:
             for number, kind, value in self._unpacker:
                 if number != self._number:
-                    continue  # This replies to a call that Ctrl-C or a test timeout interrupted.
+                    continue  # This replies to a call that Ctrl-C or a timeout interrupted.
                 if kind is not None:
                     raise _ERRORS[kind](value)
                 return value
-            self._wait_for(is_writing=False)
+            self._wait_for(timeout_s, is_writing=False)
             data = self._socket.recv(READ_BYTES)
             if not data:
                 raise ConnectionResetError(
@@ -90,8 +90,8 @@ class ControlChannel:
         """Close the control socket, which makes the child process at the other end exit."""
         self._socket.close()
 
-    def _wait_for(self, *, is_writing: bool) -> None:
+    def _wait_for(self, timeout_s: float, *, is_writing: bool) -> None:
         if self._socket.fileno() < 0:
             raise ConnectionResetError("the control channel is closed")
-        if not wait_for_socket(self._socket.fileno(), REPLY_TIMEOUT_S, is_writing=is_writing):
-            raise TimeoutError(f"no reply on the control channel within {REPLY_TIMEOUT_S:g} s")
+        if not wait_for_socket(self._socket.fileno(), timeout_s, is_writing=is_writing):
+            raise TimeoutError(f"no reply on the control channel within {timeout_s:g} s")

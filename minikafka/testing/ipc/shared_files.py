@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import groupby
+from os import SEEK_SET
 from typing import Any, Final, NamedTuple
 
 from minikafka.runtime.children import atomic_appends
@@ -56,14 +57,20 @@ class _SharedFile:
             real_os.write(self._descriptor, pack(value))
 
     def values(self) -> list[Any]:
-        size, unpacker = self.size(), new_unpacker()
+        unpacker = new_unpacker()
+        unpacker.feed(self.read_from(0))
+        return list(unpacker)
+
+    def read_from(self, position: int) -> bytes:
+        if (size := self.size()) <= position:
+            return b""
         # Other threads move the position of the descriptor that is used for appending.
         descriptor = real_os.open(self._path, real_os.O_RDONLY | OPEN_FLAGS)
         try:
-            unpacker.feed(real_os.read(descriptor, size))
+            real_os.lseek(descriptor, position, SEEK_SET)
+            return real_os.read(descriptor, size - position)
         finally:
             real_os.close(descriptor)
-        return list(unpacker)
 
     def size(self) -> int:
         if self._descriptor < 0:
@@ -87,34 +94,46 @@ class ClientNotes:
 
     def __init__(self, directory: str) -> None:
         self._file = _SharedFile(directory, "notes")
-        self._clears = _SharedFile(directory, "notes-cleared")  # It grows with each `clear`.
-        self._clears_seen = 0
-        self._noted: set[tuple[str, bool]] = set()
+        # This file grows by one byte before each `clear`, and by another one after it.
+        self._clears = _SharedFile(directory, "notes-cleared")
+        self._start_over(0)
 
     def put(self, key: tuple[object, ...], value: object) -> None:
         """Replace the note with this key, unless the notes have reached 8 MiB."""
-        if self._file.size() < _LOG_MAX_BYTES:
+        if self.get(key) != value and self._read_bytes < _LOG_MAX_BYTES:
             self._file.append((key, value))
 
-    def read(self) -> dict[tuple[Any, ...], Any]:
-        """Return the latest note for each key."""
-        return dict(self._file.values())
+    def get(self, key: tuple[object, ...]) -> Any:
+        """Return the latest note with this key, or None.
+
+        A node calls this while it serves requests, so only the new part of the file is parsed.
+        """
+        data = self._file.read_from(self._read_bytes)
+        if (clears := self._clears.size()) != self._clears_seen or clears % 2:
+            self._start_over(clears)
+            data = self._file.read_from(0)
+        self._read_bytes += len(data)
+        self._unpacker.feed(data)
+        self._latest.update(self._unpacker)
+        return self._latest.get(key)
+
+    def _start_over(self, clears: int) -> None:
+        self._clears_seen, self._read_bytes, self._unpacker = clears, 0, new_unpacker()
+        self._latest: dict[tuple[object, ...], object] = {}
 
     def add_client(self, client_id: str, *, is_working: bool = False) -> None:
         """Note that a client is connected, and whether it does more than prepare to work."""
-        if (clears := self._clears.size()) != self._clears_seen:
-            self._clears_seen, self._noted = clears, set()
-        if (client_id, is_working) not in self._noted:
-            self._noted.add((client_id, is_working))
-            self._file.append((("working" if is_working else "connected", client_id), None))
+        if not self.get(key := ("working" if is_working else "connected", client_id)):
+            self._file.append((key, True))
 
     def clients(self) -> dict[str, bool]:
         """Return, for the id of each client that was connected, whether it has worked."""
-        notes = self.read()
+        notes = dict(self._file.values())
         ids = (key[1] for key in notes if key[0] in ("connected", "working"))
         return {client_id: ("working", client_id) in notes for client_id in ids}
 
     def clear(self) -> None:
+        self._clears.append(None)
         self._file.clear()
         self._clears.append(None)
 

@@ -47,7 +47,7 @@ class StartOffsets:
         """Handle a connection's first Fetch of a partition."""
         key, notes = (call.client_id, partition), self._events.notes
         ends = [each for each in self._open_ends().values() if each.get(key) == offset]
-        if ends and not self._continues(notes.read().get(("position", *key)), offset):
+        if ends and not self._continues(notes.get(("position", *key)), offset):
             self._events.add(
                 "offset",
                 f"{call.client_id} starts at the end of {partition[0]}-{partition[1]} and skips "

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from minikafka.runtime.children import atomic_appends
 from minikafka.testing.errors import ClusterError, NotReadyError
-from minikafka.testing.ipc.control import ControlChannel
+from minikafka.testing.ipc.control import REPLY_TIMEOUT_S, ControlChannel
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import NodeSpec, PartitionInfo
 from minikafka.testing.processes.launcher import Launcher
@@ -144,12 +144,15 @@ class Nodes:
             raise NotReadyError(f"node {node} is {'paused' if node in self.paused else 'down'}")
         return results[node]
 
-    def call_all(self, command: str, *arguments: object) -> dict[int, Any]:
+    def call_all(
+        self, command: str, *arguments: object, timeout_s: float = REPLY_TIMEOUT_S
+    ) -> dict[int, Any]:
         """Run a command on all running nodes in parallel, and return the results by node id.
 
-        The command is retried while a node raises NotReadyError.
+        The command is retried while a node raises NotReadyError. Raises ClusterError if a node does
+        not reply within `timeout_s`.
         """
-        return retry(lambda: self._call_each(self.ids, command, arguments))
+        return retry(lambda: self._call_each(self.ids, command, arguments, timeout_s))
 
     def call_controller(self, command: str, *arguments: object) -> Any:
         """Run a command on the active controller and return its result. Wait for an election if
@@ -169,7 +172,11 @@ class Nodes:
                 self._call_each(self.ids, command, arguments)
 
     def _call_each(
-        self, nodes: Iterable[int], command: str, arguments: tuple[object, ...]
+        self,
+        nodes: Iterable[int],
+        command: str,
+        arguments: tuple[object, ...],
+        timeout_s: float = REPLY_TIMEOUT_S,
     ) -> dict[int, Any]:
         with self._lock:
             if self._is_closed:
@@ -182,7 +189,7 @@ class Nodes:
             results = {}
             for node in called:
                 try:
-                    results[node] = self._channels[node].receive()
+                    results[node] = self._channels[node].receive(timeout_s)
                 except ConnectionError:
                     self.kill(node)
                 except TimeoutError:

@@ -12,6 +12,7 @@ from minikafka.testing.address_guard import as_the_kit
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.pytest_run.options import with_free_ports
 from minikafka.testing.pytest_run.pool import ClusterPool
+from minikafka.testing.running import RUNNING
 
 
 class ConfiguredRun:
@@ -47,8 +48,9 @@ class ConfiguredRun:
         """Clear the event log before every test, because any test may use the cluster without a
         fixture.
         """
-        if self._pool.shared is not self._cluster:
-            pytest.exit("minikafka: cannot continue because resetting the run's cluster failed", 1)
+        if self._cluster not in RUNNING:
+            reason = "resetting the run's cluster failed, or a test has closed it"
+            pytest.exit(f"minikafka: cannot continue because {reason}", 1)
         self._cluster.event_log.clear()
 
     @pytest.hookimpl(tryfirst=True)
