@@ -21,7 +21,7 @@ from minikafka_client.errors import ClientError, TransactionAborted, Transaction
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.producer import Producer
 from minikafka_client.producer.transaction import Transaction
-from minikafka_client.producer.transaction_manager import TransactionManager
+from minikafka_client.producer.transaction_manager import TransactionManager, TransactionState
 
 
 class ThreadTransactions:
@@ -52,16 +52,16 @@ class ThreadTransactions:
 
     def begin(self, timeout_ms: float | None) -> None:
         """Begin a transaction. If the call raises, it leaves none open."""
-        has_begun = False
+        own: TransactionState | None = None
 
         async def attempt() -> None:
-            nonlocal has_begun
+            nonlocal own
             await self.driver.client.begin_transaction(timeout_ms)
-            has_begun, self._was_commit_interrupted = True, False
+            own, self._was_commit_interrupted = self.meant(), False
 
         async def clean_up() -> None:
-            if has_begun and not self.driver.is_closed:
-                self.manager.abort_soon()
+            if own is not None and not self.driver.is_closed:
+                self.manager.abort_soon(own)
 
         try:
             self.call(attempt)
@@ -84,7 +84,20 @@ class ThreadTransactions:
         self.call(send)
 
     def commit(self, timeout_ms: float | None) -> None:
-        self.call(partial(self._commit, timeout_ms))
+        own: TransactionState | None = None
+
+        async def attempt() -> None:
+            nonlocal own
+            meant = self.meant()
+            await self._commit(timeout_ms)
+            own = meant
+
+        try:
+            self.call(attempt)
+        except BaseException as error:
+            if not isinstance(error, ClientError):
+                self.caller_task().call(lambda: self.note_unseen_commit(own))
+            raise
 
     def abort(self, timeout_ms: float | None) -> None:
         self.call(partial(self._abort, timeout_ms))
@@ -94,6 +107,14 @@ class ThreadTransactions:
     @property
     def manager(self) -> TransactionManager:
         return self.driver.client._open().require_transactions()
+
+    def meant(self) -> TransactionState | None:
+        return self.manager.meant_by(asyncio.current_task())
+
+    async def note_unseen_commit(self, transaction: TransactionState | None) -> None:
+        """Treat a commit as cancelled, because an interrupt has hidden its success."""
+        if transaction is not None and not self.driver.is_closed:
+            self.manager.note_doubt(asyncio.current_task(), transaction)
 
     async def _commit(self, timeout_ms: float | None) -> None:
         self._was_commit_interrupted = False
@@ -110,8 +131,10 @@ class ThreadTransactions:
         except TransactionStateError:
             if not self._was_commit_interrupted:
                 raise
-            with suppress(TransactionAborted):
+            try:
                 await self._commit(timeout_ms)
+            except TransactionAborted:
+                await self.driver.client.abort_transaction(timeout_ms)
 
 
 class _Input:
@@ -169,9 +192,10 @@ class TransactionBlock(ContextDecorator):
         self._timeout_ms = timeout_ms
         self._watch: object = None
         self._is_entered = False
-        # Only the loop thread uses these two.
+        # Only the loop thread uses these three.
         self._has_tried = False
         self._open: Transaction | None = None
+        self._own: TransactionState | None = None
 
     def __enter__(self) -> None:
         try:
@@ -216,7 +240,7 @@ class TransactionBlock(ContextDecorator):
         transaction = self._producer.client.transaction(reader, timeout_ms=self._timeout_ms)
         self._synchronize()
         await transaction.__aenter__()
-        self._open = transaction
+        self._open, self._own = transaction, self._calls.meant()
 
     async def _end(self, error: BaseException | None) -> None:
         # From here on, the asyncio transaction ends by itself even if this call is cancelled.
@@ -228,6 +252,8 @@ class TransactionBlock(ContextDecorator):
     async def _clean_up(self) -> None:
         """Abort and rewind, unless that has happened. This step does not wait for a broker."""
         await self._end(asyncio.CancelledError())
+        if self._own is not None and self._own.committed:
+            await self._calls.note_unseen_commit(self._own)
         if not self._has_tried and self._consumer is not None:
             self._synchronize()
             with suppress(ClientError):  # Another thread's transaction may use the consumer.

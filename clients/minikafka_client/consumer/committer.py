@@ -17,6 +17,7 @@ from minikafka_client.consumer.commit_deadline import CommitDeadline
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
+from minikafka_client.consumer.staged_offsets import input_deleted, is_deleted
 from minikafka_client.consumer.subscription_state import SubscriptionState, as_topic_partition
 from minikafka_client.errors import BrokerError, ClientError, ConfigError
 from minikafka_client.fetched import TopicPartition, describe
@@ -216,6 +217,9 @@ class OffsetCommitter:
         self.use_transactions()
         if self._revoked_input:
             raise self._not_owned(self._revoked_input, "abort the transaction")
+        for (topic, _), state in self._subscriptions.assigned.items():
+            if state.has_deleted_input:
+                raise input_deleted(topic)
         # The interruption makes the next record set `has_unsent_input` again.
         self._subscriptions.leases.interrupt()
         offsets = {}
@@ -226,7 +230,8 @@ class OffsetCommitter:
         return offsets
 
     def ownership_check(self) -> Callable[[], None]:
-        """Return a function that raises BrokerError once a partition read so far has been given up.
+        """Return a function that raises BrokerError once a partition read so far has been given up,
+        or its topic has been recreated.
 
         Until the coordinator has stored a transaction's offsets, the partition's next owner starts
         at the old offset. The coordinator cannot always detect this: after an outage, that owner
@@ -234,10 +239,14 @@ class OffsetCommitter:
         """
         assigned = self._subscriptions.assigned
         read = {each: state for each, state in assigned.items() if state.was_read}
+        topic_ids = {state: state.topic_id for state in read.values()}
 
         def check() -> None:
             if lost := [each for each, state in read.items() if assigned.get(each) is not state]:
                 raise self._not_owned(lost, "abort the transaction")
+            for state, topic_id in topic_ids.items():
+                if topic_id not in (None, state.topic_id):
+                    raise input_deleted(state.topic_partition.topic)
 
         return check
 
@@ -246,7 +255,7 @@ class OffsetCommitter:
 
         Auto commit could otherwise commit the offsets of records whose transaction was aborted.
         """
-        self._subscriptions.is_transactional = True
+        self._subscriptions.leases.is_transactional = True
         if self._interval_ms is not None:
             self._interval_ms = None
             logger.warning(
@@ -257,10 +266,13 @@ class OffsetCommitter:
 
     def seek_to_committed(self) -> None:
         self._revoked_input.clear()
-        for state in self._subscriptions.assigned.values():
+        for (topic, _), state in self._subscriptions.assigned.items():
             if state.was_read:
                 self._subscriptions.seek(state, UNKNOWN)
-                state.awaits_committed, state.has_unsent_input = True, False
+                state.awaits_committed = True
+                state.has_unsent_input = state.has_deleted_input = False
+                # A deleted topic that stays assigned must not abort all later transactions too.
+                state.was_read = not is_deleted(self._cluster, topic, state.topic_id)
 
     # --- committing
 
@@ -466,7 +478,9 @@ class OffsetCommitter:
         for topic_partition, each in list(pending.items()):
             state = subscriptions.assigned.get(topic_partition)
             was_revoked = topic_partition in self._once_owned and state is not each.state
-            if each.origin is Origin.AUTOMATIC and (was_revoked or subscriptions.is_transactional):
+            if each.origin is Origin.AUTOMATIC and (
+                was_revoked or subscriptions.leases.is_transactional
+            ):
                 del pending[topic_partition]
 
     def _drop_revoked(
@@ -483,15 +497,10 @@ class OffsetCommitter:
         revoked = self._once_owned.intersection(pending) - self._subscriptions.assigned.keys()
         refused = []
         for topic_partition in revoked:
-            dropped, topic = (
-                pending.pop(topic_partition),
-                self._cluster.topics.get(topic_partition.topic),
-            )
+            dropped, topic = pending.pop(topic_partition), topic_partition.topic
             is_stored = dropped.state is not None and dropped.state.committed == dropped.offset
-            is_deleted = (
-                topic_partition in deleted or topic is None or topic.error_code in _TOPIC_IS_GONE
-            )
-            if not is_stored and (dropped.is_explicit or not is_deleted):
+            is_gone = topic_partition in deleted or is_deleted(self._cluster, topic, None)
+            if not is_stored and (dropped.is_explicit or not is_gone):
                 refused.append(topic_partition)
         return (
             [self._not_owned(refused, "the new owner will receive the uncommitted records again")]

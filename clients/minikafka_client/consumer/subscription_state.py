@@ -23,8 +23,6 @@ class SubscriptionState:
         self.assigned: dict[TopicPartition, PartitionState] = {}
         self.removed_topics: set[str] = set()
         """Formerly subscribed topics. Their records are withheld until the group revokes them."""
-        self.is_transactional = False
-        """Whether records count as processed only when a transaction has committed them."""
         self.leases = Leases(self.put_back, self._put_first)
         self.readable = asyncio.Event()
         self.fetch_due = Wakeup()

@@ -66,7 +66,7 @@ class BulkSend:
     def __init__(
         self, pipeline: Pipeline, topic: str, partition: int | None, headers: HeadersLike
     ) -> None:
-        pipeline.check_accepting()
+        self.transaction = pipeline.open_transaction()
         check_loop(pipeline.loop)
         self._pipeline = pipeline
         self._topic = topic
@@ -143,7 +143,7 @@ class BulkSend:
         if partition >= topic.partition_count:
             raise no_such_partition(self._topic, topic.partition_count, partition)
         self._collect_completed()
-        self._pipeline.check_accepting()
+        self._pipeline.check_still_accepting(self.transaction)
         return topic
 
     def _append(self, topic: TopicQueues, records: Iterator[_Record]) -> int:

@@ -15,6 +15,7 @@ from minikafka_client.fetched import TopicPartition
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
 from minikafka_client.producer.bulk_send import BulkSend
+from minikafka_client.producer.callers import CALLER, sets_caller
 from minikafka_client.producer.config import ACKS_ALL, ProducerConfig
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.incomplete_batches import FailureHook
@@ -263,7 +264,8 @@ class Producer(AsyncContext, Generic[K, V]):
         """Send many records to one topic and wait until all are acknowledged.
 
         The call waits for buffer space as needed. It raises at the first failure, and other records
-        may have been written by then.
+        may have been written by then. In a transaction, the call fails if that transaction ends
+        before all records are queued.
 
         Args:
             topic: The name of the topic.
@@ -291,7 +293,8 @@ class Producer(AsyncContext, Generic[K, V]):
                 return await call.run(keys, values, pipeline.deadline(timeout_ms))
             except (BrokerError, Timeout) as error:
                 # The call can give up before any of its records has failed.
-                pipeline.claim_for_transaction(error)
+                if call.transaction is not None:
+                    call.transaction.errors.add(error)
                 raise
 
     async def ready(self, timeout_ms: float | None = None) -> None:
@@ -402,6 +405,7 @@ class Producer(AsyncContext, Generic[K, V]):
         pipeline = self._open()
         await pipeline.send_offsets(consumer, offsets, pipeline.deadline(timeout_ms))
 
+    @sets_caller
     async def begin_transaction(self, timeout_ms: float | None = None) -> None:
         """Begin a transaction. Prefer `transaction`, which also commits or aborts it.
 
@@ -417,12 +421,15 @@ class Producer(AsyncContext, Generic[K, V]):
             Timeout: The previous transaction did not finish within `timeout_ms`.
         """
         pipeline = self._open()
-        await pipeline.require_transactions().begin(pipeline.deadline(timeout_ms))
+        await pipeline.require_transactions().begin(CALLER.get(), pipeline.deadline(timeout_ms))
 
+    @sets_caller
     async def commit_transaction(self, timeout_ms: float | None = None) -> None:
         """Flush the records of the open transaction and commit it.
 
-        Calling this method again reports the outcome of the same transaction.
+        If the call raises or is cancelled, the caller's next commit or abort refers to the same
+        transaction, even if another task has begun one since. That holds until one of these calls
+        succeeds, or the caller begins again.
 
         Args:
             timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
@@ -435,12 +442,16 @@ class Producer(AsyncContext, Generic[K, V]):
             TransactionStateError: No transaction has begun.
         """
         pipeline = self._open()
-        await pipeline.commit_transaction(pipeline.deadline(timeout_ms))
+        manager, caller = pipeline.require_transactions(), CALLER.get()
+        deadline = pipeline.deadline(timeout_ms)
+        await manager.commit(caller, manager.meant_by(caller), pipeline.flush, deadline)
 
+    @sets_caller
     async def abort_transaction(self, timeout_ms: float | None = None) -> None:
         """Abort the open transaction. Do nothing if there is none.
 
-        Records of the transaction that are not acknowledged yet fail with TransactionAborted.
+        Records of the transaction that are not acknowledged yet fail with TransactionAborted. If
+        the caller's commit has raised or was cancelled, this call refers to that transaction.
 
         Args:
             timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
@@ -451,4 +462,5 @@ class Producer(AsyncContext, Generic[K, V]):
             TransactionStateError: A commit is in progress and has not been confirmed.
         """
         pipeline = self._open()
-        await pipeline.require_transactions().abort(pipeline.deadline(timeout_ms))
+        manager, caller = pipeline.require_transactions(), CALLER.get()
+        await manager.abort(caller, manager.meant_by(caller), pipeline.deadline(timeout_ms))

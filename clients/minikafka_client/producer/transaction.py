@@ -7,12 +7,14 @@ type of an exception cannot decide that, because the block may use other clients
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import logging
 from typing import TYPE_CHECKING, Any
 
 from minikafka_client.errors import ClientError, Closed, TransactionStateError
 from minikafka_client.producer.pipeline import Pipeline
+from minikafka_client.producer.transaction_manager import TransactionState
 
 if TYPE_CHECKING:  # A program that only produces should not load the consumer.
     from minikafka_client.consumer import Consumer
@@ -39,14 +41,17 @@ class Transaction:
         self._manager = pipeline.require_transactions()
         self._consumer = consumer
         self._timeout_ms = timeout_ms
+        self._entered: list[TransactionState] = []
+        """The transactions of the running blocks. Several tasks may use one instance in turn."""
 
     async def __aenter__(self) -> None:
         if self._consumer is not None:
             # Leaving the block reports a consumer that is closed or has no group.
             with contextlib.suppress(ClientError):
                 self._consumer._use_transactions()
+        deadline = self._pipeline.deadline(self._timeout_ms)
         try:
-            await self._manager.begin(self._pipeline.deadline(self._timeout_ms), self._consumer)
+            own = await self._manager.begin(asyncio.current_task(), deadline)
         except TransactionStateError:
             # Do not rewind on a nested call, because the records belong to the open transaction.
             raise
@@ -54,20 +59,26 @@ class Transaction:
             self._manager.fail_reader_of(self._consumer)
             self._rewind()
             raise
+        own.consumer, own.rewind = self._consumer, self._rewind
+        self._entered.append(own)
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
-        deadline = self._pipeline.deadline(self._timeout_ms)
+        caller, deadline = asyncio.current_task(), self._pipeline.deadline(self._timeout_ms)
+        own = next((each for each in self._entered if each.owner is caller), self._entered[0])
+        self._entered.remove(own)
         if error is not None:
-            await self._abort(error, deadline)
+            await self._abort(own, error, deadline)
             return
         try:
             if self._consumer is not None:
+                self._manager.check_still_open(own)
                 await self._pipeline.send_offsets(self._consumer, None, deadline)
         except BaseException as failure:
-            await self._abort(failure, deadline)
+            await self._abort(own, failure, deadline)
+            self._manager.note_doubt(caller, own)
             raise
         try:
-            await self._pipeline.commit_transaction(deadline)
+            await self._manager.commit(caller, own, self._pipeline.flush, deadline)
         except BaseException:
             # Rewinding is safe even if the outcome is unknown, because the coordinator withholds
             # the group's offsets until the transaction is decided. However, a task that was waiting
@@ -76,24 +87,27 @@ class Transaction:
             self._rewind()
             raise
 
-    async def _abort(self, error: BaseException, deadline: float) -> None:
+    async def _abort(self, own: TransactionState, error: BaseException, deadline: float) -> None:
         """Abort the transaction after `error`, and rewind its consumer, if any, to the committed
         offsets.
 
         If `error` is a failure of the transaction itself and not of the application's code, raise
         TransactionAborted or the producer's fatal error.
         """
+        caller, own.rewind = asyncio.current_task(), None
+        if own.ended.is_set():
+            self._manager.fail_reader_of(self._consumer)
         self._rewind()
-        if isinstance(error, ClientError) and self._manager.owns(error):
-            self._manager.fail(error)
+        if isinstance(error, ClientError) and error in own.errors:
+            self._manager.fail(error, own)
             # Committing a failed transaction aborts it and raises the reason.
-            await self._pipeline.commit_transaction(deadline)
+            await self._manager.commit(caller, own, self._pipeline.flush, deadline)
         elif not isinstance(error, Exception):
-            self._manager.abort_soon()  # A cancelled task must not wait for a broker.
+            self._manager.abort_soon(own)  # A cancelled task must not wait for a broker.
         else:
             briefly = self._pipeline.deadline(self._pipeline.cluster.config.close_timeout_ms)
             try:
-                await self._manager.abort(min(deadline, briefly))
+                await self._manager.abort(caller, own, min(deadline, briefly))
             except ClientError as failure:
                 logger.warning("could not abort the transaction after %r: %s", error, failure)
 

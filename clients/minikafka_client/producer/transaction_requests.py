@@ -8,8 +8,8 @@ recognizes the protocol version from the API versions of the requests.
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Mapping
-from typing import Final, TypeVar
+from collections.abc import Awaitable, Callable, Iterable
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from minikafka.channel.backoff import Backoff
 from minikafka.protocol.errors import ErrorCode
@@ -33,12 +33,16 @@ from minikafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 )
+from minikafka.protocol.types import ZERO_UUID
 from minikafka_client.cluster import Cluster
 from minikafka_client.coordinator import Coordinator, CoordinatorType
 from minikafka_client.errors import BrokerError, ProducerFenced, Timeout
-from minikafka_client.fetched import TopicPartition, by_topic
+from minikafka_client.fetched import by_topic
 from minikafka_client.group_coordinator import GroupMetadata
 from minikafka_client.producer.batch import ProducerIdAndEpoch
+
+if TYPE_CHECKING:  # A program that only produces should not load the consumer.
+    from minikafka_client.consumer.staged_offsets import StagedOffsets
 
 T = TypeVar("T")
 
@@ -55,7 +59,12 @@ _FIRST_BACKOFF_MS: Final = 5
 """The delay before the first retry of a transaction request. It is short, because
 `CONCURRENT_TRANSACTIONS` is normal right after a commit and lasts only milliseconds.
 """
-_TOPIC_ERRORS: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+_TOPIC_IDS_SINCE: Final = 6
+"""The version of TxnOffsetCommit with topic ids (KIP-1319). It implies transaction version 2."""
+_UNKNOWN_TOPIC: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
+_TOPIC_ERRORS: Final = (*_UNKNOWN_TOPIC, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+_NO_MEMBER: Final = (ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
+"""The errors of TxnOffsetCommit that versions before 6 report as `ILLEGAL_GENERATION`."""
 
 
 class TransactionRequests:
@@ -135,12 +144,7 @@ class TransactionRequests:
 
     @property
     def _commit_at_most(self) -> int:
-        """The highest version of EndTxn and TxnOffsetCommit that the producer may send: 5 with
-        version 2 of the transaction protocol, and 4 otherwise.
-
-        TxnOffsetCommit version 6 is never used. It identifies topics by id, and the producer does
-        not know the ids of the consumed topics.
-        """
+        """The highest version of EndTxn, and of a TxnOffsetCommit without topic ids."""
         return 5 if self.is_v2 else 4
 
     async def add_partitions(self, partitions: Iterable[tuple[str, int]], deadline: float) -> None:
@@ -167,16 +171,17 @@ class TransactionRequests:
                     self._check(self._coordinator, code, result.name, each.partition_index)
 
     async def commit_offsets(
-        self,
-        producer: ProducerIdAndEpoch,
-        group: GroupMetadata,
-        offsets: Mapping[TopicPartition, tuple[int, int]],
-        deadline: float,
+        self, producer: ProducerIdAndEpoch, staged: StagedOffsets, deadline: float
     ) -> None:
-        """Add (offset, leader epoch) pairs to the transaction with TxnOffsetCommit.
+        """Add a consumer's offsets to the transaction with TxnOffsetCommit.
 
         The group coordinator rejects the offsets if the consumer is no longer a member (KIP-447).
+        The consumer must own its input until the coordinator has stored them. From then on, the
+        coordinator makes a partition's next owner wait for the transaction's outcome.
         """
+        staged.check_ownership()
+        group, topics = staged.group, _offsets_by_topic(staged)
+        names = {topic.topic_id: topic.name for topic in topics}
         if not self.is_v2:
             await self._add_group(producer, group.group_id, deadline)
 
@@ -190,18 +195,24 @@ class TransactionRequests:
                 generation_id_or_member_epoch=member.generation_id,
                 member_id=member.member_id,
                 group_instance_id=member.group_instance_id,
-                topics=_offsets_by_topic(offsets),
+                topics=topics,
             )
 
         coordinator = self._group_coordinators.setdefault(
             group.group_id, Coordinator(self._cluster, group.group_id, CoordinatorType.GROUP)
         )
-        response = await coordinator.ask(
-            request, TxnOffsetCommitResponse, deadline, self._commit_at_most
-        )
+        has_ids = self.is_v2 and ZERO_UUID not in names
+        at_most = _TOPIC_IDS_SINCE if has_ids else self._commit_at_most
+        response = await coordinator.ask(request, TxnOffsetCommitResponse, deadline, at_most)
         for topic in response.topics:
+            name = topic.name or names[topic.topic_id]
             for each in topic.partitions:
-                self._check(coordinator, each.error_code, topic.name, each.partition_index)
+                if (code := each.error_code) in _UNKNOWN_TOPIC:
+                    staged.check_exists(name)  # Otherwise the coordinator may only be lagging.
+                elif code in _NO_MEMBER:
+                    code = ErrorCode.ILLEGAL_GENERATION
+                self._check(coordinator, code, name, each.partition_index)
+        staged.check_ownership()
 
     def _without_member(self, group: GroupMetadata) -> GroupMetadata:
         if group.member_id and not self._has_warned:
@@ -252,16 +263,17 @@ class TransactionRequests:
         coordinator.check(code)
 
 
-def _offsets_by_topic(
-    offsets: Mapping[TopicPartition, tuple[int, int]],
-) -> list[TxnOffsetCommitRequestTopic]:
+def _offsets_by_topic(staged: StagedOffsets) -> list[TxnOffsetCommitRequestTopic]:
     topics: dict[str, list[TxnOffsetCommitRequestPartition]] = {}
-    for (topic, partition), (offset, epoch) in offsets.items():
+    for (topic, partition), (offset, epoch) in staged.offsets.items():
         topics.setdefault(topic, []).append(
             TxnOffsetCommitRequestPartition(
                 partition_index=partition, committed_offset=offset, committed_leader_epoch=epoch
             )
         )
     return [
-        TxnOffsetCommitRequestTopic(name=name, partitions=each) for name, each in topics.items()
+        TxnOffsetCommitRequestTopic(
+            name=name, topic_id=staged.topic_ids.get(name) or ZERO_UUID, partitions=each
+        )
+        for name, each in topics.items()
     ]

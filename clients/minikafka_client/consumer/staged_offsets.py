@@ -1,0 +1,74 @@
+"""What a transaction needs from its consumer, from the choice of offsets until their commit."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from functools import partial
+from uuid import UUID
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.types import ZERO_UUID
+from minikafka.runtime.tasks import call_in_loop
+from minikafka_client.cluster import Cluster
+from minikafka_client.consumer.deletions import TopicDeleted
+from minikafka_client.consumer.subscription_state import SubscriptionState
+from minikafka_client.fetched import TopicPartition
+from minikafka_client.group_coordinator import GroupMetadata, OffsetAndEpoch
+
+
+class StagedOffsets:
+    """The offsets of one `send_offsets` call. A producer on another event loop may use it."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        subscriptions: SubscriptionState,
+        group: GroupMetadata,
+        offsets: Mapping[TopicPartition, OffsetAndEpoch],
+        check_ownership: Callable[[], None],
+    ) -> None:
+        self.group = group
+        self.offsets = offsets
+        self.check_ownership = check_ownership
+        self._cluster = cluster
+        self._subscriptions = subscriptions
+        self._loop = asyncio.get_running_loop()
+        states = {each: state for each, state in subscriptions.assigned.items() if each in offsets}
+        self.topic_ids = {each.topic: state.topic_id for each, state in states.items()}
+        self._covered = {
+            each: (state, state.version, offsets[each].offset, state.position)
+            for each, state in states.items()
+        }
+
+    def check_exists(self, topic: str) -> None:
+        """Raise BrokerError if the consumer knows that a topic of the offsets was deleted."""
+        if topic in self.topic_ids and is_deleted(self._cluster, topic, self.topic_ids[topic]):
+            raise input_deleted(topic)
+
+    def finish(self, topic_partition: TopicPartition) -> None:
+        """Finish a partition's committed records, unless it has been repositioned or revoked."""
+        if topic_partition in self._covered:
+            call_in_loop(self._loop, partial(self._finish, topic_partition))
+
+    def _finish(self, topic_partition: TopicPartition) -> None:
+        state, version, offset, position = self._covered[topic_partition]
+        if state.version == version:
+            self._subscriptions.leases.finish_below(state, offset)
+            # A task that was cancelled during the commit has given its records back.
+            if state.position < (end := min(offset, position)):
+                state.discard_below(end)
+                self._subscriptions.changed()
+
+
+def is_deleted(cluster: Cluster, topic: str, topic_id: UUID | None) -> bool:
+    """Return whether the cached metadata lacks a topic, or has another one with its name."""
+    info = cluster.topics.get(topic)
+    if info is None or info.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        return True
+    return topic_id is not None and info.topic_id not in (ZERO_UUID, topic_id)
+
+
+def input_deleted(topic: str) -> TopicDeleted:
+    text = "the topic was deleted after the consumer had read from it: abort the transaction"
+    return TopicDeleted(ErrorCode.UNKNOWN_TOPIC_ID, topic, text)

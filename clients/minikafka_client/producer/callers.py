@@ -1,0 +1,39 @@
+"""Tells `begin_transaction`, `commit_transaction` and `abort_transaction` who has called them.
+
+Python 3.11's `asyncio.wait_for` runs each call in a new task, so the running task does not show
+that a commit repeats one that has timed out.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from contextvars import ContextVar
+from typing import Any, Final, cast
+
+from minikafka_client.method_proxy import M, MethodProxy
+
+Caller = asyncio.Task[Any] | None
+
+CALLER: Final[ContextVar[Caller]] = ContextVar("caller", default=None)
+
+
+def sets_caller(method: M) -> M:
+    """Set `CALLER` to the task that has called an async method, while that method runs."""
+    return cast("M", _SetsCaller(method))
+
+
+class _SetsCaller(MethodProxy):
+    def __call__(self, /, *arguments: Any, **keywords: Any) -> Coroutine[Any, Any, Any]:
+        self._method(*arguments, **keywords).close()  # This checks the arguments.
+        caller = asyncio.current_task() if asyncio._get_running_loop() else None
+
+        async def run() -> Any:
+            CALLER.set(caller or asyncio.current_task())
+            try:
+                return await self._method(*arguments, **keywords)
+            finally:
+                CALLER.set(None)
+
+        run.__qualname__ = self._method.__qualname__  # The "never awaited" warning shows this name.
+        return run()

@@ -1,0 +1,80 @@
+"""Threads that share a blocking producer end only the transactions that they mean."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness.sdk.blocking_clients import Stage
+
+from minikafka_client import TransactionAborted
+from minikafka_client.blocking import Producer
+from minikafka_client.blocking.transaction import ThreadTransactions
+
+
+@pytest.fixture
+def stage(shared_broker):
+    return Stage(shared_broker.bootstrap)
+
+
+@pytest.fixture
+def producer(stage):
+    with Producer(stage.bootstrap, transactional_id=stage.topic) as started:
+        yield started
+
+
+@pytest.fixture
+def elsewhere():
+    """A function that makes a call in a second thread, which stays alive."""
+    with ThreadPoolExecutor(1) as pool:
+        yield lambda call: pool.submit(call).result()
+
+
+def values(stage):
+    return [each.value for each in stage.records()]
+
+
+def test_a_pool_begins_and_commits_in_different_threads(stage, producer, elsewhere):
+    for _ in range(2):
+        producer.begin_transaction()
+        producer.post(stage.topic, b"a")
+        elsewhere(producer.commit_transaction)
+        elsewhere(producer.begin_transaction)
+        producer.post(stage.topic, b"b")
+        producer.commit_transaction()
+    assert values(stage) == [b"a", b"b"] * 2
+
+
+@pytest.mark.parametrize("error", [TransactionAborted, KeyboardInterrupt])
+def test_an_abort_after_a_commit_has_raised_spares_the_next_transaction(
+    stage, producer, elsewhere, monkeypatch, error
+):
+    def interrupt_afterwards(calls, function):
+        monkeypatch.undo()
+        calls.call(function)
+        raise KeyboardInterrupt
+
+    producer.begin_transaction()
+    if error is KeyboardInterrupt:
+        monkeypatch.setattr(ThreadTransactions, "call", interrupt_afterwards)
+    else:
+        producer.post(stage.topic, bytes(2 << 20))
+    with pytest.raises(error):
+        producer.commit_transaction()
+    elsewhere(producer.begin_transaction)
+    producer.post(stage.topic, b"next")
+    producer.abort_transaction()
+    elsewhere(producer.commit_transaction)
+    assert values(stage) == [b"next"]
+
+
+def test_a_watchdog_aborts_a_block(stage, producer, elsewhere):
+    @producer.transaction()
+    def block():
+        producer.send(stage.topic, b"aborted")
+        elsewhere(producer.abort_transaction)
+        elsewhere(producer.begin_transaction)
+
+    with pytest.raises(TransactionAborted):
+        block()
+    producer.post(stage.topic, b"next")
+    elsewhere(producer.commit_transaction)
+    assert values(stage) == [b"next"]

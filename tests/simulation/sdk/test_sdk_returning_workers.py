@@ -1,0 +1,63 @@
+"""A worker that quits has its records delivered again, but a task for each record advances."""
+
+import asyncio
+from contextlib import suppress
+
+import pytest
+from simulation.sdk.test_sdk_commit_races import INPUT, member, write
+from simulation.sdk_world import simulated
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+VALUES = [b"%d" % number for number in range(12)]
+
+
+@simulated(1)
+async def test_workers_that_stop_at_a_flag_lose_nothing(world):
+    async def worker():
+        async for record in consumer:
+            if len(handled) >= 4:
+                break
+            await asyncio.sleep(1 + record.offset / 7)
+            handled.add(record.value)
+
+    handled = set()
+    await write(world, *VALUES)
+    async with member(world, auto_commit_ms=100) as consumer:
+        await asyncio.gather(*(worker() for _ in range(4)))
+    async with member(world, until="end") as restarted:
+        assert handled | {each.value async for each in restarted} == set(VALUES)
+
+
+@pytest.mark.parametrize(("result", "offset"), [(None, 0), ("the records", 1)])
+@simulated(1)
+async def test_a_worker_that_catches_its_cancellation_has_not_finished(world, result, offset):
+    async def worker():
+        await consumer.next_batch()
+        with suppress(asyncio.CancelledError):
+            asyncio.current_task().cancel()
+            await asyncio.sleep(1)
+        return result
+
+    await write(world, *VALUES)
+    async with member(world) as consumer:
+        await asyncio.create_task(worker())
+        await consumer.commit()
+        assert await consumer.committed([INPUT]) == {INPUT: offset}
+
+
+@pytest.mark.parametrize("width", [1, 2])
+@simulated(1)
+async def test_one_task_per_record_repeats_nothing(world, width):
+    async def handle_one():
+        handled.extend((await consumer.next_batch()).values())
+
+    handled = []
+    await write(world, VALUES[0], b"unreadable", *VALUES[1:])
+    options = {"value_deserializer": int, "on_deserialization_error": lambda _: asyncio.sleep(1)}
+    async with member(world, **options) as consumer:
+        await handle_one()
+        await consumer.commit()
+        for _ in range(10 // width):
+            await asyncio.gather(*(handle_one() for _ in range(width)))
+    assert handled == [*range(11)]

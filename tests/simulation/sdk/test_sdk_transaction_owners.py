@@ -1,0 +1,255 @@
+"""A call ends only the transaction that it means, and a transaction commits only its own input."""
+
+import asyncio
+import inspect
+from contextlib import asynccontextmanager, suppress
+
+import pytest
+from simulation.sdk.test_sdk_commit_races import INPUT, before_first, copy_all, member, write
+from simulation.sdk_world import intercept, simulated
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.end_txn import EndTxnResponse
+from minikafka.protocol.messages.txn_offset_commit import TxnOffsetCommitResponse
+from minikafka_client import Admin, Producer, TransactionAborted
+from minikafka_client.consumer.topics import TopicTracker
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+TRANSFER = [b"debit", b"credit"]
+
+
+@asynccontextmanager
+async def producing(world):
+    await world.create([1])
+    async with Producer(world.bootstrap, transactional_id="x") as producer:
+        yield producer
+
+
+async def transfer(producer):
+    await asyncio.ensure_future(producer.begin_transaction())
+    producer.post("t", b"debit")
+    await asyncio.sleep(10)
+    producer.post("t", b"credit")
+    await producer.commit_transaction()
+
+
+async def fail_to_commit(producer):
+    with pytest.raises(TransactionAborted):
+        async with producer.transaction():
+            producer.post("t", bytes(2 << 20))
+
+
+@simulated(1)
+async def test_calls_after_a_failed_commit_leave_the_next_transaction_alone(world):
+    async with producing(world) as producer:
+        other = asyncio.create_task(transfer(producer))
+        await fail_to_commit(producer)
+        await asyncio.sleep(1)
+        for _ in range(2):
+            with pytest.raises(TransactionAborted, match="MESSAGE_TOO_LARGE"):
+                await producer.commit_transaction()
+        await producer.abort_transaction()
+        await other
+        # After its abort, this task can act as a watchdog again.
+        other = asyncio.create_task(transfer(producer))
+        await asyncio.sleep(1)
+        await producer.abort_transaction()
+        await asyncio.gather(other, return_exceptions=True)
+    assert await world.stored() == TRANSFER
+
+
+@pytest.mark.parametrize("run", [lambda call: call, asyncio.ensure_future])
+@simulated(1)
+async def test_a_cancelled_commit_is_repeated_for_the_same_transaction(world, monkeypatch, run):
+    async with producing(world) as producer:
+        assert inspect.iscoroutinefunction(producer.commit_transaction)
+        await producer.begin_transaction()
+        await producer.send("t", b"first")
+        other = asyncio.create_task(transfer(producer))
+        intercept(monkeypatch, EndTxnResponse, lambda _: asyncio.sleep(2))
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(1):
+                await run(producer.commit_transaction())
+        await asyncio.sleep(3)
+        await run(producer.commit_transaction())
+        await other
+    assert await world.stored() == [b"first", *TRANSFER]
+
+
+@simulated(1)
+async def test_a_task_can_begin_again_in_a_helper_and_ended_tasks_are_forgotten(world):
+    async def begin():
+        await producer.begin_transaction()
+
+    async with producing(world) as producer:
+        await asyncio.create_task(fail_to_commit(producer))
+        await fail_to_commit(producer)
+        await asyncio.create_task(begin())
+        producer.post("t", b"next")
+        await producer.commit_transaction()
+        assert not producer._open().require_transactions()._in_doubt
+    assert await world.stored() == [b"next"]
+
+
+@pytest.mark.parametrize("error", [None, KeyError, asyncio.CancelledError])
+@simulated(1)
+async def test_a_block_that_a_watchdog_has_aborted_leaves_the_next_transaction_alone(world, error):
+    async def slow():
+        async with producer.transaction():
+            producer.post("t", b"aborted")
+            await asyncio.sleep(5)
+            if error:
+                raise error
+
+    async with producing(world) as producer:
+        block = asyncio.create_task(slow())
+        await asyncio.sleep(1)
+        await producer.abort_transaction()
+        await transfer(producer)
+        with pytest.raises(error or TransactionAborted):
+            await block
+    assert await world.stored() == TRANSFER
+
+
+@pytest.mark.parametrize("next_takes_s", [0, 10])
+@simulated(1)
+async def test_a_watchdog_neither_skips_nor_repeats_input(world, next_takes_s):
+    async def copy_one(duration_s):
+        with suppress(TransactionAborted):
+            async with producer.transaction(consumer):
+                await producer.send_many("t", (await consumer.next_batch()).values())
+                await asyncio.sleep(duration_s)
+
+    await write(world, b"1", b"2")
+    async with producing(world) as producer, member(world) as consumer:
+        blocks = asyncio.gather(copy_one(8), copy_one(next_takes_s))
+        await asyncio.sleep(4)
+        await producer.abort_transaction()
+        await blocks
+        await copy_all(consumer, producer)
+    assert await world.stored() == [b"1", b"2"]
+
+
+@simulated(1, {"auto.create.topics.enable": "false"})
+async def test_an_aborted_bulk_send_does_not_join_the_next_transaction(world):
+    async with Producer(world.bootstrap, transactional_id="x") as producer:
+        await producer.begin_transaction()
+        bulk = asyncio.create_task(producer.send_many("t", [b"aborted"]))
+        await asyncio.sleep(1)
+        await producer.abort_transaction()
+        await asyncio.gather(transfer(producer), world.create([1]))
+        with pytest.raises(TransactionAborted):
+            await bulk
+    assert await world.stored() == TRANSFER
+
+
+@pytest.mark.parametrize(
+    ("noticed", "version"), [("before", 1), ("during", 1), ("during", 2), ("after", 2)]
+)
+@simulated(1)
+async def test_recreating_the_input_aborts_the_transaction(world, monkeypatch, noticed, version):
+    async def recreate():
+        await admin.delete_topic("in")
+        await write(world, b"new 1", b"new 2")
+        await asyncio.sleep(7)
+
+    await write(world, b"old")
+    async with Admin(world.bootstrap) as admin:
+        await admin.update_features({"transaction.version": version}, downgrade=True)
+        async with producing(world) as producer, member(world, []) as consumer:
+            consumer.assign([INPUT])
+            batch = await consumer.next_batch()
+            if noticed == "after":
+                monkeypatch.setattr(TopicTracker, "update", lambda _: None)
+            if noticed == "before":
+                await recreate()
+            else:
+                before_first(monkeypatch, TxnOffsetCommitResponse, recreate)
+            with pytest.raises(TransactionAborted, match="was deleted") as raised:
+                async with producer.transaction(consumer):
+                    await producer.send_many("t", batch.values())
+            assert raised.value.retriable
+            monkeypatch.undo()
+            consumer._open.subscriber.update()
+            await copy_all(consumer, producer)
+    assert await world.stored() == [b"new 1", b"new 2"]
+
+
+@simulated(1)
+async def test_deleting_one_input_aborts_one_transaction(world):
+    await write(world, b"kept")
+    async with Producer(world.bootstrap) as plain:
+        await plain.send("doomed", b"deleted")
+    async with producing(world) as producer, member(world, []) as consumer:
+        consumer.assign([INPUT, ("doomed", 0)])
+        records = await consumer.poll(max_records=2, fill=True)
+        async with Admin(world.bootstrap) as admin:
+            await admin.delete_topic("doomed")
+        async with asyncio.timeout(20):
+            with pytest.raises(TransactionAborted, match=r"doomed.*was deleted"):
+                async with producer.transaction(consumer):
+                    await producer.send_many("t", [each.value for each in records])
+            await copy_all(consumer, producer)
+    assert await world.stored() == [b"kept"]
+
+
+@simulated(1)
+async def test_a_coordinator_that_lacks_a_new_topic_is_asked_again(world, monkeypatch):
+    async def lag(response):
+        response.topics[0].partitions[0].error_code = ErrorCode.UNKNOWN_TOPIC_ID
+
+    await write(world, b"1")
+    async with producing(world) as producer, member(world) as consumer:
+        intercept(monkeypatch, TxnOffsetCommitResponse, *[lag] * 5)
+        async with producer.transaction(consumer):
+            await consumer.poll()
+        assert await consumer.committed([INPUT]) == {INPUT: 1}
+
+
+@pytest.mark.parametrize(
+    ("steps", "next_offset"),
+    [
+        ("commit give_back", 2),
+        ("give_back commit", 2),
+        ("abort give_back", 0),
+        ("seek commit give_back", 0),
+    ],
+)
+@simulated(1)
+async def test_only_a_confirmed_commit_finishes_the_input(world, steps, next_offset):
+    async with Producer(world.bootstrap) as plain:
+        await plain.send_many("in", [b"0", b"1", b"2", b"3"])
+    async with producing(world) as producer, member(world) as consumer:
+        await consumer.poll(max_records=3)
+        await producer.begin_transaction()
+        await producer.send_offsets(consumer, {INPUT: 2})
+        for step in steps.split():
+            if step == "give_back":
+                consumer.give_back()
+            elif step == "seek":
+                consumer.seek(INPUT, 0)
+                await consumer.poll()
+            else:
+                await getattr(producer, f"{step}_transaction")()
+        assert [each.offset for each in await consumer.poll()] == [*range(next_offset, 4)]
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+@simulated(1)
+async def test_workers_that_return_inside_one_block_repeat_nothing(world, is_cancelled):
+    async def worker(count):
+        for _ in range(count):
+            await producer.send_many("t", (await consumer.next_batch()).values())
+            with suppress(asyncio.CancelledError):
+                if is_cancelled:
+                    asyncio.current_task().cancel()
+                await asyncio.sleep(1)
+
+    values = [b"1", b"2", b"3", b"4"]
+    await write(world, *values)
+    async with producing(world) as producer, member(world) as consumer:
+        async with producer.transaction(consumer):
+            await asyncio.gather(worker(1), worker(3))
+        await copy_all(consumer, producer)
+    assert sorted(await world.stored()) == values
