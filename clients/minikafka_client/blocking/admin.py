@@ -34,7 +34,7 @@ class Admin(BlockingClient[Driver[AsyncAdmin]]):
 
     def close(self) -> None:
         """Close all connections immediately, without waiting for pending responses."""
-        self._latest.close()
+        self._close()
 
     abort_transaction = forward(AsyncAdmin.abort_transaction)
     add_raft_voter = forward(AsyncAdmin.add_raft_voter)

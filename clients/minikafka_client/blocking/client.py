@@ -1,4 +1,8 @@
-"""What all blocking clients share: starting on first use, forwarding calls, and closing."""
+"""What all blocking clients share: starting on first use, forwarding calls, and closing.
+
+Threads share no lock, because a fork or Ctrl-C could leave it held. They leave a decision to the
+loop thread, or each sets its own flag before it reads the other's, so that one of them sees both.
+"""
 
 from __future__ import annotations
 
@@ -38,6 +42,7 @@ class Driver(Generic[C]):
         self.process = Process.current()
         self.is_used = self.is_started = self.is_stopped = self.is_closed = False
         self._starting = asyncio.Lock()
+        self._closer_count = 0
 
     @property
     def thread(self) -> ClientThread:
@@ -46,9 +51,15 @@ class Driver(Generic[C]):
 
     def register(self) -> None:
         """Make sure that the client is closed when the process exits."""
-        if not self.is_closed:
-            self.thread.clients[self] = None
-            self.is_used = True
+        if self.is_used or self.is_closed:
+            return
+        self.thread.clients[self] = None
+        self.is_used = True
+        if self.is_closed:  # Another thread's `close` may have found nothing to do.
+            self.thread.submit(self.shut_down)
+
+    def unregister(self) -> None:
+        self.thread.clients.pop(self, None)
 
     def call(self, function: Callable[[], Any]) -> Any:
         """Call `function` in the loop thread, await its result if necessary, and return that."""
@@ -73,13 +84,20 @@ class Driver(Generic[C]):
 
     async def start(self) -> None:
         async with self._starting:
+            if self.is_closed:  # The asyncio client would open again, and nobody would close it.
+                raise Closed("the client is closed")
             await self.client.start()
+            if self.is_closed:  # `Admin.close` does nothing while that client is connecting.
+                await self.client.close()
+                raise Closed("the client was closed while it was starting")
             self.is_started = True
 
     async def start_implicitly(self) -> None:
         await self.start()
 
     def close(self, *timeout_ms: float | None) -> None:
+        if not self.is_used:
+            self.is_closed = True  # Another thread's first call sees this, or is seen below.
         if self.is_used and not (self.process.is_inherited or sys.is_finalizing()):
             self.thread.check_may_block()
             self.begin_close(*timeout_ms)()
@@ -87,11 +105,17 @@ class Driver(Generic[C]):
 
     async def shut_down(self, *timeout_ms: float | None) -> None:
         self.is_closed = True
+        self._closer_count += 1
         try:
-            self.synchronize()
-            await self.client.close(*timeout_ms)
+            await self.close_client(*timeout_ms)
         finally:
-            self.thread.clients.pop(self, None)
+            self._closer_count -= 1
+            if not self._closer_count:  # A later call with a shorter limit ends before the first.
+                self.unregister()
+
+    async def close_client(self, *timeout_ms: float | None) -> None:
+        self.synchronize()
+        await self.client.close(*timeout_ms)
 
     def begin_close(self, *timeout_ms: float | None) -> Callable[[], object]:
         """Begin to close the client, and return a function that waits until it is closed."""
@@ -128,28 +152,29 @@ class BlockingClient(ExplainsMethods, Generic[D]):
     def __init__(self, create: Callable[[], D], unforkable: str | None = None) -> None:
         self._create = create
         self._unforkable = unforkable
-        self._drivers: dict[Process, D] = {}
-        self._latest = self._add_driver(is_closed=False)
+        self._latest = create()
+        self._drivers = {self._latest.process: self._latest}
+        weakref.finalize(self, _abandon, self._drivers).atexit = False
 
     def __enter__(self) -> Self:
         self.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._latest.close()
+        self._close()
 
     def start(self) -> None:
         """Connect now, instead of on first use. Do nothing if the client is already running.
 
         Raises:
             Timeout: No broker responded within `connect_timeout_ms`.
+            Closed: Another thread closed the client during the call.
             ClientError: The other errors of the asyncio client's `start`.
         """
         driver = self._driver
         if driver.is_closed:
             driver.close()  # Another thread or a hook may still be closing it.
-            self._drivers.pop(Process.current(), None)
-            driver = self._latest = self._add_driver(is_closed=False)
+            driver = driver.wait(partial(self._replace, driver, self._create()))
         driver.register()
         driver.wait(driver.start)
 
@@ -159,21 +184,41 @@ class BlockingClient(ExplainsMethods, Generic[D]):
 
     @property
     def _driver(self) -> D:
-        if self._latest.process.is_inherited:
-            if self._unforkable is not None:
-                raise ClientError(
-                    f"this {self._unforkable} was created before a fork and belongs to the parent "
-                    "process: create a new one in the child"
-                )
-            self._latest = self._add_driver(is_closed=self._latest.is_closed)
+        if (driver := self._latest).process.is_inherited:
+            return self._replace_inherited(driver)
+        return driver
+
+    def _close(self, *timeout_ms: float | None) -> None:
+        driver = self._latest
+        driver.close(*timeout_ms)
+        if driver.process.is_inherited and (own := self._drivers.get(Process.current())):
+            own.close(*timeout_ms)  # Another thread has just made this child's first call.
+
+    async def _replace(self, closed: D, created: D) -> D:
+        """Choose a closed driver's successor in the loop thread, so that there is only one."""
+        if self._drivers[closed.process] is closed:
+            self._drivers[closed.process] = self._latest = created
         return self._latest
 
-    def _add_driver(self, *, is_closed: bool) -> D:
-        driver = self._create()
-        driver.is_closed = is_closed
-        weakref.finalize(self, driver.abandon).atexit = False
+    def _replace_inherited(self, inherited: D) -> D:
+        if self._unforkable is not None:
+            raise ClientError(
+                f"this {self._unforkable} was created before a fork and belongs to the parent "
+                "process: create a new one in the child"
+            )
+        created = self._create()
+        created.is_closed = inherited.is_closed
         # If several threads get here at once, they all use the first driver.
-        return self._drivers.setdefault(Process.current(), driver)
+        self._drivers.setdefault(created.process, created)
+        if inherited.is_closed:  # Another thread's `close` may have missed the new driver.
+            created.is_closed = True
+        self._latest = self._drivers[created.process]
+        return self._latest
+
+
+def _abandon(drivers: Mapping[Process, Driver[Any]]) -> None:
+    for driver in drivers.values():
+        driver.abandon()
 
 
 def forward(

@@ -127,7 +127,7 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         Args:
             timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`.
         """
-        self._latest.close(timeout_ms)
+        self._close(timeout_ms)
 
     def __iter__(self) -> Iterator[ConsumerRecord[K, V]]:
         return self.records()
@@ -148,7 +148,8 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         driver = self._driver
         if timeout_ms is None:
             timeout_ms = driver.client._settings.consumer_timeout_ms
-        return RecordIterator(self, driver.call(lambda: Offers(driver.client._open, timeout_ms)))
+        offers = driver.call(lambda: Offers(driver.client._open, timeout_ms))
+        return RecordIterator(self, driver, offers)
 
     def batches(self, timeout_ms: float | None = None) -> Iterator[FetchedBatch[K, V]]:
         """Iterate like `records`, but over batches, each of which is processed as a whole."""

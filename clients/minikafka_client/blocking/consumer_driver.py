@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import Context, copy_context
-from functools import cached_property, partial
+from functools import partial
 from math import inf
 from typing import Any, Final, TypeVar
 
@@ -55,6 +55,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         self._is_idle = asyncio.Event()
         self._is_idle.set()
         self._relay = Relay()
+        self._first_task: dict[None, CallerTask] = {}
         self.open_offer = OpenOffer()
         self.consuming_thread: int | None = None
         self._reads: list[None] = []
@@ -146,9 +147,11 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         self._is_abandoned = True
         super().abandon()
 
-    @cached_property
+    @property
     def _task(self) -> CallerTask:
-        return CallerTask(self.thread)
+        # In Python 3.11, `cached_property` has a lock that a fork could leave held.
+        first = self._first_task
+        return first.get(None) or first.setdefault(None, CallerTask(self.thread))
 
     def _run(
         self,
@@ -260,8 +263,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         if self.is_started and self.runtime.in_hook:
             # This call only begins to close, so the exit handler may have to finish that.
             self.is_closed = True
-            self.synchronize()
-            await self.client.close(*timeout_ms)
+            await self.close_client(*timeout_ms)
             return
         try:
             await super().shut_down(*timeout_ms)

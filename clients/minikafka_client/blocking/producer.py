@@ -95,7 +95,7 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         Args:
             timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`.
         """
-        self._latest.close(timeout_ms)
+        self._close(timeout_ms)
 
     def post(
         self,

@@ -91,9 +91,11 @@ def _take_list(
 class RecordIterator(Iterator[ConsumerRecord[Any, Any]]):
     """Takes records from offers. Unlike a generator, it remains usable after an error."""
 
-    def __init__(self, consumer: BlockingClient[ConsumerDriver], offers: Offers) -> None:
+    def __init__(
+        self, consumer: BlockingClient[ConsumerDriver], driver: ConsumerDriver, offers: Offers
+    ) -> None:
         self._consumer = consumer
-        self._driver = consumer._driver
+        self._driver = driver
         self._offers = offers
         self._offer: Offer | None = None
         self._deserializer = self._driver.runtime.reader.deserializer

@@ -6,6 +6,7 @@ import logging
 import threading
 from _queue import SimpleQueue
 from collections.abc import Callable
+from functools import partial
 from typing import Final, NamedTuple
 
 from minikafka.runtime.threads import Waiter, start_thread
@@ -49,9 +50,9 @@ class UndeliveredReporter:
     def __init__(self, callback: Callable[[UndeliveredRecord], object]) -> None:
         self._callback = callback
         self._pending: dict[ProduceResult, list[tuple[QueuedRecord, int, Delivery]]] = {}
-        self._jobs: SimpleQueue[tuple[UndeliveredRecord, int] | None] = SimpleQueue()
+        self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._first_thread: dict[None, object] = {}
-        self._has_thread = False
+        self._has_thread = self._has_ended = False
         self._thread_id: int | None = None
         self._failed_bytes = self._reported_bytes = 0  # Each is written by one thread only.
 
@@ -70,9 +71,9 @@ class UndeliveredReporter:
             if (batch := delivery.batch) not in self._pending:
                 batch.wait().add_done_callback(lambda _: self._review(batch))
             self._pending.setdefault(batch, []).append((record, size_bytes, delivery))
-        elif (error := delivery.failure) is not None:
+        elif (error := delivery.failure) is not None and not self._has_ended:
             self._failed_bytes += size_bytes
-            self._jobs.put((UndeliveredRecord(*record, error), size_bytes))
+            self._jobs.put(partial(self._report, UndeliveredRecord(*record, error), size_bytes))
 
     def catch_up(self, patience_ms: float) -> None:
         """Wait for the calls so far. Raise Timeout if one takes longer than `patience_ms`."""
@@ -87,8 +88,16 @@ class UndeliveredReporter:
         if not (self._is_caller or self._wait_until_reported(goal, timeout_ms)):
             raise BufferFull("buffer_bytes of failed records are waiting for on_undelivered")
 
-    def end(self) -> None:
-        """Let the thread end after the calls so far."""
+    def end(self, then: Callable[[], None] = lambda: None) -> None:
+        """Call `then` and let the thread end, both after the calls so far.
+
+        Later records are not reported, because their senders receive Closed.
+        """
+        self._has_ended = True
+        if self._reported_bytes < self._failed_bytes:
+            self._jobs.put(then)
+        else:
+            then()
         self._jobs.put(None)
 
     @property
@@ -97,7 +106,7 @@ class UndeliveredReporter:
 
     def _wait_until_reported(self, goal_bytes: int, timeout_ms: float) -> bool:
         if not self._has_thread:
-            self.end()
+            self._jobs.put(None)
             self._work()
         deadline = monotonic_s() + timeout_ms / 1000
         while self._reported_bytes < goal_bytes and monotonic_s() < deadline:
@@ -116,7 +125,7 @@ class UndeliveredReporter:
     def _work(self) -> None:
         self._thread_id = threading.get_ident()
         while (job := self._jobs.get()) is not None:
-            self._report(*job)
+            job()
         self._thread_id = None
 
     def _report(self, record: UndeliveredRecord, size_bytes: int) -> None:
