@@ -2,6 +2,10 @@
 failure.
 """
 
+import asyncio
+from math import inf
+from typing import Final
+
 from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError
 from minikafka.channel.sasl_login import (
@@ -20,6 +24,13 @@ from minikafka_client.errors import NotConnected, SaslError
 from minikafka_client.security.credentials import SaslCredentials
 from minikafka_client.security.tokens import TokenCache
 
+_RETRY_TOKEN_S: Final = 10.0
+"""How long a client that has authenticated before retries rejected tokens. A broker rejects the
+tokens of a new signing key until it has fetched that key.
+"""
+_UNRELATED_AFTER_S: Final = 60.0
+"""The pause after which another rejection counts as a new event, and is retried again."""
+
 
 class Authenticator:
     """Performs SASL authentication for all broker connections of one client."""
@@ -29,19 +40,21 @@ class Authenticator:
         mechanism, username, password, provider = credentials
         self._tokens = None if provider is None else TokenCache(provider)
         self._with_password = password_exchanges(mechanism, username, password)
+        self._has_authenticated = False
+        self._first_rejected_at = self._last_rejected_at = -inf
 
     async def authenticate(self, channel: Channel, timeout_s: float) -> float:
         """Authenticate a broker connection with SASL, and return the seconds until it must
         authenticate again.
 
         The result may be infinite. `timeout_s` applies to each request. Raise SaslError if
-        authentication is rejected, and NotConnected if it is interrupted or the OAuth token
-        provider fails.
+        authentication is rejected, and NotConnected if it is interrupted, the OAuth token provider
+        fails, or a rejected token is worth a retry.
         """
         mechanism = self._credentials.mechanism
         exchange = await self._new_exchange(timeout_s)
         try:
-            return await log_in(channel, mechanism, exchange, timeout_s)
+            renew_after_s = await log_in(channel, mechanism, exchange, timeout_s)
         except SaslNotOffered as error:
             raise SaslError(f"{error}: check the port and security_protocol") from error
         except MechanismNotEnabled as error:
@@ -54,6 +67,10 @@ class Authenticator:
             raise SaslError(str(error)) from None
         except ChannelError as error:
             raise NotConnected(f"SASL authentication was interrupted ({error})") from error
+        if self._tokens is not None:
+            self._tokens.renew_before(renew_after_s)
+        self._has_authenticated, self._last_rejected_at = True, -inf
+        return renew_after_s
 
     async def _new_exchange(self, timeout_s: float) -> Exchange:
         if self._tokens is None:
@@ -62,9 +79,15 @@ class Authenticator:
         token = await self._tokens.get(0.8 * timeout_s)
         return oauth_bearer(token.value, token.extensions or {})
 
-    def _rejection(self, reason: str) -> SaslError:
+    def _rejection(self, reason: str) -> SaslError | NotConnected:
         if self._tokens is not None:
             self._tokens.invalidate()
+            now = asyncio.get_running_loop().time()
+            if now - self._last_rejected_at > _UNRELATED_AFTER_S:
+                self._first_rejected_at = now
+            self._last_rejected_at = now
+            if self._has_authenticated and now - self._first_rejected_at < _RETRY_TOKEN_S:
+                return NotConnected(f"the token was rejected ({reason})")
             return SaslError(f"the token was rejected ({reason}): check sasl_token_provider")
         return SaslError(
             f"user {self._credentials.username!r} was rejected ({reason}): "

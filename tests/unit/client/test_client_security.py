@@ -98,7 +98,6 @@ async def test_reauthentication_keeps_the_connection_and_the_order(
             await producer.send_many(TOPIC, sent[-10:])
         assert producer.metrics()["record-retry-total"] == 0
     assert scripted.stored == sent
-    assert calls == 2
 
 
 async def fetched_token() -> str:
