@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 
     from minikafka.server.security.sasl.configuration import MechanismConfig
 
+_ACCEPTED_TYPES: Final = "application/json, */*"
+"""Kubernetes serves its keys only as `application/jwk-set+json`."""
 _RETRIABLE_STATUSES: Final = (408, 429)
 """The HTTP statuses below 500 that are worth retrying."""
 
@@ -67,7 +69,7 @@ class Endpoint:
             return self.path.read_bytes()
         loop = asyncio.get_running_loop()
         deadline = loop.time() + retry_for_s
-        request = HttpRequest(self._url, {"Accept": "application/json", **headers}, body, self._tls)
+        request = HttpRequest(self._url, {"Accept": _ACCEPTED_TYPES, **headers}, body, self._tls)
         while True:
             try:
                 status, content = await send(request)

@@ -30,6 +30,7 @@ _ALGORITHMS: Final = {
     ("EC", "P-384"): ("ES384",),
     ("EC", "P-521"): ("ES512",),
     ("OKP", "Ed25519"): ("EdDSA",),
+    ("OKP", "Ed448"): ("EdDSA",),
 }
 """The allowed signature algorithms for each key type and elliptic curve. HMAC algorithms are
 excluded, because anyone could sign a token with an HMAC key that a provider publishes.
