@@ -15,6 +15,7 @@ from minikafka.cli.commands.acls.selection import (
     removal_filters,
     resource_filters,
     selected_acls,
+    trimmed,
 )
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
@@ -85,9 +86,9 @@ def _selection(options: Options) -> Namespace:
     for name in ("cluster", "producer", "consumer", "idempotent"):
         setattr(found, name, name in options)
     for name in (*_GRANTS, "operation"):
-        setattr(found, name.replace("-", "_"), [each.strip() for each in options.values(name)])
+        setattr(found, name.replace("-", "_"), [trimmed(each) for each in options.values(name)])
     for kind, option in RESOURCE_OPTIONS.items():
-        setattr(found, kind, [each.strip() for each in options.values(option[2:])])
+        setattr(found, kind, [trimmed(each) for each in options.values(option[2:])])
     # Kafka ignores the resources that a producer does not need, where `minikafka acls` fails.
     if found.producer:
         found.cluster = False

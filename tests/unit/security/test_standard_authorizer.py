@@ -111,6 +111,7 @@ def test_deny_does_not_apply_to_super_users(user):
         ("localhost", "127.0.0.1", False),
         ("0:0:0:0:0:0:0:1", "::1", True),
         ("fe80:0:0:0:0:0:0:ab", "fe80::ab%eth0", True),
+        ("fe80:0:0:0:0:0:0:ab%eth1", "fe80::ab%eth0", False),
     ],
 )
 def test_hosts_are_compared_in_java_notation(in_acl, address, matches):
@@ -239,3 +240,14 @@ def test_cidr_blocks_must_be_valid_and_need_a_recent_metadata_version():
     assert codes == [ErrorCode.INVALID_REQUEST] * len(hosts)
     world.controller.image.features["metadata.version"] = 31
     assert world.create(acl("DENY a READ b", host="10.0.0.0/8")) == [ErrorCode.UNSUPPORTED_VERSION]
+
+
+@pytest.mark.parametrize(
+    ("host", "is_denied"),
+    [("fe80:0:0:0:0:0:0:1%1", True), ("fe80:0:0:0:0:0:0:12%1", False), ("*%1", False)],
+)
+def test_deny_ignores_its_zone(host, is_denied):
+    world = World("ALLOW alice WRITE shop", acl("DENY alice WRITE shop", host=host))
+    caller = world.caller(host="fe80::1%lo")
+    assert caller.may(Permission.WRITE_TOPIC, "shop") != is_denied
+    assert caller.may_on_any(Permission.WRITE_TOPIC) != is_denied

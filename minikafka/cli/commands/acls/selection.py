@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 from collections.abc import Mapping
 from itertools import product
+from string import whitespace
 from typing import Final
 
 from minikafka.cli.commands.acls.arguments import RESOURCE_OPTIONS
@@ -116,7 +117,12 @@ def _roles(options: Namespace) -> list[str]:
 def checked_principal(word: str) -> str:
     if ":" not in word:
         raise UsageError(f"a principal must start with its type, as in User:{word}")
-    return word.strip()
+    return trimmed(word)
+
+
+def trimmed(name: str) -> str:
+    """Remove only ASCII white space, because a Unicode space distinguishes two names."""
+    return name.strip(whitespace)
 
 
 def removal_filters(options: Namespace) -> list[AclFilter]:

@@ -22,9 +22,15 @@ class ClientAddress:
     def __init__(self, address: str) -> None:
         self._text = java_address(address)
 
-    def matches(self, host: str) -> bool:
-        """Return whether an ACL with this host applies to the client."""
+    def matches(self, host: str, *, is_denial: bool = False) -> bool:
+        """Return whether an ACL with this host applies to the client.
+
+        The client's IPv6 zone is unknown here, so a DENY with a zone applies in every zone, and an
+        ALLOW with a zone in none.
+        """
         if "/" not in host:
+            if is_denial and ":" in self._text and host.startswith(f"{self._text}%"):
+                return True
             return host in (WILDCARD, self._text)
         block = cidr_block(host)
         try:

@@ -181,9 +181,10 @@ class StandardAuthorizer:
         address = ClientAddress(host)
         for each in (principal, WILDCARD_PRINCIPAL):
             for acl in self.image.acls.of_principal(each, pattern):
-                if not address.matches(acl.host):
+                allows = acl.permission_type == PermissionType.ALLOW
+                if not address.matches(acl.host, is_denial=not allows):
                     continue
-                if acl.permission_type == PermissionType.ALLOW:
+                if allows:
                     allowed |= _bits(acl) | _IMPLIED.get(acl.operation, 0)
                 else:
                     denied |= _bits(acl)

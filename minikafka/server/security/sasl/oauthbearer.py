@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping
+from string import whitespace
 from typing import Any, Final
 
 from minikafka.protocol.principal import KafkaPrincipal
@@ -34,6 +35,7 @@ _NAME_MAX_BYTES: Final = 32767
 """The maximum length of a principal's name. This is the maximum length of a string in the Kafka
 protocol, because brokers forward the principal to the controller in such a string.
 """
+_CONTROL_OR_SURROGATE: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _LATEST_S: Final = 2**63 // 1000
 
 
@@ -95,8 +97,9 @@ def authenticate_claims(
     valid at the time `wall_ms`.
     """
     name = claims.get(name_claim)
-    name = name.strip() if isinstance(name, str) else ""
-    if not (name and name.isprintable() and len(name.encode()) <= _NAME_MAX_BYTES):
+    # A name that lost a Unicode space would become another user's name.
+    name = name.strip(whitespace) if isinstance(name, str) else ""
+    if not name or _CONTROL_OR_SURROGATE.search(name) or len(name.encode()) > _NAME_MAX_BYTES:
         raise InvalidToken(f"the claim {name_claim} contains no valid name")
     expires_ms = time_claim_ms(claims, "exp")
     if expires_ms is None:

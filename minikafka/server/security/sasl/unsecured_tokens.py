@@ -83,12 +83,23 @@ def read_token(token: str) -> tuple[dict[str, Any], dict[str, Any], str]:
     """
     try:
         *encoded, signature = token.split(".", 3)
-        header, claims = (json.loads(urlsafe_b64decode(part + "==")) for part in encoded)
+        header, claims = (
+            json.loads(urlsafe_b64decode(part + "=="), object_pairs_hook=_unique_members)
+            for part in encoded
+        )
     except (ValueError, RecursionError):
         raise InvalidToken("the token is not a JWT") from None
     if not (isinstance(header, dict) and isinstance(claims, dict)):
         raise InvalidToken("the token is not a JWT")
     return header, claims, signature
+
+
+def _unique_members(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Refuse a repeated name, because the provider may have checked only one of its values."""
+    members = dict(pairs)
+    if len(members) < len(pairs):
+        raise InvalidToken("the token repeats a claim or a header parameter")
+    return members
 
 
 def require_no_critical_extension(header: Mapping[str, Any]) -> None:

@@ -144,7 +144,9 @@ class _Translator:
             return None
         letter, name = found[1] or found[4], found[2] or found[3]
         members = _property(name) if name else _CLASS_ESCAPES[letter.lower()]
-        return f"[^{members}]" if letter.isupper() else f"[{members}]"
+        translated = f"[^{members}]" if letter.isupper() else f"[{members}]"
+        # Java's flag `u` only affects case, while Python's would also widen the ASCII classes.
+        return f"(?a:{translated})" if not name or name in _POSIX else translated
 
     def _character(self) -> str:
         found = self._match(_CHARACTER)

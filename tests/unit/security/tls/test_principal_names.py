@@ -69,6 +69,12 @@ ALICE, JURGEN = "CN=alice,OU=Services,O=Shop", "CN=Jürgen M,O=Shop"
         ("RULE:^CN=(x)?(.*)$/$1$2/", "CN=bob", "bob"),
         (r"RULE:^CN=team\/(.*)$/a\/$1/", "CN=team/red", "a/red"),
         (r"RULE:^CN=(.*)$/\$1/", ALICE, "$1"),
+        (r"RULE:(?iu)^CN=(\w+)$/$1/L", "CN=\u212aafka", None),
+        (r"RULE:^CN=(?iu:([\w.]+|\p{Alpha}+))$/$1/L", "CN=\u212aafka", None),
+        (r"RULE:(?u)^CN=(a)\d$/$1/", "CN=a\u0661", None),
+        (r"RULE:(?u)^CN=(a)\s$/$1/", "CN=a\xa0", None),
+        (r"RULE:(?u)^CN=(\S+).*$/$1/", "CN=a\xa0b", "a\xa0b"),
+        (r"RULE:(?iu)^cn=(JÜ\w+).*$/$1/", JURGEN, "Jürgen"),
         ("RULE:^(?i)cn=(.*)$/$1/", "CN=bob", "bob"),
         (r"RULE:^\QCN=\E(.*)\z/$1/", "CN=bob", "bob"),
     ],
@@ -80,6 +86,7 @@ def test_first_matching_rule_determines_the_name(rules: str, subject: str, name:
 @pytest.mark.parametrize(
     "rule",
     [
+        *("RULE:(?U)a/x/", "RULE:(?d)a/x/", r"RULE:\p{IsLatin}/x/"),
         *("default", "RULE:^CN=(.*)$/$1", "RULE:^CN=(.*)$/$1/LU", "RULE:^CN=(.*)$/$1/L DEFAULT"),
         *("RULE:^CN=(.*$/$1/", "RULE:a)/x/", "RULE:[a/x/", r"RULE:\p{Nonsense}/x/"),
         *("RULE:^CN=(.*)$/$/", "RULE:^CN=.*$/$1/", "RULE:(.*)/${who}/", "RULE:a{99999999999}/x/"),
