@@ -74,16 +74,16 @@ class Probe(NamedTuple):
 
 
 class ListenerCertificate(NamedTuple):
-    """When the certificate of a TLS listener expires. `listener` is its name or its address.
+    """When the certificates of a TLS listener expire. `listener` is its name or its address.
 
     `served` comes from a handshake, and `stored` from the key store, whose path is `location` if it
-    is a file. Each is None if it could not be read. `loaded_lists` are the revocation lists that
+    is a file. Each is empty if it could not be read. `loaded_lists` are the revocation lists that
     the node's metrics show, and `stored_lists` are those in its files.
     """
 
     listener: str
-    served: Expiry | None = None
-    stored: Expiry | None = None
+    served: Sequence[Expiry] = ()
+    stored: Sequence[Expiry] = ()
     location: str | None = None
     loaded_lists: tuple[ListExpiry, ...] = ()
     stored_lists: tuple[ListExpiry, ...] = ()

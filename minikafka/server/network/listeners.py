@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from minikafka.server.network.exchange import Exchange, Refuse, Serve
     from minikafka.server.security.listener import ListenerSecurity
     from minikafka.server.security.node import NodeSecurity
-    from minikafka.server.security.tls.expiry import ListExpiry
+    from minikafka.server.security.tls.expiry import Expiry, ListExpiry
     from minikafka.server.settings.broker import BrokerSettings
     from minikafka.server.settings.keys.listeners import Listener
 
@@ -84,12 +84,12 @@ class Listeners:
             and not all(map(is_loopback, self._server.bound_hosts(name)))
         ]
 
-    def certificate_expiries(self) -> dict[str, int]:
-        """Return when the certificate of each TLS listener expires, in epoch milliseconds."""
+    def certificate_expiries(self) -> dict[str, list[Expiry]]:
+        """Return when the certificates of each TLS listener and their authorities expire."""
         return {
-            name: expiry.wall_ms
+            name: expiries
             for name, security in self._security_of.items()
-            if security.tls is not None and (expiry := security.tls.contexts.expiry) is not None
+            if security.tls is not None and (expiries := security.tls.contexts.expiries)
         }
 
     def revocation_list_expiries(self) -> dict[str, list[ListExpiry]]:

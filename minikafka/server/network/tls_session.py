@@ -110,7 +110,7 @@ class TlsSession:
         assert self._contexts is not None, "the handshake must be complete"
         try:
             self._contexts.require_enabled_suite(self._tls)
-            return self._contexts.principal_of(self._tls.getpeercert(binary_form=True))
+            return self._contexts.principal_of(self._tls)
         except HandshakeRefused:
             self.close()
             raise

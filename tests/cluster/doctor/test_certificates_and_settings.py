@@ -47,10 +47,8 @@ def day_of(identity: Identity) -> str:
     return f"{identity.certificate.not_valid_after_utc:%Y-%m-%d}"
 
 
-async def test_certificate_is_renewed_from_a_secret(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    node, secret = RunningBroker(tmp_path), tmp_path / "secret"
+def configure_tls(node: RunningBroker, settings: dict[str, str]) -> tuple[int, int]:
+    """Add the listener SSL and the metrics, and return their ports."""
     tls_port, metrics_port = free_port(), free_port()
     listeners = f"PLAINTEXT://{node.bootstrap},SSL://127.0.0.1:{tls_port}"
     node.configure(
@@ -58,12 +56,49 @@ async def test_certificate_is_renewed_from_a_secret(
             "listeners": f"{listeners},CONTROLLER://127.0.0.1:{node.controller_port}",
             "advertised.listeners": listeners,
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
-            "ssl.keystore.location": (secret / "tls-combined.pem").as_posix(),
             "minikafka.metrics.port": str(metrics_port),
+            **settings,
         }
     )
+    return tls_port, metrics_port
+
+
+async def test_expiring_root_is_reported_until_the_node_has_loaded_its_renewal(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node, trusted = RunningBroker(tmp_path), tmp_path / "ca.pem"
+    old = Identity("CN=root", days=(-900, 2), key=ROOT.key)
+    issuer = Identity("CN=issuer", old, is_authority=True, days=(-1, 300))
+    own = Identity("CN=node", issuer, days=(0, 6))
+    (tmp_path / "node.pem").write_text(own.key_pem() + own.pem + issuer.pem)
+    trusted.write_text(old.pem)
+    settings = {
+        "ssl.keystore.location": (tmp_path / "node.pem").as_posix(),
+        "ssl.truststore.location": trusted.as_posix(),
+        "ssl.client.auth": "requested",
+    }
+    tls_port, metrics_port = configure_tls(node, settings)
+    with node:
+        monkeypatch.setenv("MINIKAFKA_BOOTSTRAP_SERVER", node.bootstrap)
+        assert exported_expiry(metrics_port) == sample_of(old)
+        assert "CN=root" in (await examine(f"127.0.0.1:{tls_port}", ssl_cafile=trusted)).summary
+        assert "CN=root" in (await examine_at_home(node)).summary
+        trusted.write_text(ROOT.pem)
+        finding = found(await examine_at_home(node), "certificate-expires")
+        assert day_of(old) in finding.problem
+        follow_advice(finding)
+        wait_until(lambda: exported_expiry(metrics_port) == sample_of(own))
+        assert not (await examine_at_home(node)).findings
+
+
+async def test_certificate_is_renewed_from_a_secret(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node, secret = RunningBroker(tmp_path), tmp_path / "secret"
+    store = (secret / "tls-combined.pem").as_posix()
+    tls_port, metrics_port = configure_tls(node, {"ssl.keystore.location": store})
     (tmp_path / "ca.pem").write_text(ROOT.pem)
-    old = Identity("CN=node", ROOT, days=(-1, 5))
+    old = Identity("CN=node", ROOT, days=(-90, 5))
     update_secret(secret, old)
     with node:
         monkeypatch.setenv("MINIKAFKA_BOOTSTRAP_SERVER", node.bootstrap)

@@ -29,10 +29,12 @@ class Identity:
         days: tuple[int, int] = (-1, 30),
         hosts: Sequence[str] = ("localhost", "127.0.0.1"),
         rsa_bits: int = 0,
+        key: rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey | None = None,
+        has_key_ids: bool = False,
     ) -> None:
         name = x509.Name.from_rfc4514_string(subject) if isinstance(subject, str) else subject
         self.name = name
-        self.key = (
+        self.key = key or (
             rsa.generate_private_key(65537, rsa_bits)
             if rsa_bits
             else ec.generate_private_key(ec.SECP256R1())
@@ -48,6 +50,10 @@ class Identity:
         )
         if issuer is not None and hosts:
             builder = builder.add_extension(x509.SubjectAlternativeName(map(_host, hosts)), False)
+        if has_key_ids:
+            own = x509.SubjectKeyIdentifier.from_public_key(self.key.public_key())
+            signers = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.key.public_key())
+            builder = builder.add_extension(own, False).add_extension(signers, False)
         self.certificate = builder.sign(signer.key, hashes.SHA256())
         self.der = self.certificate.public_bytes(Encoding.DER)
         self.pem = self.certificate.public_bytes(Encoding.PEM).decode()

@@ -7,18 +7,25 @@ from minikafka.server.security.tls.expiry import Expiry, ListExpiry
 DAY_MS = 86_400_000
 
 
-def in_days(days: int) -> Expiry:
-    return Expiry(days * DAY_MS, "CN=node")
+def in_days(days: int) -> list[Expiry]:
+    return [Expiry(days * DAY_MS, (days - 14) * DAY_MS, "CN=node")]
 
 
 def test_each_urgent_certificate_is_a_problem_and_the_next_is_a_note() -> None:
-    served = [ListenerCertificate(str(days), in_days(days)) for days in (90, 14, -1, 13)]
+    served = [ListenerCertificate(str(days), in_days(days)) for days in (90, 15, -1, 13)]
     found = judge_certificates([*served, ListenerCertificate("unreadable")], 0)
     assert [(each.code, each.subjects, each.is_note) for each in found] == [
         ("certificate-expired", ("-1",), False),
         ("certificate-expires", ("13",), False),
-        ("certificate-expires", ("14",), True),
+        ("certificate-expires", ("15",), True),
     ]
+
+
+def test_new_short_lived_certificate_is_no_problem_and_hides_none() -> None:
+    brief = Expiry(DAY_MS, DAY_MS * 3 // 4, "CN=brief")
+    served = [ListenerCertificate("A", [brief]), ListenerCertificate("B", [brief, *in_days(5)])]
+    found = judge_certificates(served, 0)
+    assert [(each.subjects, each.is_note) for each in found] == [(("B",), False), (("A",), True)]
 
 
 def test_restart_is_advised_where_a_reload_cannot_work() -> None:

@@ -35,7 +35,7 @@ _SUBJECT_ALT_NAME: Final = "2.5.29.17"
 class Certificate(NamedTuple):
     """A parsed certificate. `alternative_names` holds its DER-encoded subject alternative names.
 
-    `validity` and `public_key` are left unparsed, because only `expiry` needs them.
+    `validity`, `public_key` and `extensions` are left unparsed, because only `expiry` needs them.
     """
 
     der: bytes
@@ -44,6 +44,11 @@ class Certificate(NamedTuple):
     alternative_names: frozenset[bytes]
     validity: Element
     public_key: Element
+    extensions: Element | None
+
+    @property
+    def is_root(self) -> bool:
+        return self.subject == self.issuer
 
 
 def read_certificate(der: bytes) -> Certificate:
@@ -56,7 +61,9 @@ def read_certificate(der: bytes) -> Certificate:
     match fields:
         case [_, _, issuer, validity, subject, public_key, *optional]:
             names = distinguished_name(subject), distinguished_name(issuer)
-            return Certificate(der, *names, _alternative_names(optional), validity, public_key)
+            extensions = next((each for each in optional if each.tag == _EXTENSIONS), None)
+            alternatives = _alternative_names(extensions)
+            return Certificate(der, *names, alternatives, validity, public_key, extensions)
         case _:
             raise DerError("not a certificate")
 
@@ -96,11 +103,18 @@ def _text(value: Element) -> str:
         return value.content.decode("latin-1")
 
 
-def _alternative_names(optional_fields: list[Element]) -> frozenset[bytes]:
-    for field in optional_fields:
-        if field.tag == _EXTENSIONS:
-            for extension in read_element(field.content).children():
-                match extension.children():
-                    case [kind, *_, value] if kind.oid() == _SUBJECT_ALT_NAME:
-                        return frozenset(n.encoded for n in read_element(value.content).children())
-    return frozenset()
+def find_extension(extensions: Element | None, oid: str) -> Element | None:
+    """Return the value of an extension of a certificate or a revocation list, if it has one.
+
+    Raises `DerError` if the extensions are malformed.
+    """
+    for extension in read_element(extensions.content).children() if extensions else ():
+        match extension.children():
+            case [kind, *_, value] if kind.oid() == oid:
+                return read_element(value.content)
+    return None
+
+
+def _alternative_names(extensions: Element | None) -> frozenset[bytes]:
+    names = find_extension(extensions, _SUBJECT_ALT_NAME)
+    return frozenset(each.encoded for each in names.children()) if names else frozenset()

@@ -31,6 +31,6 @@ def chain_of(own: Certificate, others: Iterable[Certificate]) -> tuple[Certifica
     """
     by_subject = {each.subject: each for each in others if each != own}
     chain = [own]
-    while chain[-1].issuer != chain[-1].subject and chain[-1].issuer in by_subject:
+    while not chain[-1].is_root and chain[-1].issuer in by_subject:
         chain.append(by_subject.pop(chain[-1].issuer))
     return tuple(chain)

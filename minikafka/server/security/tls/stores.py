@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from minikafka.runtime.memory_files import secret_as_path
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.tls import jks, pem, pkcs12, revocation
-from minikafka.server.security.tls.certificate import Certificate
+from minikafka.server.security.tls.certificate import Certificate, read_certificate
 from minikafka.server.security.tls.config import SslConfig
 from minikafka.server.security.tls.der import DerError
 from minikafka.server.security.tls.entries import KeyEntry, StoreError
@@ -94,6 +94,15 @@ def load_trusted(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> 
             context.load_verify_locations(cadata=b"".join(each.der for each in stores.trusted))
         else:
             context.set_default_verify_paths()
+
+
+def trusted_by(context: ssl.SSLContext) -> list[Certificate]:
+    """Return the authorities that an SSL context has loaded."""
+    found = []
+    for der in context.get_ca_certs(binary_form=True):
+        with suppress(DerError):  # OpenSSL accepts some encodings that are not DER.
+            found.append(read_certificate(der))
+    return found
 
 
 def _require_consistent(config: SslConfig) -> None:

@@ -8,6 +8,7 @@ from harness.security.certificates import Identity, client_context
 from unit.network.rig import OTHER
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, TRUSTING, listening, settings_of
 
+from minikafka.runtime.clock import WallClock
 from minikafka.server.metadata.image import BROKER_RESOURCE, MetadataImage
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
@@ -73,7 +74,9 @@ async def test_sessions_are_not_resumed_after_a_trust_store_change(tmp_path: Pat
     async def resume(session: ssl.SSLSession | None) -> ssl.SSLSession:
         async with listener.client(context, session) as client:
             assert await client.ask(OTHER) == b"User:CN=alice"
-            assert client.tls.session_reused == (session is not None)
+            assert client.tls.session_reused == (
+                session is not None and version == ssl.TLSVersion.TLSv1_2
+            )
             return client.tls.session
 
     async with listening(MUTUAL) as listener:
@@ -82,6 +85,25 @@ async def test_sessions_are_not_resumed_after_a_trust_store_change(tmp_path: Pat
         listener.security.reconfigure(settings_of(distrusting))
         with pytest.raises(ssl.SSLError, match="ALERT"):
             await resume(session)
+
+
+@pytest.mark.parametrize("client_auth", ["required", "requested"])
+@pytest.mark.parametrize("options", [0, ssl.OP_NO_TICKET], ids=["ticket", "session id"])
+async def test_tls_12_session_ends_with_its_certificate(
+    tmp_path: Path, monkeypatch, client_auth, options
+) -> None:
+    alice = Identity("CN=alice", ROOT)
+    context = client_context(ROOT, alice.write_pem(tmp_path / "alice.pem"))
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    context.options |= options
+    values = MUTUAL | {"ssl.client.auth": client_auth}
+    async with listening(values) as listener, listener.client(context) as first:
+        assert await first.ask(OTHER) == b"User:CN=alice"
+        end_ms = alice.certificate.not_valid_after_utc.timestamp() * 1000
+        monkeypatch.setattr(WallClock, "now_ms", lambda _: end_ms + 1)
+        async with listener.client(context, first.tls.session) as resumed:
+            with pytest.raises((EOFError, OSError)):
+                await resumed.ask(OTHER)
 
 
 async def test_client_auth_change_applies_to_new_connections() -> None:
