@@ -251,5 +251,4 @@ async def test_checkpoints_resume_after_their_task_has_failed(
                 await aging.age_clock.advance(1_000)
     await aging.pass_by(10_000)
     directory = aging.broker.replicas.log_manager.online_directories[0]
-    written = Path(directory.path, "replication-offset-checkpoint").read_bytes()
-    assert b"orders 0 3" in written
+    assert offsets(Path(directory.path, "replication-offset-checkpoint")) == {("orders", 0): 3}
