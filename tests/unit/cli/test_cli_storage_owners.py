@@ -2,7 +2,7 @@
 
 import errno
 import os
-from contextlib import nullcontext
+from contextlib import closing, nullcontext
 
 import pytest
 from harness.system_calls import failing, refusing
@@ -11,6 +11,7 @@ from unit.log.making import batch
 from unit.log.test_log_repair import FIRST, SIZE, overwrite, stopped_log
 
 from minikafka.cli.main import main
+from minikafka.runtime.disk.owners import OwnerKeepingDisk, open_without_foreign_links
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change an owner")
 
@@ -51,12 +52,68 @@ def test_dry_run_leaves_a_lock_that_the_node_can_take(damaged):
     assert (damaged / ".lock").stat().st_uid == OWNER[0]
 
 
+def contents(directory):
+    files = (each for each in directory.rglob("*") if each.is_file() and each.name != ".lock")
+    return {each: (each.read_bytes(), each.stat().st_uid) for each in files}
+
+
+@pytest.fixture
+def private(tmp_path):
+    (path := tmp_path / "private").write_bytes(b"only for root" * 50)
+    return path
+
+
 @pytest.mark.parametrize("link", [os.symlink, os.link])
-def test_file_behind_a_link_keeps_its_owner(damaged, tmp_path, link):
-    (elsewhere := tmp_path / "elsewhere").touch()
-    link(elsewhere, damaged / ".lock")
+@pytest.mark.parametrize("name", ["../.lock", FIRST, f"{FIRST}.cleaned"])
+def test_link_to_another_users_file_is_refused_before_any_change(
+    damaged, private, link, name, capsys
+):
+    path = next(damaged.glob(f"*/{FIRST}")).parent / name
+    path.unlink(missing_ok=True)
+    link(private, path)
+    before = contents(damaged.parent)
+    assert repair(damaged) == 1
+    assert "run the command as that user" in capsys.readouterr().err
+    assert contents(damaged.parent) == before
+
+
+@pytest.mark.parametrize("link", [os.symlink, os.link])
+def test_link_to_the_users_own_file_is_repaired(damaged, tmp_path, link):
+    segment = next(damaged.glob(f"*/{FIRST}"))
+    link(segment.rename(tmp_path / "moved"), segment)
+    assert (repair(damaged), repair(damaged, "--dry-run")) == (0, 0)
+
+
+def test_file_that_root_left_behind_is_repaired(damaged):
+    os.chown(next(damaged.glob(f"*/{FIRST}")), 0, 0)
     assert repair(damaged) == 0
-    assert elsewhere.stat().st_uid == 0
+    assert owners(damaged) == {OWNER}
+
+
+def test_link_that_appears_during_the_confirmation_is_refused(damaged, private, monkeypatch):
+    def swap(options):
+        (segment := next(damaged.glob(f"*/{FIRST}"))).unlink()
+        segment.symlink_to(private)
+        return True
+
+    monkeypatch.setattr("minikafka.cli.commands.storage.repair._is_wanted", swap)
+    assert repair(damaged) == 1
+    assert not any(b"only for root" in each.read_bytes() for each in damaged.glob("*/*.cut"))
+
+
+def test_disk_neither_reads_nor_changes_nor_creates_a_foreign_file(damaged, private, tmp_path):
+    (damaged / "a.tmp").symlink_to(private)
+    (damaged / "folder").symlink_to(tmp_path)
+    (damaged / "dangling").symlink_to(tmp_path / "new")
+    before = contents(tmp_path)
+    with closing(OwnerKeepingDisk(opener=open_without_foreign_links)) as disk:
+        with pytest.raises(PermissionError):
+            disk.replace(f"{damaged}/a", b"new")
+        with pytest.raises(PermissionError):
+            disk.read_bytes(f"{damaged}/folder/private")
+        with pytest.raises(FileNotFoundError):
+            disk.lock(f"{damaged}/dangling")
+    assert contents(tmp_path) == before
 
 
 def test_repair_warns_if_the_owner_cannot_be_changed(damaged, monkeypatch, caplog):
