@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from minikafka.runtime.slices import in_slices
 from minikafka.server.metrics.partition_offsets import EARLIEST, LATEST, PartitionOffsets
 from minikafka.server.metrics.series.cluster import ClusterSeries
+from minikafka.server.metrics.series.configs import write_unapplied_configs
 from minikafka.server.metrics.series.groups import GroupSeries
 from minikafka.server.metrics.series.memory import write_objects
 from minikafka.server.metrics.series.process import (
@@ -73,6 +74,7 @@ class Scraper:
         """
         async with self._one_at_a_time:
             self._load.write(out)
+            write_unapplied_configs(out, self._status.unapplied_configs())
             await in_slices(write_objects(out, self._status))
             await in_slices(write_descriptors(out))
             await in_slices(write_connections(out, self._status.listeners))

@@ -54,6 +54,7 @@ class NodeStatus:
     `phase` and `stalls` may be read from any thread. `space` is set once the directories are open.
     `open_logs` and `memory_usage` may be called from any thread.
     `broker_epoch` returns the epoch with which this process has registered, or -1.
+    `unapplied_configs` returns, by reason, whether a stored dynamic config is not in effect.
     """
 
     def __init__(self) -> None:
@@ -65,6 +66,7 @@ class NodeStatus:
         self.stalls: StallDetector | None = None
         self.space: SpaceMonitor | None = None
         self.broker_epoch: Callable[[], int] = lambda: -1
+        self.unapplied_configs: Callable[[], dict[str, bool]] = dict
         self.open_logs: Callable[[], list[PartitionLog]] = list
         self.memory_usage: Callable[[], MemoryUsage | None] = lambda: None
         self.keep_alive: Callable[[], None] = lambda: None

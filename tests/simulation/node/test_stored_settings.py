@@ -113,6 +113,10 @@ async def answers(node, port):
     return True
 
 
+def unapplied(node):
+    return [reason for reason, is_so in node.broker.status.unapplied_configs().items() if is_so]
+
+
 def has_joined(node):
     return node.broker is not None and node.broker.quorum.has_joined.is_set()
 
@@ -248,7 +252,9 @@ def test_unusable_stored_login_does_not_bring_the_old_password_back(caplog):
         await start(node)
         assert (await users_of(node), await users_of(node, CONTROLLER_PORT)) == (set(), {"new"})
         await alter(node, {"log.retention.ms": "77000"})
+        assert unapplied(node) == ["failed"]
         await alter(node, {mechanisms: None})
+        assert not unapplied(node)
         assert await users_of(node) == {"bert"}
 
     run(scenario, "1")
@@ -282,13 +288,53 @@ def test_listener_needs_either_its_stored_or_its_static_port():
 
         await alter(node, listeners(7000, "NEW://b1:7001") | only_user("bert"))
         assert await restart_without(SASL_PORT) == {7000, 7001}
+        assert not unapplied(node)
         assert await users_of(node, 7000) == {"bert"}
         assert await restart_without(7000, 7001) == {SASL_PORT}
+        assert unapplied(node) == ["failed"]
         assert await users_of(node) == {"bert"}
         assert not await restart_without(7000, SASL_PORT)
         assert f"cannot listen on LOGIN://b1:{SASL_PORT}" in str(node.failure)
 
     run(scenario, "1")
+
+
+def test_tuning_change_that_contradicts_one_file_does_not_bring_the_old_password_back(caplog):
+    async def scenario(nodes):
+        other, _, node = nodes
+        kill(node, settings={"log.cleaner.dedupe.buffer.size": "2097152"})
+        await start(node)
+        await alter(node, only_user("bert"))
+        await alter(other, {"log.cleaner.threads": "2"}, cluster_wide=True)
+        assert await users_of(node) == {"bert"}
+        assert (unapplied(node), unapplied(other)) == (["dropped"], [])
+        await alter(node, {"log.cleaner.threads": None}, cluster_wide=True)
+        assert not unapplied(node)
+
+    run(scenario)
+    assert "ignores them: log.cleaner.threads (log.cleaner.dedupe.buffer.size: must" in caplog.text
+    assert "less protected" not in caplog.text
+
+
+def test_node_warns_of_a_listener_that_an_edited_file_has_opened(caplog):
+    key = "listener.security.protocol.map"
+    secured = {
+        key: PROTOCOLS.replace("NEW:", "NEW:SASL_"),
+        "listener.name.new.sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.new.plain.sasl.jaas.config": only_user("bert")[USERS_JAAS],
+    }
+
+    async def scenario(nodes):
+        (node,) = nodes
+        await alter(node, listeners(SASL_PORT, "NEW://b1:7001") | secured)
+        edited = listeners(SASL_PORT, "NEW://b1:7001", "MORE://b1:7002")
+        edited |= {key: f"{PROTOCOLS},MORE:PLAINTEXT", "inter.broker.listener.name": "MORE"}
+        kill(node, settings=edited)
+        await start(node)
+        assert unapplied(node) == ["dropped"]
+
+    run(scenario, "1")
+    assert "specify: NEW uses PLAINTEXT instead of SASL_PLAINTEXT" in caplog.text
 
 
 def test_stored_listeners_that_contradict_the_file_leave_the_other_configs_in_effect():
@@ -320,6 +366,7 @@ def test_node_that_missed_a_change_of_login_is_brought_back(topology, caplog):
         await start(node)
         assert f"TLS, SASL, listeners and connections ({NODES_JAAS})" in caplog.text
         assert node.broker._dynamic_config.settings.log_retention_ms == 77000
+        assert unapplied(node) == ["suspended"]
         async with Admin(node.address) as admin:
             described = await admin.describe_configs(ResourceType.BROKER, node.settings.node_id)
         assert described[NODES_JAAS].source.name == "DYNAMIC_BROKER_CONFIG"

@@ -1,0 +1,65 @@
+"""Diagnoses stored dynamic configs that are not in effect on a node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Final
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import named
+
+if TYPE_CHECKING:
+    from minikafka.server.node.dynamic_config import NodeConfigs
+
+_IGNORE: Final = "minikafka.ignore.dynamic.network.configs"
+_REPORTED: Final = {
+    "dropped": "The running node ignores dynamic configs that are invalid with its settings.",
+    "suspended": f"The running node ignores dynamic configs, because it started with {_IGNORE}.",
+    "failed": "The running node has failed to apply dynamic configs for TLS, SASL or listeners.",
+}
+_REMEDIES: Final = {
+    "dropped": "Correct or delete the configs with `minikafka configs alter broker`, or correct "
+    "the node's static settings and restart it. The node's log names the configs.",
+    "suspended": f"Once the dynamic configs are correct, restart the node without {_IGNORE}. "
+    "Until then, the passwords, certificates and listeners of its static settings apply.",
+    "failed": "Look in the node's log for the cause, such as a missing store or a port in use. "
+    "Correct it, and set the config again with `minikafka configs alter broker`.",
+}
+
+
+def judge_dynamic_configs(
+    stored: NodeConfigs | None, load_error: str | None, reported: Mapping[str, float]
+) -> Iterator[Finding]:
+    """Yield a finding for each reason why stored configs are not in effect.
+
+    `stored` and `load_error` come from the node's files, and give the details. `reported` is the
+    metric of the running node, whose files may have changed since it read them.
+    """
+    problems = {reason: text for reason, text in _REPORTED.items() if reported.get(reason)}
+    keys: dict[str, tuple[str, ...]] = {}
+    if stored is not None:
+        problems.update(_describe_ignored(stored))
+        keys = {"dropped": stored.ignored, "suspended": tuple(stored.suspended)}
+    if load_error is not None:
+        problems["failed"] = (
+            f"The node's dynamic configs cannot be loaded: {load_error.rstrip('.')}."
+        )
+    for reason, problem in problems.items():
+        yield Finding("configs-unapplied", problem, _REMEDIES[reason], keys.get(reason, ()))
+    is_ignoring = stored and stored.settings.minikafka_ignore_dynamic_network_configs
+    if is_ignoring and "suspended" not in problems:
+        problem = f"With {_IGNORE}=true, a change to TLS, SASL or listeners will have no effect."
+        yield Finding("configs-unapplied", problem, _REMEDIES["suspended"], is_note=True)
+
+
+def _describe_ignored(stored: NodeConfigs) -> Iterator[tuple[str, str]]:
+    exposed = stored.less_protected
+    exposed = exposed and f" These listeners are less protected: {exposed}."
+    if stored.suspended:
+        configs = named("dynamic config", stored.suspended)
+        yield "suspended", f"With {_IGNORE}=true, the node ignores the {configs}.{exposed}"
+        exposed = ""
+    if stored.ignored:
+        configs = named("dynamic config", stored.ignored)
+        why = "; ".join(stored.reasons) or "not changeable at run time, or not for all brokers"
+        yield "dropped", f"With these settings, the node ignores the {configs} ({why}).{exposed}"
