@@ -184,6 +184,20 @@ def test_a_connecting_client_can_be_closed(stage, kind):
     assert not client.metrics()["connection-count"]
 
 
+def test_a_callback_that_posts_during_a_start_leaves_no_connection_behind(stage):
+    async def post():
+        return driver.client._pipeline, producer.submit(stage.topic, b"tea")
+
+    async def start_and_post():
+        return driver.thread.submit(driver.start), driver.thread.submit(post)
+
+    with closing(Producer(stage.bootstrap)) as producer:
+        driver = producer._driver
+        _, (connecting, sent) = [each.result(TIMEOUT_S) for each in driver.wait(start_and_post)]
+    assert sent.result(TIMEOUT_S).offset == 0
+    assert connecting.cluster.closed
+
+
 @pytest.mark.parametrize("restarts", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_a_first_read_ends_wherever_another_thread_closes(stage, restarts):
     def read():
