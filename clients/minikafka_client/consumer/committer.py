@@ -283,32 +283,54 @@ class OffsetCommitter:
             await asyncio.sleep(self._interval_ms / 1000)
             await self.auto_commit(self._cluster.deadline(self._cluster.config.request_timeout_s))
             count += 1
-            if count % _COMMITS_PER_RENEWAL == 0 and not self._is_member:
-                try:
-                    await self._renew(
-                        self._cluster.deadline(self._cluster.config.request_timeout_s)
-                    )
-                except ClientError as error:
-                    logger.info("the committed offsets could not be renewed: %s", error)
+            if count % _COMMITS_PER_RENEWAL == 0 and self.is_automatic:
+                await self.renew(self._cluster.deadline(self._cluster.config.request_timeout_s))
+
+    async def renew(self, deadline: float) -> None:
+        """Commit the stored offsets again, and only log a failure.
+
+        Except in a classic group, an offset's age counts from its commit
+        (KIP-211), so an old one expires as soon as the group is empty. A renewal is not retried,
+        and no other commit of this consumer runs between its two requests.
+        """
+        try:
+            await self._wait_in_queue(
+                {}, CommitDeadline(self._cluster, self.coordinator, deadline, 0)
+            )
+            try:
+                await self._renew(deadline)
+            finally:
+                self._commit_lock.release()
+        except ClientError as error:
+            logger.info("the committed offsets could not be renewed: %s", error)
 
     async def _renew(self, deadline: float) -> None:
-        """Commit unchanged offsets again, because they expire in a group without members (KIP-211).
-
-        An offset that another client has changed in the meantime is left alone.
-        """
-        assigned, leases = self._subscriptions.assigned, self._subscriptions.leases
-        if not (known := [each for each, state in assigned.items() if state.committed >= 0]):
+        coordinator, assigned = self.coordinator, self._subscriptions.assigned
+        states, generation = dict(assigned), coordinator.generation
+        topic_ids = {each.topic: state.topic_id for each, state in states.items()}
+        if not states or coordinator.is_joining:
             return
-        stored, failures = await self.coordinator.fetch_offsets(known, deadline)
-        pending = {
-            each: PendingOffset.of(state.committed, state, Origin.AUTOMATIC)
-            for each in known
-            if each not in failures and (state := assigned.get(each)) is not None
-            if 0 <= state.committed == leases.finished_offset(state)
-            if each not in stored or stored[each].offset == state.committed
+        stored, failures = await coordinator.fetch_offsets(list(states), deadline)
+        offsets = {
+            each: offset
+            for each, state in states.items()
+            if assigned.get(each) is state and state.topic_id == topic_ids[each.topic]
+            if each not in failures and (offset := self._to_renew(state, stored.get(each)))
         }
-        if self._interval_ms is not None and not self._commit_lock.locked():
-            await self.commit(pending, deadline)
+        if offsets and coordinator.is_in_generation(generation):
+            raise_worst((await coordinator.commit_offsets(offsets, topic_ids, deadline)).values())
+
+    def _to_renew(
+        self, state: PartitionState, stored: OffsetAndEpoch | None
+    ) -> OffsetAndEpoch | None:
+        """Return the offset to commit again, or None if something else may be changing it."""
+        if state.has_unconfirmed_commit or self._subscriptions.leases.is_transactional:
+            return None
+        if state.committed < 0:  # After a seek in `on_assigned`, it has not been looked up.
+            return stored if self._is_member else None
+        if stored is None and not self._is_member:  # It may have expired during an outage.
+            return OffsetAndEpoch(state.committed, state.epoch_before(state.committed))
+        return stored if stored and stored.offset == state.committed else None
 
     async def auto_commit(self, deadline: float) -> None:
         """Commit the offsets of the processed records if auto commit is on.

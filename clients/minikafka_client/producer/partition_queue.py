@@ -18,12 +18,19 @@ from __future__ import annotations
 import sys
 from bisect import insort
 from collections import deque
+from math import inf
 from operator import attrgetter
+from typing import Final
 from uuid import UUID
 
 from minikafka.channel.backoff import Backoff
 from minikafka.records.batch import NO_SEQUENCE, next_sequence
 from minikafka_client.producer.batch import ProducerBatch, ProducerIdAndEpoch
+
+_REMEMBERED_S: Final = 1.0
+"""How long after a write the leader is trusted to remember the producer. It is far less than
+`producer.id.expiration.ms`, which counts from the records' timestamps, however old they are.
+"""
 
 
 class PartitionQueue:
@@ -54,7 +61,7 @@ class PartitionQueue:
         """Whether the broker has rejected the sequence number of the oldest incomplete batch."""
         self.log_replaced = False
         """Whether the topic or the cluster was replaced since the queue got its producer id."""
-        self._pipelining = False
+        self._pipelines_until = -inf
         self._next_sequence = 0
         self._batch_count = 0
 
@@ -86,14 +93,15 @@ class PartitionQueue:
             unsent.popleft()
         return unsent[0] if unsent else None
 
-    def may_pipeline(self, leader: int) -> bool:
+    def may_pipeline(self, leader: int, now: float = 0.0) -> bool:
         """Return whether another batch may be sent while earlier batches are in flight.
 
-        This is allowed only after one batch has succeeded. A broker without state for a producer
-        accepts any sequence number, so the second batch could overtake a rejected first batch
-        (KAFKA-14312).
+        This is allowed only shortly after a batch has succeeded. A broker that has no state for a
+        producer, or has expired it, accepts any sequence number, so the second batch could overtake
+        a rejected first batch (KAFKA-14312).
         """
-        return self._pipelining and leader == self.leader and not (self.retries or self.has_gap)
+        is_known = now < self._pipelines_until and leader == self.leader
+        return is_known and not (self.retries or self.has_gap)
 
     def take(self, leader: int) -> ProducerBatch:
         """Mark the partition's next batch as in flight to broker `leader`, and return the batch.
@@ -109,18 +117,18 @@ class PartitionQueue:
         self.in_flight.append(batch)
         return batch
 
-    def acknowledged(self, batch: ProducerBatch) -> None:
+    def acknowledged(self, batch: ProducerBatch, now: float = 0.0) -> None:
         """Remove a batch that the broker has written, and allow several batches in flight again."""
         self.in_flight.remove(batch)
         self.backoff = None
-        self._pipelining = True
+        self._pipelines_until = now + _REMEMBERED_S
 
     def requeue(self, batch: ProducerBatch) -> None:
         """Move an in-flight batch whose request failed to the list of batches that await a
         retry.
         """
         self.in_flight.remove(batch)
-        self._pipelining = False
+        self._pipelines_until = -inf
         insort(self.retries, batch, key=attrgetter("order"))
 
     def split(self, batch: ProducerBatch, cuts: list[int]) -> dict[int, ProducerBatch]:
@@ -148,7 +156,8 @@ class PartitionQueue:
         """Switch to a new producer id or epoch, and restart the sequence numbers at 0."""
         assert not self.in_flight, "sequence numbers must not restart while a batch is in flight"
         self.producer = producer
-        self._pipelining &= not self.log_replaced
+        if self.log_replaced:
+            self._pipelines_until = -inf
         self.has_gap = self.sequence_rejected = self.log_replaced = False
         self._next_sequence = 0
         for batch in self.retries:

@@ -83,7 +83,7 @@ class ResponseHandler:
 
     def acknowledge(self, queue: PartitionQueue, batch: ProducerBatch) -> None:
         """Mark an in-flight batch as successfully written and complete it."""
-        queue.acknowledged(batch)
+        queue.acknowledged(batch, self._loop.time())
         self._warned.discard(queue)
         self._sent_records.value += batch.record_count
         self._sent_batches.value += 1

@@ -191,7 +191,7 @@ class Sender:
         filling = batch.size_bytes < batch.limit_bytes and not self._flush_count
         # A broker serves a connection's requests one at a time, so pipelining small batches gains
         # nothing. See bench/sdk/latency.py.
-        if queue.in_flight and (filling or not queue.may_pipeline(leader)):
+        if queue.in_flight and (filling or not queue.may_pipeline(leader, self._loop.time())):
             return False
         due = queue.not_before
         if filling and self._config.linger_s:

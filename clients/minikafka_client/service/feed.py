@@ -29,6 +29,7 @@ logger = logging.getLogger(__name__)
 
 _COORDINATOR_TIMEOUT_MS: Final = 3_000
 _PROBE_INTERVAL_S: Final = 3.0
+_RENEWAL_INTERVAL_S: Final = 20.0
 _RESUME_BELOW_FILL: Final = 0.5
 _READ_AHEAD_PARTITIONS: Final = 16
 """How many partitions a service fills while its handlers are busy. If it took a few records from
@@ -79,7 +80,9 @@ class Feed:
         for hook in self._hooks.values():
             check_hook(hook)
         self.consumer = make_consumer(
-            **{**options, **hooks}, auto_commit_ms=None, drain_timeout_ms=0
+            **{**options, **hooks, "consumer_timeout_ms": None},
+            auto_commit_ms=None,
+            drain_timeout_ms=0,
         )
         self._totals = PendingTotals(options.get("max_buffered_bytes", MAX_BUFFERED_BYTES))
         self._paused: set[PartitionWindow] = set()
@@ -167,6 +170,13 @@ class Feed:
                 if self._coordinator_problem is None:
                     logger.warning("offsets cannot be committed at present: %s", error)
                 self._coordinator_problem = str(error)
+
+    async def renew_periodically(self) -> None:
+        """Keep the offsets of quiet partitions from expiring while the service restarts."""
+        while True:
+            await asyncio.sleep(_RENEWAL_INTERVAL_S)
+            deadline = self.consumer._deadline(_COORDINATOR_TIMEOUT_MS)
+            await self.consumer._open.committer.renew(deadline)
 
     async def _commit(self, windows: list[PartitionWindow], timeout_ms: float) -> bool:
         """Commit the offsets of the records that the handler has finished in the given partitions.

@@ -228,6 +228,8 @@ class ServiceLoop(ABC):
             if self._started is not None:
                 self._started.set_result(None)
             await self._read(scope)
+        if not self._stopping.is_set():
+            raise ClientError("the service's consumer has stopped reading: restart the service")
 
     def _signalled(self) -> None:
         if self._stopping.is_set():

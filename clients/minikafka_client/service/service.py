@@ -84,7 +84,8 @@ class Service(ServiceLoop, Generic[K, V]):
         stop_signals: The signals that begin a graceful shutdown. They are handled only while
             `run` is awaited in the main thread.
         **options: The options of `Consumer`, except `auto_commit_ms`, `until` and
-            `on_deserialization_error`. Here `start` defaults to `"earliest"`.
+            `on_deserialization_error`. Here `start` defaults to `"earliest"`, and
+            `consumer_timeout_ms` has no effect.
 
     Raises:
         ConfigError: The group or the topics are missing, an option is invalid, or the service would
@@ -167,6 +168,7 @@ class Service(ServiceLoop, Generic[K, V]):
     async def _read(self, scope: Scope) -> None:
         self._scheduler.start()
         spawn_essential(scope, self._task_cancelled, self._feed.commit_periodically(), "commits")
+        spawn_essential(scope, self._task_cancelled, self._feed.renew_periodically(), "renewals")
         watching = self._blocked.run(self._feed.windows.values)
         spawn_essential(scope, self._task_cancelled, watching, "blocked partitions")
         await self._feed.read()

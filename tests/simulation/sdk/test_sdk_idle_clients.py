@@ -1,0 +1,129 @@
+"""An idle client keeps working, and does not rely on state that the broker expires."""
+
+import asyncio
+
+import pytest
+from simulation.sdk.test_sdk_commit_races import INPUT, lose_and_regain, member, write
+from simulation.sdk_world import intercept, simulated
+
+from minikafka.protocol.messages.offset_fetch import OffsetFetchResponse
+from minikafka_client import Admin, ClientError, NewTopic, Producer, Service
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+EXPIRY = {
+    "offsets.retention.minutes": "1",
+    "offsets.retention.check.interval.ms": "1000",
+    "producer.id.expiration.ms": "3000",
+    "producer.id.expiration.check.interval.ms": "1000",
+}
+MODERN = {"group": "g", "group_protocol": "consumer", "fetch_max_wait_ms": 5000}
+
+
+async def committed_after_a_pause(world):
+    await asyncio.sleep(3)
+    async with member(world, []) as other:
+        return await other.committed([INPUT])
+
+
+@pytest.mark.parametrize("seeks", [False, True])
+@simulated(1, EXPIRY)
+async def test_a_member_renews_an_offset_without_moving_it(world, monkeypatch, seeks):
+    await write(world, b"1", b"2")
+    async with member(world, []) as other:
+        await other.commit({INPUT: 1})
+    hook = (lambda _: consumer.seek(INPUT, 2)) if seeks else None
+    async with member(world, auto_commit_ms=5000, on_assigned=hook, **MODERN) as consumer:
+        await asyncio.sleep(65)
+        # A process that is killed commits nothing at its end either.
+        monkeypatch.setattr(consumer._open.committer, "_interval_ms", None)
+    assert await committed_after_a_pause(world) == {INPUT: 1}
+
+
+@simulated(1, EXPIRY)
+async def test_short_runs_renew_their_offsets(world):
+    await write(world, b"1")
+    values = []
+    for _ in range(3):
+        async with member(world, auto_commit_ms=5000, until="end", **MODERN) as consumer:
+            values += [each.value async for each in consumer]
+        await asyncio.sleep(35)
+    assert values == [b"1"]
+
+
+@simulated(1, EXPIRY)
+async def test_a_busy_partition_does_not_keep_a_quiet_one_from_being_renewed(world):
+    """alpakka-kafka#699."""
+    await world.create([1])
+    await write(world, b"1")
+    service = Service(id, world.bootstrap, "in", "t", **MODERN)
+    async with service, Producer(world.bootstrap) as producer:
+        for _ in range(70):
+            await producer.send("t", b"busy")
+            await asyncio.sleep(1)
+    assert await committed_after_a_pause(world) == {INPUT: 1}
+
+
+@pytest.mark.parametrize("by", ["commit", "transaction", "another owner"])
+@simulated(1)
+async def test_a_renewal_does_not_undo_a_newer_offset(world, monkeypatch, by):
+    async def delay(_):
+        is_renewing.set()
+        await asyncio.sleep(20)
+
+    is_renewing = asyncio.Event()
+    await write(world, b"1", b"2")
+    async with (
+        Producer(world.bootstrap, transactional_id="x") as producer,
+        member(world, auto_commit_ms=1000, session_timeout_ms=6000) as consumer,
+        member(world, []) as other,
+    ):
+        await consumer.next_batch()
+        await consumer.commit()
+        intercept(monkeypatch, OffsetFetchResponse, delay)
+        await is_renewing.wait()
+        if by == "another owner":
+            await lose_and_regain(consumer, monkeypatch)
+        if by == "commit":
+            await consumer.commit({INPUT: 2})
+        else:
+            async with producer.transaction():
+                await producer.send_offsets(consumer if by == "transaction" else other, {INPUT: 2})
+        await asyncio.sleep(30)
+    assert await committed_after_a_pause(world) == {INPUT: 2}
+
+
+@simulated(1, EXPIRY)
+async def test_an_idle_service_keeps_reading_and_renews_its_offsets(world):
+    handled = []
+    await write(world, b"1")
+    async with Service(handled.append, world.bootstrap, "in", consumer_timeout_ms=1000, **MODERN):
+        await asyncio.sleep(10)
+        await write(world, b"2")
+        await asyncio.sleep(65)
+    assert len(handled) == 2
+    assert await committed_after_a_pause(world) == {INPUT: 2}
+
+
+@simulated(1)
+async def test_a_service_whose_reading_has_ended_fails(world):
+    await write(world, b"1")
+    service = Service(id, world.bootstrap, "in", group="g", stop_signals=())
+    asyncio.get_running_loop().call_later(5, service._consumer.stop)
+    with pytest.raises(ClientError, match="stopped reading"):
+        await service.run()
+    assert not service.health().healthy
+
+
+@simulated(1, EXPIRY)
+async def test_a_producer_keeps_its_order_after_the_broker_has_forgotten_it(world):
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("t", 1, configs={"cleanup.policy": "compact"}))
+    values = [b"%100d" % number for number in range(30)]
+    async with Producer(world.bootstrap, batch_bytes=1000) as producer:
+        await producer.send("t", values[0], key=b"k")
+        await asyncio.sleep(6)
+        producer.post("t", b"The broker refuses the batch of this record, which has no key.")
+        for value in values[1:]:
+            producer.post("t", value, key=b"k")
+    assert await world.stored() == values
