@@ -162,7 +162,9 @@ class GroupSettings(Declared):
         10080,
         kind=INT,
         at_least=1,
-        doc="How long the coordinator keeps the committed offsets of a group that has no members.",
+        doc="How long the coordinator keeps the committed offsets of a group that has no members. "
+        "The time counts from each offset's commit, but in a classic group from when its last "
+        "member left.",
     )
     offsets_retention_check_interval_ms = setting(
         "offsets.retention.check.interval.ms",
