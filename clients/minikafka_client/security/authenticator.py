@@ -67,8 +67,6 @@ class Authenticator:
             raise SaslError(str(error)) from None
         except ChannelError as error:
             raise NotConnected(f"SASL authentication was interrupted ({error})") from error
-        if self._tokens is not None:
-            self._tokens.renew_before(renew_after_s)
         self._has_authenticated, self._last_rejected_at = True, -inf
         return renew_after_s
 

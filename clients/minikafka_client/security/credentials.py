@@ -10,8 +10,8 @@ class OAuthToken(NamedTuple):
     Attributes:
         value: The token.
         expires_in_s: The token's remaining lifetime in seconds. The client reuses the token for 80%
-            of this time, or until it must renew a SASL session. With None, it calls the provider
-            for every authentication.
+            of this time, or of the time until a JWT's `exp` if that is shorter. With None, it calls
+            the provider for every authentication.
         extensions: The SASL extensions of KIP-342, such as `logicalCluster`.
     """
 

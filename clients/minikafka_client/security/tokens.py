@@ -2,19 +2,18 @@
 
 import asyncio
 import inspect
-import logging
+import json
+from base64 import urlsafe_b64decode
 from typing import Final
 
+from minikafka.runtime.clock import WallClock
 from minikafka_client.errors import NotConnected, SaslError
 from minikafka_client.security.credentials import OAuthToken, TokenProvider
-
-logger = logging.getLogger("minikafka_client")
 
 _REUSED_SHARE: Final = 0.8
 """The fraction of a token's lifetime for which the client reuses the token. A SASL session is
 renewed after a larger fraction, so the renewal gets a new token.
 """
-_RETRY_PROVIDER_S: Final = 1.0
 
 
 class TokenCache:
@@ -27,48 +26,27 @@ class TokenCache:
         self._runs_on_loop = inspect.iscoroutinefunction(provider)
         self._lock = asyncio.Lock()
         self._token: OAuthToken | None = None
-        self._renew_at = self._stale_at = 0.0
+        self._stale_at = 0.0
 
     async def get(self, timeout_s: float) -> OAuthToken:
         """Return the cached OAuth token, or get a new one from the application's token provider if
         none is cached or it is close to expiry.
 
-        Raise NotConnected, which is retriable, if the provider fails or times out and no token is
-        left, because an identity service may recover. Raise SaslError if the provider returns
-        something other than a token.
+        Raise NotConnected, which is retriable, if the provider fails or times out, because an
+        identity service may recover. Raise SaslError if the provider returns something other than a
+        token.
         """
-        now = asyncio.get_running_loop().time
         try:
             async with asyncio.timeout(timeout_s), self._lock:
-                asked_at = now()
-                if self._token is None or asked_at >= self._renew_at:
-                    previous, self._token = self._token, _checked(await self._call())
-                    # If an early renewal returns the same token, the next call must ask again.
-                    if (
-                        asked_at >= self._stale_at
-                        or not previous
-                        or previous.value != self._token.value
-                    ):
-                        reused_s = _REUSED_SHARE * (self._token.expires_in_s or 0)
-                        self._renew_at = self._stale_at = asked_at + reused_s
+                now = asyncio.get_running_loop().time()
+                if self._token is None or now >= self._stale_at:
+                    self._token = _checked(await self._call())
+                    self._stale_at = now + _REUSED_SHARE * _lifetime_s(self._token)
                 return self._token
         except SaslError:
             raise
         except Exception as error:
-            if self._token is None or now() >= self._stale_at:
-                raise NotConnected(f"the token provider failed: {error!r}") from error
-            logger.warning("the token provider failed, so its last token is reused: %r", error)
-            self._renew_at = min(now() + _RETRY_PROVIDER_S, self._stale_at)
-            return self._token
-
-    def renew_before(self, session_s: float) -> None:
-        """Get a new token for the renewal of a SASL session that is due in `session_s` seconds.
-
-        The session may end because the token does, whatever lifetime the provider has stated. It
-        may also end at the broker's own limit, so the token is kept in case the provider fails.
-        """
-        due_at = asyncio.get_running_loop().time() + session_s
-        self._renew_at = min(self._renew_at, due_at)
+            raise NotConnected(f"the token provider failed: {error!r}") from error
 
     async def _call(self) -> object:
         """Call the application's OAuth token provider and return its result.
@@ -92,6 +70,20 @@ class TokenCache:
     def invalidate(self) -> None:
         """Discard the cached OAuth token. Call this after the server has rejected the token."""
         self._token = None
+
+
+def _lifetime_s(token: OAuthToken) -> float:
+    """Return the lifetime that the provider has stated, or less if a JWT ends before that.
+
+    A broker accepts an expired token within its allowed clock skew, and then closes the connection,
+    so no rejection would discard the token.
+    """
+    stated_s = token.expires_in_s or 0
+    try:
+        claims = json.loads(urlsafe_b64decode(token.value.split(".")[1] + "=="))
+        return min(stated_s, float(claims["exp"]) - WallClock().now_ms() / 1000)
+    except (LookupError, TypeError, ValueError, OverflowError):  # A token need not be a JWT.
+        return stated_s
 
 
 def _checked(result: object) -> OAuthToken:

@@ -98,6 +98,13 @@ async def test_reauthentication_keeps_the_connection_and_the_order(
             await producer.send_many(TOPIC, sent[-10:])
         assert producer.metrics()["record-retry-total"] == 0
     assert scripted.stored == sent
+    assert calls == 2
+
+
+@pytest.mark.parametrize("value", ["opaque", "a.b.c", "a.____.c", "a.e30.c", "a.W10.c"])
+async def test_token_without_a_readable_expiry_has_its_stated_lifetime(value: str) -> None:
+    cache = TokenCache([OAuthToken(value, 3600)].pop)
+    assert await cache.get(30) == await cache.get(30)
 
 
 async def fetched_token() -> str:

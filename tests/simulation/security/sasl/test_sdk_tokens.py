@@ -69,24 +69,27 @@ def test_first_token_is_not_retried():
     with_broker({}, check)
 
 
-@pytest.mark.parametrize("renewed_after_s", [5, 11])
-def test_token_that_ends_before_its_stated_lifetime_is_replaced(renewed_after_s):
+@pytest.mark.parametrize(("starts_after_s", "renewed_after_s"), [(0, 5), (0, 11), (10, 11)])
+def test_token_that_ends_before_its_stated_lifetime_is_replaced(starts_after_s, renewed_after_s):
     async def check(node):
         old, renewed_at = token(10), now() + renewed_after_s
+        await asyncio.sleep(starts_after_s)
         async with producer_with(
             lambda: OAuthToken(old if now() < renewed_at else token(), 300)
         ) as producer:
             assert await send_for(producer, 20) < 5
+        assert now() < renewed_at + 25
 
     entry = f'{OAUTHBEARER} unsecuredValidatorAllowableClockSkewMs="30000";'
     with_broker({"listener.name.client.oauthbearer.sasl.jaas.config": entry}, check)
 
 
-@pytest.mark.parametrize("settings", [{}, BRIEF_SESSIONS])
-def test_valid_token_is_reused_and_outlasts_its_provider(settings, caplog):
+def test_renewed_sessions_do_not_call_the_provider_while_the_token_is_valid():
     async def check(node):
-        async with producer_with([OAuthToken(token(), 3600)].pop) as producer:
-            assert await send_for(producer, 20) < 2
-        assert ("the token provider failed" in caplog.text) == bool(settings)
+        unused = [OAuthToken(token(), 3600)] * 2
+        async with producer_with(unused.pop) as producer:
+            await send_for(producer, 20)
+            assert producer.metrics()["successful-reauthentication-total"]
+        assert len(unused) == 1
 
-    with_broker(settings, check)
+    with_broker(BRIEF_SESSIONS, check)
