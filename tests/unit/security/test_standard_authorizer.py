@@ -41,7 +41,7 @@ class World:
     def __init__(self, *acls):
         values = {
             "authorizer.class.name": STANDARD_AUTHORIZER,
-            "super.users": "User:CN=a,O=b; User:root",
+            "super.users": "User:CN=a,O=b; User:root ;User:in\xa0;User:last\u3000 ",
         }
         settings, source = BrokerSettings.parse(values), random.Random(1)
         self.controller = ClusterController(
@@ -100,6 +100,12 @@ def test_allowed_operations_on_a_topic(acls, operations):
 @pytest.mark.parametrize("user", ["root", "CN=a,O=b"])
 def test_deny_does_not_apply_to_super_users(user):
     assert World("DENY * ALL *").caller(user).may(Permission.READ_TOPIC, "shop")
+
+
+@pytest.mark.parametrize("user", ["in\xa0", "last\u3000"])
+def test_super_user_keeps_its_unicode_space(user):
+    assert World().caller(user).may(Permission.READ_TOPIC, "shop")
+    assert not World().caller(user.strip()).may(Permission.READ_TOPIC, "shop")
 
 
 @pytest.mark.parametrize(

@@ -1,11 +1,15 @@
 """The settings that enable ACL authorization and define the super users (KIP-801)."""
 
+from string import whitespace
 from typing import Final
 
 from minikafka.server.settings.declare import Declared, SettingError, setting
-from minikafka.server.settings.kinds import BOOLEAN, STRING
+from minikafka.server.settings.kinds import BOOLEAN, STRING, Kind
 
 STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+
+_NAMES: Final = Kind[str](STRING.name, STRING.config_type, lambda text: text.strip(whitespace), str)
+"""A string that keeps its Unicode spaces, because they distinguish two names."""
 
 
 class AuthorizerSettings(Declared):
@@ -22,7 +26,7 @@ class AuthorizerSettings(Declared):
     super_users = setting(
         "super.users",
         "",
-        kind=STRING,
+        kind=_NAMES,
         internal=True,
         doc="The principals that may perform any operation regardless of ACLs. Separate them "
         'with semicolons, as in "User:admin;User:broker". Include the principals as which '
@@ -42,7 +46,7 @@ def parse_super_users(text: str) -> frozenset[str]:
 
     The separator is a semicolon, because the subject names of certificates contain commas.
     """
-    return frozenset(each.strip() for each in text.split(";")) - {""}
+    return frozenset(map(_NAMES.parse, text.split(";"))) - {""}
 
 
 def require_known_authorizer(settings: AuthorizerSettings) -> None:
