@@ -299,6 +299,26 @@ def test_listener_needs_either_its_stored_or_its_static_port():
     run(scenario, "1")
 
 
+def test_stored_change_of_a_controller_listener_is_reported(caplog):
+    async def scenario(nodes):
+        (node,) = nodes
+        moved = listeners(7000)["listeners"].replace(str(CONTROLLER_PORT), "7001")
+        await alter(node, {"listeners": moved})
+        assert (await answers(node, 7000), await answers(node, 7001)) == (True, False)
+        assert unapplied(node) == ["dropped"]
+        await alter(node, listeners(7000) | {key: PROTOCOLS})
+        assert not unapplied(node)
+        kill(node, settings={key: PROTOCOLS.replace("CONTROLLER:SASL_", "CONTROLLER:")})
+        await start(node)
+        assert not await users_of(node, CONTROLLER_PORT)
+        assert unapplied(node) == ["dropped"]
+
+    key = "listener.security.protocol.map"
+    run(scenario, "1")
+    for each in ("listeners", key):
+        assert f"{each}: only for CONTROLLER" in caplog.text
+
+
 def test_tuning_change_that_contradicts_one_file_does_not_bring_the_old_password_back(caplog):
     async def scenario(nodes):
         other, _, node = nodes

@@ -91,9 +91,9 @@ class SslFactory:
 
     def reconfigure(
         self, settings: BrokerSettings, altered_keys: Collection[str], *, is_starting: bool = False
-    ) -> None:
-        """Apply new TLS settings to a listener. If they are invalid, log an error and keep the
-        current SSL contexts.
+    ) -> bool:
+        """Apply new TLS settings to a listener, and return whether that succeeded. If they are
+        invalid, log an error and keep the current SSL contexts.
 
         If `is_starting` is true, changes that require a restart are also accepted. In that case,
         invalid settings make the listener reject all clients if they would have changed which
@@ -112,12 +112,13 @@ class SslFactory:
                 logger.error("%s; the listener rejects all clients", error)
             else:
                 logger.error("%s; the listener keeps its previous stores and settings", error)
-            return
+            return False
         self.is_closed = False
         if renewed is not self.contexts:
             self.contexts = renewed
             logger.info("reloaded the TLS stores and settings of listener %s", self._listener)
             self._log_warnings()
+        return True
 
     def _log_warnings(self) -> None:
         for warning in self.contexts.suites.warnings:
