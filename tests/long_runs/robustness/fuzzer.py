@@ -284,6 +284,11 @@ class Fuzzer:
     # --- validating responses
 
     def _validate(self, shot: FuzzRequest, answer: bytes) -> None:
+        self.errors.update(self._error_codes_in(shot, answer))
+        self.outcomes["answered"] += 1
+
+    def _error_codes_in(self, shot: FuzzRequest, answer: bytes) -> list[int]:
+        """Decode a response, and return its error codes. Raises BadAnswerError if it is invalid."""
         key, version = shot.api
         if key not in self.served:
             raise BadAnswerError(
@@ -301,8 +306,7 @@ class Fuzzer:
             raise BadAnswerError(f"{error} in {answer.hex()} to {shot}") from error
         if end != len(answer):
             raise BadAnswerError(f"{len(answer) - end} extra bytes in the response to {shot}")
-        self.outcomes["answered"] += 1
-        self.errors.update(_error_codes(response))
+        return list(_error_codes(response))
 
 
 def _is_costly(shot: FuzzRequest) -> bool:

@@ -14,16 +14,14 @@ from harness.brokers.broker import RunningBroker, Software
 from harness.protocol.peer import Peer, framed
 from harness.security.logins import OAUTHBEARER, SHA_256, SHA_512, on_ports, password_change
 
-from long_runs.robustness.fuzzer import BadAnswerError, Fuzzer
+from long_runs.robustness.fuzzer import BadAnswerError, Fuzzer, FuzzRequest
 from minikafka.channel.sasl_mechanisms import oauth_bearer
-from minikafka.protocol.apis import ApiKey, response_header_version
-from minikafka.protocol.codec import decode
+from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
-from minikafka.protocol.messages.write_txn_markers import WriteTxnMarkersResponse
 from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 
 OF_A_LOGIN = (ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
@@ -88,7 +86,7 @@ class SaslFuzzer(Fuzzer):
 
     def _validate_login(self, payloads: list[bytes], answers: list[bytes]) -> None:
         sent = " ".join(payload.hex() for payload in payloads)
-        if answers and _is_illegal_state_response(answers[-1], payloads):
+        if answers and self._is_refusal(answers[-1], payloads):
             answers = answers[:-1]  # Kafka also sends this before it closes the connection.
         if any(answer.startswith(SENTINEL.to_bytes(4)) for answer in answers):
             raise BadAnswerError(f"the broker served an unauthenticated client that sent {sent}")
@@ -100,21 +98,19 @@ class SaslFuzzer(Fuzzer):
                 )
         self.outcomes["answered"] += len(answers)
 
-
-def _is_illegal_state_response(answer: bytes, payloads: list[bytes]) -> bool:
-    """Return whether a response has ILLEGAL_SASL_STATE, or has no entry that could hold it."""
-    body = answer[4:]
-    if ErrorCode.ILLEGAL_SASL_STATE.to_bytes(2) in body or set(body) <= {0, 1, 0xFF}:
-        return True
-    # A refusal may repeat ids from the request, such as those of markers without partitions.
-    for payload in payloads:
-        key = int.from_bytes(payload[:2])
-        if payload[4:8] == answer[:4] and key == ApiKey.WRITE_TXN_MARKERS:
-            version = int.from_bytes(payload[2:4])
-            start = 4 + response_header_version(key, version)
-            markers = decode(WriteTxnMarkersResponse, version, answer, start)[0].markers
-            return not any(topic.partitions for marker in markers for topic in marker.topics)
-    return False
+    def _is_refusal(self, answer: bytes, payloads: list[bytes]) -> bool:
+        """Return whether a response has ILLEGAL_SASL_STATE, or has no entry that could hold it."""
+        body, blank = answer[4:], {0, 1, 0xFF}
+        if ErrorCode.ILLEGAL_SASL_STATE.to_bytes(2) in body or set(body) <= blank:
+            return True
+        # A refusal may repeat ids from the request, such as those of topics without partitions.
+        for payload in payloads:
+            if payload[4:8] == answer[:4] and int.from_bytes(payload[:2]) not in OF_A_LOGIN:
+                number = int.from_bytes(answer[:4], signed=True)
+                request = FuzzRequest(payload, number, is_well_formed=False)
+                codes = self._error_codes_in(request, answer)
+                return not codes and set(body) <= blank | set(payload)
+        return False
 
 
 def _authenticate(message: bytes, version: int) -> bytes:

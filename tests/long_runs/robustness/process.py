@@ -16,6 +16,11 @@ def descriptor_count(pid: int) -> int:
     return sum(1 for _ in Path(f"/proc/{pid}/fd").iterdir())
 
 
+def descriptor_targets(pid: int) -> list[str]:
+    """Return what the open file descriptors refer to."""
+    return sorted(str(link.resolve()) for link in Path(f"/proc/{pid}/fd").iterdir())
+
+
 def available() -> bool:
     """Return whether this system has /proc."""
     return Path("/proc/self/status").exists()

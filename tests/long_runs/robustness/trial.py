@@ -94,9 +94,15 @@ class Trial:
             limit = self.descriptors[warm] + DESCRIPTOR_GROWTH
             try:
                 # The broker closes the files of deleted topics after it has responded.
-                wait_until(lambda: process.descriptor_count(self.broker.pid) <= limit)
+                wait_until(lambda: self._descriptors_without_topics() <= limit, interval_s=0.5)
             except WaitTimedOut:
-                yield f"the number of open descriptors grew: {self.descriptors}"
+                targets = process.descriptor_targets(self.broker.pid)
+                yield f"the number of open descriptors grew: {self.descriptors}, to {targets}"
+
+    def _descriptors_without_topics(self) -> int:
+        # A request that was still waiting may have created a topic since the last deletion.
+        self.fuzzer.delete_topics()
+        return process.descriptor_count(self.broker.pid)
 
     def _log_lines(self) -> int:
         return self.broker.output_file.read_bytes().count(b"\n")
