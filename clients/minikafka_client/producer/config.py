@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import cached_property
 from typing import Final, get_args
 
 from minikafka.records.compression import CODEC_NAMES, Codec, compress
@@ -72,11 +71,11 @@ class ProducerConfig:
         """Whether idempotence is on. By default it is on whenever `acks` is "all" (KIP-679)."""
         return self.acks == ACKS_ALL if self.enable_idempotence is None else self.enable_idempotence
 
-    @cached_property
+    @property
     def codec(self) -> Codec:
         return CODEC_NAMES[self.compression or "none"]
 
-    @cached_property
+    @property
     def linger_s(self) -> float:
         """The linger time in seconds, capped so that a batch cannot expire before it is sent."""
         return min(self.linger_ms, self.delivery_timeout_ms / 2) / 1000

@@ -237,3 +237,9 @@ def test_the_subscription_can_be_read_while_topics_appear(stage):
     consumer = Consumer(stage.bootstrap, pattern=f"{stage.topic}.*", metadata_max_age_ms=20)
     with consumer, Admin(stage.bootstrap) as admin:
         Holds("consumer.topics").at_every_line(lambda: consumer.subscription, create_topic)
+
+
+@needs_fork
+def test_a_child_can_create_a_producer_while_another_thread_creates_one(no_broker):
+    create = partial(Producer, no_broker)
+    Holds("producer.config").at_every_line(create, partial(in_child, create))
