@@ -183,6 +183,9 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         outbox = self._driver
         if isinstance(values, str | bytes):
             raise TypeError("values must be a sequence of values: use send() for one record")
+        # Another thread may end the transaction while this one prepares the records.
+        pipeline = outbox.client._pipeline
+        transaction = pipeline.open_transaction() if pipeline and pipeline.is_open else None
         outbox.prepare(topic)
         # Iterating may run the application's code, such as a database query, so it happens here.
         raw_values: list[Any] = list(values)
@@ -193,7 +196,12 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
                 serializer.serialize(topic, each, None)[0] for each in raw_keys
             ]
         send = partial(outbox.client.send_many, topic, raw_values, keys=raw_keys, headers=headers)
-        return list(outbox.call(partial(send, partition=partition, timeout_ms=timeout_ms)))
+
+        def send_in_same_transaction() -> object:
+            outbox.client._open().check_still_accepting(transaction)
+            return send(partition=partition, timeout_ms=timeout_ms)
+
+        return list(outbox.call(send_in_same_transaction))
 
     @warns_of_seconds
     def flush(self, timeout_ms: float | None = None) -> None:

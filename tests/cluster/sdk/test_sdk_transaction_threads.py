@@ -66,6 +66,19 @@ def test_an_abort_after_a_commit_has_raised_spares_the_next_transaction(
     assert values(stage) == [b"next"]
 
 
+def test_a_bulk_send_that_is_aborted_while_it_prepares_its_records(stage, producer, elsewhere):
+    def query():
+        elsewhere(producer.abort_transaction)
+        elsewhere(producer.begin_transaction)
+        yield b"aborted"
+
+    producer.begin_transaction()
+    with pytest.raises(TransactionAborted):
+        producer.send_many(stage.topic, query())
+    elsewhere(producer.commit_transaction)
+    assert values(stage) == []
+
+
 def test_a_watchdog_aborts_a_block(stage, producer, elsewhere):
     @producer.transaction()
     def block():
