@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable
 from typing import Self, Unpack
 
@@ -21,6 +22,7 @@ from minikafka_client.admin.users import UserAdmin
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.lifetime import AsyncContext
 from minikafka_client.config import CallOptions, ClientConfig
+from minikafka_client.errors import Closed
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
 
@@ -79,6 +81,7 @@ class Admin(
         fixed = {"allow_auto_create_topics": False, "to_controllers": to_controllers}
         self._config = ClientConfig.of(bootstrap, {**named, **fixed})
         self._metrics = Metrics()
+        self._starting = asyncio.Lock()
         super().__init__()
 
     async def __aenter__(self) -> Self:
@@ -94,20 +97,24 @@ class Admin(
         Raises:
             Timeout: No broker responded within `connect_timeout_ms`.
             AuthenticationError: The TLS handshake or SASL authentication failed.
+            Closed: Another task closed the client during the call.
         """
-        if not self._closed:
-            return
-        self._cluster = Cluster(self._config, self._metrics)
-        try:
-            await self._cluster.start(self._config.connect_timeout_s)
-        except BaseException:
-            await self._cluster.close()
-            raise
-        self._closed = False
+        async with self._starting:
+            if not self._closed:
+                return
+            self._cluster = Cluster(self._config, self._metrics)
+            try:
+                await self._cluster.start(self._config.connect_timeout_s)
+                if self._cluster.closed:
+                    raise Closed("the admin client was closed while it was starting")
+            except BaseException:
+                await self._cluster.close()
+                raise
+            self._closed = False
 
     async def close(self) -> None:
         """Close all connections immediately, without waiting for pending responses."""
-        if not self._closed:
+        if self._starting.locked() or not self._closed:
             self._closed = True
             await self._cluster.close()
 

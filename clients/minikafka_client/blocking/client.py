@@ -87,9 +87,6 @@ class Driver(Generic[C]):
             if self.is_closed:  # The asyncio client would open again, and nobody would close it.
                 raise Closed("the client is closed")
             await self.client.start()
-            if self.is_closed:  # `Admin.close` does nothing while that client is connecting.
-                await self.client.close()
-                raise Closed("the client was closed while it was starting")
             self.is_started = True
 
     async def start_implicitly(self) -> None:
