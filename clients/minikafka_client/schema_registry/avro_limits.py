@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor  # noqa: TID251  # Deep values need a large stack.
 from typing import Any, Final, TypeVar
 
+from minikafka.runtime.system import after_fork
 from minikafka_client.schema_registry.avro_types import PRIMITIVES, AvroType
 
 EMPTY_ITEMS_MAX: Final = 100_000
@@ -28,7 +29,8 @@ DEPTH_MAX: Final = 1_000
 _LEVELS_ON_ANY_STACK: Final = 200
 _LEVELS_MAX: Final = 20_000
 _LARGE_STACK_BYTES: Final = 64 << 20
-_STACK_SIZE_LOCK: Final = threading.Lock()
+_STACK_SIZE_LOCKS: Final[dict[None, threading.Lock]] = {}
+after_fork(_STACK_SIZE_LOCKS.clear)  # The thread that holds the lock does not exist in the child.
 
 T = TypeVar("T")
 
@@ -162,7 +164,8 @@ def _depth(value: Any, limit: int) -> int:
 
 def _on_large_stack(work: Callable[[Any], T], argument: Any) -> T:
     with ThreadPoolExecutor(1, thread_name_prefix="minikafka-avro") as executor:
-        with _STACK_SIZE_LOCK:  # The size applies to every new thread of the process.
+        # The size applies to every new thread of the process.
+        with _STACK_SIZE_LOCKS.setdefault(None, threading.Lock()):
             usual_bytes = threading.stack_size(_LARGE_STACK_BYTES)
             try:
                 result = executor.submit(work, argument)

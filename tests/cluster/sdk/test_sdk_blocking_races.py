@@ -20,6 +20,7 @@ from harness.waiting import TIMEOUT_S, wait_until
 from minikafka_client import Closed, NewTopic
 from minikafka_client.blocking import Admin, Consumer, Producer, ShareConsumer
 from minikafka_client.blocking.process import Process
+from minikafka_client.schema_registry.avro_limits import _on_large_stack
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
 needs_fork = pytest.mark.skipif(sys.platform != "linux", reason="needs a safe fork")
@@ -243,3 +244,9 @@ def test_the_subscription_can_be_read_while_topics_appear(stage):
 def test_a_child_can_create_a_producer_while_another_thread_creates_one(no_broker):
     create = partial(Producer, no_broker)
     Holds("producer.config").at_every_line(create, partial(in_child, create))
+
+
+@needs_fork
+def test_a_child_can_decode_deep_avro_while_another_thread_does():
+    decode = partial(_on_large_stack, len, b"")
+    Holds("schema_registry").at_every_line(decode, partial(in_child, decode))
