@@ -185,7 +185,7 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
             raise TypeError("values must be a sequence of values: use send() for one record")
         # Another thread may end the transaction while this one prepares the records.
         pipeline = outbox.client._pipeline
-        transaction = pipeline.open_transaction() if pipeline and pipeline.is_open else None
+        transaction = pipeline.check_accepting() if pipeline and pipeline.is_open else None
         outbox.prepare(topic)
         # Iterating may run the application's code, such as a database query, so it happens here.
         raw_values: list[Any] = list(values)

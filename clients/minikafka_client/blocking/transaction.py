@@ -20,8 +20,13 @@ from minikafka_client.blocking.consumer_driver import ConsumerDriver
 from minikafka_client.errors import ClientError, TransactionAborted, TransactionStateError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.producer import Producer
+from minikafka_client.producer.callers import Caller
 from minikafka_client.producer.transaction import Transaction
-from minikafka_client.producer.transaction_manager import TransactionManager, TransactionState
+from minikafka_client.producer.transaction_manager import (
+    Block,
+    TransactionManager,
+    TransactionState,
+)
 
 
 class ThreadTransactions:
@@ -45,6 +50,11 @@ class ThreadTransactions:
             weakref.finalize(local.marker, local.task.end).atexit = False
         task: CallerTask = local.task
         return task
+
+    def sending_task(self) -> Caller:
+        """Return the task that represents this thread, which is None in the loop thread."""
+        own: CallerTask | None = getattr(vars(self).get("_local"), "task", None)
+        return None if own is None else own._task
 
     def end_tasks(self) -> None:
         """Let the tasks of all threads return, so that the loop can be closed."""
@@ -195,7 +205,7 @@ class TransactionBlock(ContextDecorator):
         # Only the loop thread uses these three.
         self._has_tried = False
         self._open: Transaction | None = None
-        self._own: TransactionState | None = None
+        self._block: Block | None = None
 
     def __enter__(self) -> None:
         try:
@@ -238,9 +248,10 @@ class TransactionBlock(ContextDecorator):
         self._has_tried = True
         reader = None if self._consumer is None else self._consumer.client
         transaction = self._producer.client.transaction(reader, timeout_ms=self._timeout_ms)
+        self._calls.manager.sending_task = self._calls.sending_task
         self._synchronize()
         await transaction.__aenter__()
-        self._open, self._own = transaction, self._calls.meant()
+        self._open, self._block = transaction, transaction._entered[0]
 
     async def _end(self, error: BaseException | None) -> None:
         # From here on, the asyncio transaction ends by itself even if this call is cancelled.
@@ -252,8 +263,8 @@ class TransactionBlock(ContextDecorator):
     async def _clean_up(self) -> None:
         """Abort and rewind, unless that has happened. This step does not wait for a broker."""
         await self._end(asyncio.CancelledError())
-        if self._own is not None and self._own.committed:
-            await self._calls.note_unseen_commit(self._own)
+        if self._block is not None and self._block.transaction.committed:
+            await self._calls.note_unseen_commit(self._block.transaction)
         if not self._has_tried and self._consumer is not None:
             self._synchronize()
             with suppress(ClientError):  # Another thread's transaction may use the consumer.

@@ -15,6 +15,7 @@ from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.errors import ConfigError, DeliveryTimeout
 from minikafka_client.producer.accumulator import TopicQueues
+from minikafka_client.producer.callers import CALLER
 from minikafka_client.producer.delivery import ProduceResult, all_completed
 from minikafka_client.producer.partitioner import no_such_partition
 from minikafka_client.producer.pipeline import Pipeline
@@ -66,7 +67,7 @@ class BulkSend:
     def __init__(
         self, pipeline: Pipeline, topic: str, partition: int | None, headers: HeadersLike
     ) -> None:
-        self.transaction = pipeline.open_transaction()
+        self.transaction = pipeline.check_accepting(CALLER.get())
         check_loop(pipeline.loop)
         self._pipeline = pipeline
         self._topic = topic

@@ -116,7 +116,13 @@ class IncompleteBatches:
 
     # --- completion
 
-    def complete(self, result: ProduceResult, failure: ClientError | None = None) -> None:
+    def complete(
+        self,
+        result: ProduceResult,
+        failure: ClientError | None = None,
+        *,
+        fails_transaction: bool = True,
+    ) -> None:
         """Mark a batch or a group of records as delivered or failed, and free its buffer space.
 
         If `failure` is given, report it to the application and to the open transaction. Nothing
@@ -134,7 +140,7 @@ class IncompleteBatches:
         self._failed_records.value += result.record_count
         self._reporter.report(result, failure)
         result.finish(failure)
-        if self.failure_listener is not None:
+        if fails_transaction and self.failure_listener is not None:
             self.failure_listener(failure)
 
     def forward(self, result: ProduceResult, deliveries: Sequence[Delivery]) -> None:
@@ -147,14 +153,21 @@ class IncompleteBatches:
             result.forwarded = deliveries
             self.complete(result)
 
-    def reject(self, topic: str, partition: int | None, failure: ClientError) -> Delivery:
+    def reject(
+        self,
+        topic: str,
+        partition: int | None,
+        failure: ClientError,
+        *,
+        fails_transaction: bool = True,
+    ) -> Delivery:
         """Fail a record that `send` has accepted but that cannot be put into any batch.
 
         Return a `Delivery` handle that carries the error.
         """
         result = ProduceResult(topic, -1 if partition is None else partition, 0)
         self._results[result] = None
-        self.complete(result, failure)
+        self.complete(result, failure, fails_transaction=fails_transaction)
         return result.delivery(0)
 
     def fail_all(self, failure: ClientError) -> None:

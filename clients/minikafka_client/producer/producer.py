@@ -251,6 +251,7 @@ class Producer(AsyncContext, Generic[K, V]):
             topic, value, key=key, headers=headers, partition=partition, timestamp_ms=timestamp_ms
         )
 
+    @sets_caller
     async def send_many(
         self,
         topic: str,
@@ -378,6 +379,7 @@ class Producer(AsyncContext, Generic[K, V]):
         """
         return Transaction(self._open(), consumer, timeout_ms)
 
+    @sets_caller
     async def send_offsets(
         self,
         consumer: Consumer[Any, Any],
@@ -403,7 +405,7 @@ class Producer(AsyncContext, Generic[K, V]):
             Timeout: The call did not finish within `timeout_ms`.
         """
         pipeline = self._open()
-        await pipeline.send_offsets(consumer, offsets, pipeline.deadline(timeout_ms))
+        await pipeline.send_offsets(CALLER.get(), consumer, offsets, pipeline.deadline(timeout_ms))
 
     @sets_caller
     async def begin_transaction(self, timeout_ms: float | None = None) -> None:

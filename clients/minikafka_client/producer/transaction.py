@@ -7,14 +7,14 @@ type of an exception cannot decide that, because the block may use other clients
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import logging
 from typing import TYPE_CHECKING, Any
 
 from minikafka_client.errors import ClientError, Closed, TransactionStateError
+from minikafka_client.producer.callers import Caller, note_caller
 from minikafka_client.producer.pipeline import Pipeline
-from minikafka_client.producer.transaction_manager import TransactionState
+from minikafka_client.producer.transaction_manager import Block
 
 if TYPE_CHECKING:  # A program that only produces should not load the consumer.
     from minikafka_client.consumer import Consumer
@@ -41,8 +41,8 @@ class Transaction:
         self._manager = pipeline.require_transactions()
         self._consumer = consumer
         self._timeout_ms = timeout_ms
-        self._entered: list[TransactionState] = []
-        """The transactions of the running blocks. Several tasks may use one instance in turn."""
+        self._entered: list[Block] = []
+        """The running blocks. Several tasks may use one instance in turn."""
 
     async def __aenter__(self) -> None:
         if self._consumer is not None:
@@ -50,8 +50,9 @@ class Transaction:
             with contextlib.suppress(ClientError):
                 self._consumer._use_transactions()
         deadline = self._pipeline.deadline(self._timeout_ms)
+        block = Block(note_caller(), self._consumer, self._rewind)
         try:
-            own = await self._manager.begin(asyncio.current_task(), deadline)
+            await self._manager.begin(block.task, deadline, block)
         except TransactionStateError:
             # Do not rewind on a nested call, because the records belong to the open transaction.
             raise
@@ -59,22 +60,28 @@ class Transaction:
             self._manager.fail_reader_of(self._consumer)
             self._rewind()
             raise
-        own.consumer, own.rewind = self._consumer, self._rewind
-        self._entered.append(own)
+        self._entered.append(block)
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
-        caller, deadline = asyncio.current_task(), self._pipeline.deadline(self._timeout_ms)
-        own = next((each for each in self._entered if each.owner is caller), self._entered[0])
-        self._entered.remove(own)
-        if error is not None:
-            await self._abort(own, error, deadline)
-            return
+        caller, deadline = note_caller(), self._pipeline.deadline(self._timeout_ms)
+        block = next((each for each in self._entered if each.task is caller), self._entered[0])
+        self._entered.remove(block)
+        try:
+            if error is None:
+                await self._commit(caller, block, deadline)
+            else:
+                await self._abort(caller, block, error, deadline)
+        finally:
+            self._manager.leave(block)
+
+    async def _commit(self, caller: Caller, block: Block, deadline: float) -> None:
+        own = block.transaction
         try:
             if self._consumer is not None:
                 self._manager.check_still_open(own)
-                await self._pipeline.send_offsets(self._consumer, None, deadline)
+                await self._pipeline.send_offsets(caller, self._consumer, None, deadline)
         except BaseException as failure:
-            await self._abort(own, failure, deadline)
+            await self._abort(caller, block, failure, deadline)
             self._manager.note_doubt(caller, own)
             raise
         try:
@@ -87,14 +94,16 @@ class Transaction:
             self._rewind()
             raise
 
-    async def _abort(self, own: TransactionState, error: BaseException, deadline: float) -> None:
+    async def _abort(
+        self, caller: Caller, block: Block, error: BaseException, deadline: float
+    ) -> None:
         """Abort the transaction after `error`, and rewind its consumer, if any, to the committed
         offsets.
 
         If `error` is a failure of the transaction itself and not of the application's code, raise
         TransactionAborted or the producer's fatal error.
         """
-        caller, own.rewind = asyncio.current_task(), None
+        own, block.rewind = block.transaction, None
         if own.ended.is_set():
             self._manager.fail_reader_of(self._consumer)
         self._rewind()

@@ -1,9 +1,11 @@
 """Threads that share a blocking producer end only the transactions that they mean."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import pytest
 from harness.sdk.blocking_clients import Stage
+from harness.sdk.held_threads import Holds, in_thread
 
 from minikafka_client import TransactionAborted
 from minikafka_client.blocking import Producer
@@ -77,6 +79,39 @@ def test_a_bulk_send_that_is_aborted_while_it_prepares_its_records(stage, produc
         producer.send_many(stage.topic, query())
     elsewhere(producer.commit_transaction)
     assert values(stage) == []
+
+
+def test_a_thread_that_leaves_its_failed_commit_to_another_is_warned(
+    stage, producer, elsewhere, caplog
+):
+    producer.begin_transaction()
+    producer.post(stage.topic, bytes(2 << 20))
+    with pytest.raises(TransactionAborted):
+        elsewhere(producer.commit_transaction)
+    producer.abort_transaction()
+    producer.begin_transaction()
+    producer.post(stage.topic, b"next")
+    with pytest.raises(TransactionAborted):
+        elsewhere(producer.commit_transaction)
+    assert "does not commit the newer transaction" in caplog.text
+    elsewhere(producer.abort_transaction)
+    elsewhere(producer.commit_transaction)
+    assert values(stage) == [b"next"]
+
+
+def test_no_record_of_an_aborted_block_joins_the_next_transaction(stage, producer):
+    def watchdog():
+        producer.abort_transaction()
+        producer.begin_transaction()
+        producer.post(stage.topic, b"next")
+
+    expected = []
+    for race in Holds("blocking.outbox"):
+        with suppress(TransactionAborted), producer.transaction():
+            race(lambda: producer.post(stage.topic, b"half"), watchdog)
+        in_thread(producer.commit_transaction).result()
+        expected.append(b"next")
+    assert values(stage) == expected
 
 
 def test_a_watchdog_aborts_a_block(stage, producer, elsewhere):

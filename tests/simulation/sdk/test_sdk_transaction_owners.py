@@ -112,6 +112,62 @@ async def test_a_block_that_a_watchdog_has_aborted_leaves_the_next_transaction_a
     assert await world.stored() == TRANSFER
 
 
+@pytest.mark.parametrize(
+    "late_call",
+    [
+        lambda producer: producer.send("t", b"half"),
+        lambda producer: asyncio.gather(producer.send_many("t", [b"half"])),
+        Producer.commit_transaction,
+        Producer.abort_transaction,
+    ],
+)
+@simulated(1)
+async def test_calls_inside_an_aborted_block_leave_the_next_transaction_alone(world, late_call):
+    async def slow():
+        async with producer.transaction():
+            await asyncio.sleep(5)
+            await late_call(producer)
+
+    async def watchdog():
+        await producer.abort_transaction()
+        await transfer(producer)
+
+    async with producing(world) as producer:
+        other = asyncio.create_task(watchdog())
+        with pytest.raises(TransactionAborted):
+            await slow()
+        producer.post("t", b"after the block")
+        await other
+    assert await world.stored() == [b"debit", b"after the block", b"credit"]
+
+
+@simulated(1)
+async def test_a_block_commits_the_transaction_that_its_task_has_begun_inside_it(world):
+    async with producing(world) as producer, producer.transaction():
+        producer.post("t", b"first")
+        await producer.commit_transaction()
+        await producer.begin_transaction()
+        producer.post("t", b"second")
+    assert await world.stored() == [b"first", b"second"]
+
+
+@simulated(1)
+async def test_a_late_abort_spares_a_transaction_that_another_tasks_helper_has_begun(world):
+    async def fail_and_abort():
+        await fail_to_commit(producer)
+        await asyncio.sleep(5)
+        await producer.abort_transaction()
+
+    async def begin():
+        await producer.begin_transaction()
+        producer.post("t", b"next")
+
+    async with producing(world) as producer:
+        await asyncio.gather(fail_and_abort(), begin())
+        await producer.commit_transaction()
+    assert await world.stored() == [b"next"]
+
+
 @pytest.mark.parametrize("next_takes_s", [0, 10])
 @simulated(1)
 async def test_a_watchdog_neither_skips_nor_repeats_input(world, next_takes_s):
