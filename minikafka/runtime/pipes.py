@@ -64,6 +64,20 @@ def _read_blocking(fd: int, size: int) -> bytes:
         return data
 
 
+def write_all(fd: int, data: bytes) -> None:
+    """Block until all of `data` is written to a file, pipe or terminal, or raise `OSError`.
+
+    Unlike with `os.write`, a Windows console takes the data as UTF-8.
+    """
+    rest = memoryview(data)
+    with open(fd, "wb", buffering=0, closefd=False) as stream:
+        while rest:
+            if count := stream.write(rest):
+                rest = rest[count:]
+            else:  # Another process has made it non-blocking.
+                select.select((), (fd,), ())
+
+
 async def _until_readable(fd: int) -> None:
     loop, readable = asyncio.get_running_loop(), asyncio.Event()
     try:

@@ -15,6 +15,7 @@ from typing import Final
 from minikafka.cli.connecting.client_configs import CONSUMER, Arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, UsageError
+from minikafka.cli.terminal.record_writer import RecordWriter
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.system import is_broken_stdout
 from minikafka.scripts.connecting import (
@@ -27,6 +28,7 @@ from minikafka.scripts.connecting import (
 from minikafka.scripts.java import is_true, log_error
 from minikafka.scripts.message_formatter import Batch, MessageFormatter, UnreadableRecord
 from minikafka.scripts.options import CONNECTION, Options, Syntax, is_integer
+from minikafka.scripts.terminal import escaped
 from minikafka_client import ClientError, Consumer, Timeout, TopicPartition
 
 SYNTAX: Final = Syntax(
@@ -98,6 +100,10 @@ class _Consumption:
         self._limit = _limit(options.integer("max-messages"))
         self._timeout_ms = _limit(options.integer("timeout-ms"))
         self._count = 0
+        self._writer = RecordWriter()
+        self._is_terminal = sys.stdout.isatty()
+        self._unwritten: dict[tuple[str, int], int] = {}
+        """The first offset of each partition's records that the writer may still hold."""
         arguments = _arguments(options)
         self._commits = arguments.pop("auto_commit", True) and "group" in arguments
         self._commit_interval_s = arguments.pop("auto_commit_ms", _COMMIT_INTERVAL_MS) / 1000
@@ -110,7 +116,7 @@ class _Consumption:
             *topics,
             pattern=included_topics(options),
             auto_commit_ms=None,
-            on_revoked=self._commit,
+            on_revoked=self._revoked,
             on_lost=self._forget,
             **with_time_limit(arguments, self._timeout_ms),
         )
@@ -120,7 +126,8 @@ class _Consumption:
             await start_within(self._consumer, self._timeout_ms)
             if "partition" in self._options:
                 self._assign()
-            await self._print_records()
+            async with self._writer:
+                await self._print_records()
         except ClientError as error:
             log_error(error, _STOPPING)
         except OSError as error:
@@ -149,18 +156,23 @@ class _Consumption:
         now = asyncio.get_running_loop().time
         received_at = committed_at = now()
         while self._count < self._limit:
-            left_ms = self._timeout_ms - 1000 * (now() - received_at)
-            batch = await self._consumer.next_batch(max(0, min(left_ms, _POLL_MS)))
+            batch = await self._consumer.next_batch(0)
+            if batch is None:
+                if self._unwritten:
+                    await self._flush()
+                    received_at = now()  # Waiting for a slow reader does not count as a timeout.
+                left_ms = self._timeout_ms - 1000 * (now() - received_at)
+                batch = await self._consumer.next_batch(max(0, min(left_ms, _POLL_MS)))
+                if batch is None and left_ms <= _POLL_MS:
+                    raise Timeout(f"no record arrived for {self._timeout_ms} ms")
             if batch is not None:
-                self._print(batch)
+                await self._print(batch)
                 received_at = now()
-            elif left_ms <= _POLL_MS:
-                raise Timeout(f"no record arrived for {self._timeout_ms} ms")
             if now() - committed_at >= self._commit_interval_s:
                 await self._commit(self._consumer.assignment)
                 committed_at = now()
 
-    def _print(self, batch: Batch) -> None:
+    async def _print(self, batch: Batch) -> None:
         """Print the records of a batch. If printing stops early, for example at `--max-messages`,
         seek back to the first remaining record so that the remaining records are not committed.
         """
@@ -179,17 +191,30 @@ class _Consumption:
                         failure = error
                     else:
                         print(f"ERROR Skipping offset {record.offset}: {error}", file=sys.stderr)
-            sys.stdout.buffer.write(b"".join(lines))
-            sys.stdout.buffer.flush()
+            printed = b"".join(lines)
+            self._unwritten.setdefault((batch.topic, batch.partition), batch.first_offset)
+            is_full = self._writer.add(escaped(printed) if self._is_terminal else printed)
             position = end
         finally:
             if position != batch.next_offset:
                 self._consumer.seek((batch.topic, batch.partition), position)
         if failure is not None:
             raise failure
+        if is_full:
+            await self._flush()
+
+    async def _flush(self) -> None:
+        await self._writer.flush()
+        self._unwritten.clear()
+
+    async def _revoked(self, partitions: list[TopicPartition]) -> None:
+        if self._writer.is_flushed or await self._writer.try_flush():
+            await self._forget(partitions)
+        await self._commit(partitions)
+        await self._forget(partitions)
 
     async def _commit(self, partitions: list[TopicPartition]) -> None:
-        """Commit the consumer's current position in each of the partitions. Like the Java consumer,
+        """Commit each partition up to its first unwritten record. Like the Java consumer,
         this includes partitions from which no new record was read.
         """
         if not self._commits or not partitions:
@@ -199,14 +224,15 @@ class _Consumption:
             offsets = {
                 each: await consumer.position(each, _COMMIT_TIMEOUT_MS) for each in partitions
             }
+            offsets = {p: min(at, self._unwritten.get(p, at)) for p, at in offsets.items()}
             await consumer.commit(offsets, timeout_ms=_COMMIT_TIMEOUT_MS)
         except ClientError as error:
             log_error(error, "Offset commit failed: ")
 
     async def _forget(self, partitions: list[TopicPartition]) -> None:
-        """Do nothing when the consumer loses partitions. Their offsets must not be committed,
-        because another member may already own the partitions.
-        """
+        """Stop tracking partitions without a commit, because another member may own them."""
+        for each in partitions:
+            self._unwritten.pop(each, None)
 
 
 def _check(options: Options) -> None:

@@ -7,7 +7,6 @@ escape sequences in them. Pipes and files receive the same bytes as from Kafka's
 from __future__ import annotations
 
 import re
-from codecs import getincrementaldecoder
 from io import BufferedIOBase, TextIOWrapper
 from typing import Any, BinaryIO, Final, TextIO, cast
 
@@ -24,18 +23,20 @@ def escaped_on_terminal(stream: TextIO) -> TextIO:
     return TextIOWrapper(escaping, "utf-8", "surrogateescape", "\n", write_through=True)
 
 
+def escaped(data: bytes) -> bytes:
+    """Escape invalid UTF-8 and all unprintable characters except tabs and line feeds."""
+    text = data.decode(errors="backslashreplace")
+    return _CELL.sub(lambda cell: printable(cell[0]), text).encode()
+
+
 class _Escaping(BufferedIOBase):
-    """Escapes invalid UTF-8 and all unprintable characters except tabs and line feeds. It works on
-    bytes, because the console consumer writes bytes. Closing it leaves the terminal open.
-    """
+    """Escapes what is written to a terminal. Closing it leaves the terminal open."""
 
     def __init__(self, terminal: BinaryIO) -> None:
         self._terminal = terminal
-        self._decoder = getincrementaldecoder("utf-8")("backslashreplace")
 
     def write(self, data: Any) -> int:
-        text = _CELL.sub(lambda cell: printable(cell[0]), self._decoder.decode(data))
-        self._terminal.write(text.encode())
+        self._terminal.write(escaped(bytes(data)))
         self._terminal.flush()
         return len(data)
 

@@ -8,21 +8,23 @@ partition's next consumer.
 from __future__ import annotations
 
 import asyncio
+import logging
 import sys
 from argparse import Namespace
 from contextlib import suppress
 from typing import Any, Final
 
 from minikafka.cli.commands.consume.commits import Commits
+from minikafka.cli.commands.consume.export import Export
 from minikafka.cli.commands.consume.last_records import has_stalled, last_records_start
 from minikafka.cli.commands.consume.missing_topics import topics_to_await
 from minikafka.cli.commands.consume.offsets import (
     END,
     STORED,
+    Logs,
     Range,
     parse_range,
     starts,
-    stops,
 )
 from minikafka.cli.commands.consume.printing import Printer
 from minikafka.cli.commands.consume.share_group import consume_share_group
@@ -40,17 +42,23 @@ from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageErr
 from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.progress import Progress
+from minikafka.cli.terminal.record_writer import RecordWriter
 from minikafka.operations import Survey, describe_topics
 from minikafka.operations.group_kinds import find_group
-from minikafka.operations.topics import log_ranges
+from minikafka.operations.topics import log_ranges, partition_name
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
-from minikafka_client import Admin, ClientError, Consumer, FetchedBatch, TopicPartition
+from minikafka_client import (
+    Admin,
+    BrokerError,
+    ClientError,
+    Consumer,
+    FetchedBatch,
+    OffsetOutOfRange,
+    TopicPartition,
+)
 
 _POLL_MS: Final = 200
-"""The interval at which the command checks for the end of a partition while no records arrive. The
-check is needed because the last offsets of a partition may belong to records that the consumer does
-not return, such as transaction markers.
-"""
+"""The interval at which the command checks for unavailable partitions while no records arrive."""
 _RETRY_S: Final = 1.0
 """How long the command retries an unavailable partition. The command does not read the other
 partitions during this time.
@@ -70,9 +78,10 @@ def run(options: Namespace) -> int:
 class _Consumption:
     """The state of one run of `minikafka consume`.
 
-    `_stops` holds the offset at which to stop reading each partition, if there is one. `_missing`
-    holds the partitions whose leaders do not respond, and `_awaited` holds the topics that do not
-    exist yet. Neither keeps the command from reading the available partitions.
+    `_export` is set if the read has an end. `_missing` holds the partitions whose leaders do not
+    respond, and `_awaited` holds the topics that do not exist yet. Neither keeps the command from
+    reading the available partitions. `_formatting` is the partition of a batch that the consumer
+    has returned, but that the writer does not have yet.
     """
 
     def __init__(self, options: Namespace) -> None:
@@ -83,10 +92,12 @@ class _Consumption:
         self._ends = options.exit or self._range.until_ms is not None
         self._left: int | None = options.count
         self._printer = Printer(options, pop_registry_arguments(self._arguments))
-        self._stops: dict[TopicPartition, int] = {}
+        self._export: Export | None = None
         self._awaited: list[str] = []
         self._missing: set[TopicPartition] = set()
-        self._assigned_once = False
+        self._formatting: TopicPartition | None = None
+        self._reset = self._arguments.pop("reset", None)
+        self._start = _start(self._reset, self._range)
         if options.isolation is not None:
             self._arguments["isolation_level"] = options.isolation
         self._reads_committed = self._arguments.get("isolation_level") == "read_committed"
@@ -105,7 +116,7 @@ class _Consumption:
         end that `--exit` or `-o e@TIME` selects. Without these options, run until interrupted.
 
         Return the exit status, which is 1 if records may be missing because a partition was
-        unavailable, or if a record could not be decoded.
+        unavailable or lost them during the run, or if a record could not be decoded.
         """
         if self._left == 0:
             return OK
@@ -120,6 +131,8 @@ class _Consumption:
             if self._ends and "group" in self._arguments:
                 await self._require_coordinator()
             await self._consume(topics)
+        if self._export is not None and self._export.has_lost_records:
+            return FAILED
         is_incomplete = self._missing and self._left != 0
         return FAILED if is_incomplete or self._printer.has_failures else OK
 
@@ -127,15 +140,17 @@ class _Consumption:
         arguments, bootstrap = self._arguments, self._bootstrap
         commits = arguments.pop("auto_commit", True)
         interval_ms = arguments.pop("auto_commit_ms", 5_000)
-        reset = arguments.pop("reset", None)
-        if reset == "error":
+        if self._reset == "error" or (self._ends and self._reset is None):
             arguments["on_out_of_range"] = "error"
-        self._start = _start(reset, self._range)
+        if self._ends:
+            await self._plan_export(topics)
+        self._writer = RecordWriter()
         progress = Progress(shown=not self._options.quiet and not sys.stdout.isatty())
         self._consumer = consumer = Consumer(
             bootstrap,
             *(topics if self._group is not None else ()),
             start=self._start,
+            until=None if self._export is None else self._export.stops,
             auto_commit_ms=None,
             allow_auto_create_topics=False,
             on_assigned=self._assigned,
@@ -145,19 +160,31 @@ class _Consumption:
         self._commits = Commits(consumer, is_enabled=commits and "group" in arguments)
         async with connected(consumer, bootstrap):
             if self._group is None:
-                there = [topic for topic in topics if topic not in self._awaited]
-                await self._assign(await self._selected_partitions(there))
+                await self._assign([topic for topic in topics if topic not in self._awaited])
             try:
-                async with stop_on_broken_pipe(sys.stdout.fileno()):
+                async with self._writer:
                     await self._pump(progress, interval_ms / 1000)
             except (asyncio.CancelledError, ToolError):
-                await self._flush()
+                if self._writer.is_flushed:
+                    await self._commits.mark_flushed(consumer.assignment)
                 if self._group is None:  # A member commits when it leaves its group.
                     await self._commits.commit()
                 raise
             finally:
                 progress.end()
             await self._commits.commit()
+            if self._export is not None and self._left != 0:
+                self._export.mention_transactions(set(consumer.assignment) - self._missing)
+
+    async def _plan_export(self, topics: list[str]) -> None:
+        # These warnings give advice about the SDK's arguments. The command has its own.
+        logging.getLogger("minikafka_client.consumer.bound_warnings").setLevel(logging.ERROR)
+        survey, selected = self._survey.for_optional_data(), await self._selected_partitions(topics)
+        self._export = await Export.look_up(
+            survey, selected, self._range, read_committed=self._reads_committed
+        )
+        self._missing = set(selected).difference(self._export.stops)
+        _print_gaps(survey)
 
     async def _require_coordinator(self) -> None:
         """Raise IncompleteError if the consumer group cannot be looked up while a partition of
@@ -176,29 +203,36 @@ class _Consumption:
 
     async def _selected_partitions(self, topics: list[str]) -> list[TopicPartition]:
         """Return the partitions to read. Raises BrokerError if a topic does not exist."""
+        survey, found = self._survey, {}
+
+        async def are_known() -> bool:
+            found.update(await survey.admin.describe_topics(topics, timeout_ms=survey.timeout_ms))
+            return not any(isinstance(t, BrokerError) and t.retriable for t in found.values())
+
+        await survey.until(are_known)  # A new topic may not be known to every broker yet.
         topic_partitions = []
         for topic in topics:
-            there = await self._consumer.partitions(topic)
+            if isinstance(description := found[topic], BrokerError):
+                raise description
+            there = description.partitions
             for partition in self._options.partitions or there:
                 if partition not in there:
                     raise UsageError(f"{topic} has no partition {partition}")
                 topic_partitions.append(TopicPartition(topic, partition))
         return topic_partitions
 
-    async def _assign(self, topic_partitions: list[TopicPartition]) -> None:
-        survey, names = (
-            self._survey.for_optional_data(),
-            {topic_partition.topic for topic_partition in topic_partitions},
-        )
-
-        async def are_known() -> bool:
-            return len(await describe_topics(survey, names, if_exists=True)) == len(names)
-
-        await survey.until(are_known)  # A new topic may not be known to every broker yet.
-        self._missing.update(topic_partitions)
-        await self._start_reading(topic_partitions, survey)
+    async def _assign(self, topics: list[str]) -> None:
+        survey = self._survey.for_optional_data()
+        if self._export is None:
+            self._missing.update(await self._selected_partitions(topics))
+            logs = await self._logs(survey, sorted(self._missing))
+        else:
+            self._missing.update(logs := self._export.logs)
+        await self._start_reading(logs, survey)
         _print_gaps(survey)
-        self._assigned_once = True
+
+    async def _logs(self, survey: Survey, topic_partitions: list[TopicPartition]) -> Logs:
+        return await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
 
     async def _assign_new_topics(self) -> None:
         """Start reading, from offset 0, the requested topics that have just been created."""
@@ -210,24 +244,16 @@ class _Consumption:
             self._consumer.seek(topic_partition, 0)
         await self._commits.resume(new, dict.fromkeys(new, range(0)))
 
-    async def _start_reading(self, topic_partitions: list[TopicPartition], survey: Survey) -> None:
+    async def _start_reading(self, logs: Logs, survey: Survey) -> None:
         """Assign the given partitions to the consumer and start reading them. A partition is
         skipped if its leader does not report the partition's offsets.
         """
         consumer, wanted = self._consumer, self._range
-        logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
         if wanted.offset is not None and wanted.offset < 0 and logs:
             async with connected(self._new_tail_reader(), self._bootstrap) as tail_reader:
                 found = await last_records_start(survey, tail_reader, logs, -wanted.offset)
         else:
             found = await starts(survey, consumer, logs, wanted, self._start)
-        if self._ends:
-            self._stops = await stops(survey, logs, wanted)
-            found = {
-                topic_partition: offset
-                for topic_partition, offset in found.items()
-                if topic_partition in self._stops
-            }
         consumer.assign([*consumer.assignment, *found])
         for topic_partition, offset in found.items():
             consumer.seek(topic_partition, offset)
@@ -246,64 +272,56 @@ class _Consumption:
             **admin_arguments(self._arguments),
         )
 
-    def _skip_partitions(self, topic_partitions: list[TopicPartition], survey: Survey) -> None:
-        if topic_partitions:
-            self._consumer.pause(*topic_partitions)
-            self._missing.update(topic_partitions)
-            _print_gaps(survey)
-
     # --- group assignment
 
     async def _assigned(self, topic_partitions: list[TopicPartition]) -> None:
-        survey = self._survey.for_optional_data()
-        logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
+        available = [each for each in topic_partitions if each not in self._missing]
+        logs = await self._logs(self._survey.for_optional_data(), available)
         await self._commits.resume(topic_partitions, logs)
-        if self._ends:
-            self._missing.difference_update(topic_partitions)
-            self._stops |= await stops(survey, logs, self._range)
-            self._skip_partitions(
-                [
-                    topic_partition
-                    for topic_partition in topic_partitions
-                    if topic_partition not in self._stops
-                ],
-                survey,
-            )
-        self._assigned_once = self._assigned_once or bool(topic_partitions)
 
     async def _revoked(self, topic_partitions: list[TopicPartition]) -> None:
+        # The consumer returns no more records of these partitions, so one flush covers them.
+        buffered = [each for each in topic_partitions if each != self._formatting]
+        if await self._writer.try_flush():
+            await self._commits.mark_flushed(buffered)
         await self._commits.commit()
         self._commits.forget(topic_partitions)
-        for topic_partition in topic_partitions:
-            self._stops.pop(topic_partition, None)
 
     # --- records
 
     async def _pump(self, progress: Progress, commit_every_s: float) -> None:
         loop = asyncio.get_running_loop()
-        commit_at, look_at = loop.time() + commit_every_s, 0.0
+        commit_at, look_at = loop.time() + commit_every_s, loop.time() + _RETRY_S
         while self._left != 0:
-            batch = await self._consumer.next_batch(0)
-            if batch is None:
-                await self._flush()
-                if await self._is_at_end():
-                    break
-                batch = await self._consumer.next_batch(_POLL_MS)
+            try:
+                batch = await self._consumer.next_batch(0)
+                if batch is None:
+                    await self._flush()
+                    if await self._is_at_end():
+                        break
+                    async with stop_on_broken_pipe(sys.stdout.fileno()):
+                        batch = await self._consumer.next_batch(_POLL_MS)
+            except OffsetOutOfRange as error:
+                await self._reposition(error)
+                continue
             if batch is not None:
                 shown = await self._write(batch)
                 progress.add(shown, batch.size_bytes)
                 if self._left is not None:
                     self._left -= shown
-            if self._awaited and self._group is None and loop.time() >= look_at:
-                await self._assign_new_topics()
+            if (now := loop.time()) >= look_at:
+                if self._awaited and self._group is None:
+                    await self._assign_new_topics()
+                elif self._export is not None and batch is None:
+                    await self._check_progress(self._export)
                 look_at = loop.time() + _RETRY_S
-            if loop.time() >= commit_at:
+            if now >= commit_at:
                 await self._flush()
                 await self._commits.commit()
                 if self._missing and not self._ends:
-                    await self._start_reading(
-                        sorted(self._missing), Survey(self._survey.admin, _RETRY_S)
-                    )
+                    survey = Survey(self._survey.admin, _RETRY_S)
+                    logs = await self._logs(survey, sorted(self._missing))
+                    await self._start_reading(logs, survey)
                 commit_at = loop.time() + commit_every_s
         await self._flush()
         # An error beyond the last requested record must not prevent the commit of the others.
@@ -316,76 +334,111 @@ class _Consumption:
         while self._commits.is_enabled and (batch := await consumer.next_batch(0)) is not None:
             if (first := next(batch.records(), None)) is not None:
                 self._hold(TopicPartition(batch.topic, batch.partition), first.offset)
-        await self._commits.mark_flushed()
+        await self._commits.mark_flushed(consumer.assignment)
 
     def _hold(self, topic_partition: TopicPartition, offset: int) -> None:
         """Pause a partition, and commit nothing past the unprinted record at `offset`."""
         self._consumer.seek(topic_partition, offset)
         self._consumer.pause(topic_partition)
 
-    async def _is_at_end(self) -> bool:
-        """Return whether `minikafka consume` was asked to stop at an end position and has reached
-        it in every assigned partition.
-
-        Partitions whose fetches have been failing for too long are reported and no longer waited
-        for.
-        """
-        if not self._ends or not self._assigned_once:
-            return False
-        consumer = self._consumer
-        for topic_partition in consumer.assignment:
-            if topic_partition in self._missing:
-                continue
-            stop = self._stops.get(topic_partition)
-            if stop is None:
-                return False
-            if await consumer.position(topic_partition) < stop:
-                if not await has_stalled(
-                    survey := self._survey.for_optional_data(), consumer, topic_partition
-                ):
-                    return False
-                self._skip_partitions([topic_partition], survey)
-        return True
-
     async def _write(self, batch: FetchedBatch) -> int:
-        """Write the records of a fetched batch to stdout, up to the partition's end position and
-        the `--count` limit. Return how many records were written.
-        """
-        topic_partition = TopicPartition(batch.topic, batch.partition)
-        stop = self._stops.get(topic_partition)
-        whole = (stop is None or batch.next_offset <= stop) and (
-            self._left is None or len(batch) <= self._left
-        )
+        """Pass a batch's records to the writer, up to the `--count` limit. Return their number."""
+        whole = self._left is None or len(batch) <= self._left
         if whole and (delimiter := self._printer.plain_delimiter) is not None:
             values = batch.values()
-            sys.stdout.buffer.write(b"".join([(each or b"") + delimiter for each in values]))
-            self._commits.mark_printed(topic_partition)
-            return len(values)
-        return await self._write_some(batch, topic_partition, stop)
+            printed, count = b"".join([(each or b"") + delimiter for each in values]), len(values)
+        else:
+            printed, count = await self._format(batch)
+        if count and self._commits.is_enabled:
+            self._commits.mark_printed(TopicPartition(batch.topic, batch.partition))
+        if self._writer.add(printed):
+            await self._writer.flush()
+        return count
 
-    async def _write_some(
-        self, batch: FetchedBatch, topic_partition: TopicPartition, stop: int | None
-    ) -> int:
+    async def _format(self, batch: FetchedBatch) -> tuple[bytes, int]:
+        self._formatting = topic_partition = TopicPartition(batch.topic, batch.partition)
         records = list(batch)
-        wanted = [each for each in records if stop is None or each.offset < stop][: self._left]
+        wanted = records[: self._left]
         try:
             printed = await self._printer.format(wanted)
         except BaseException:
             if records and topic_partition in self._consumer.assignment:
                 self._hold(topic_partition, records[0].offset)
             raise
-        if topic_partition not in self._consumer.assignment:
-            return 0  # The partition went to another member while a schema was being fetched.
-        sys.stdout.buffer.write(printed)
-        if wanted:
-            self._commits.mark_printed(topic_partition)
+        self._formatting = None
+        if self._group is not None and topic_partition not in self._consumer.assignment:
+            return b"", 0  # The partition went to another member while a schema was being fetched.
         if len(wanted) < len(records):
             self._hold(topic_partition, records[len(wanted)].offset)
-        return len(wanted)
+        return printed, len(wanted)
 
     async def _flush(self) -> None:
-        sys.stdout.buffer.flush()
-        await self._commits.mark_flushed()
+        await self._writer.flush()
+        await self._commits.mark_flushed(self._consumer.assignment)
+
+    # --- the end of the read
+
+    async def _is_at_end(self) -> bool:
+        """Return whether the read has an end, and has reached it in every available partition."""
+        consumer = self._consumer
+        if self._export is None or self._missing.isdisjoint(consumer.assignment):
+            return consumer.stopped
+        # The consumer would wait for the missing partitions.
+        return not await self._unfinished(self._export, consumer.assignment)
+
+    async def _unfinished(
+        self, export: Export, topic_partitions: list[TopicPartition]
+    ) -> list[TopicPartition]:
+        return [
+            each
+            for each in topic_partitions
+            if each not in self._missing
+            and await self._consumer.position(each) < export.stops.get(each, 0)
+        ]
+
+    async def _check_progress(self, export: Export) -> None:
+        """Stop waiting for partitions that have been failing for too long or have become shorter,
+        and for a group that cannot assign any.
+        """
+        consumer, survey = self._consumer, self._survey.for_optional_data()
+        if self._group is not None and not consumer.assignment:
+            await self._require_coordinator()
+        drained = [each for each in consumer.assignment if consumer.lag(each) == 0]
+        if short := await self._unfinished(export, drained):
+            for each, log in (await self._logs(survey.for_optional_data(), short)).items():
+                if log.stop < export.stops[each]:
+                    survey.record_gap(partition_name(each), "the log was truncated during the read")
+                    self._skip(each)
+        for each in sorted(consumer.stalls().keys() - self._missing):
+            if await has_stalled(survey, consumer, each):
+                self._skip(each)
+        _print_gaps(survey)
+
+    def _skip(self, topic_partition: TopicPartition) -> None:
+        self._missing.add(topic_partition)
+        if topic_partition in self._consumer.assignment:
+            self._consumer.pause(topic_partition)
+
+    async def _reposition(self, error: OffsetOutOfRange) -> None:
+        """Continue in the partition whose position is outside its log, unless the user's reset
+        policy asks for the error.
+        """
+        consumer, survey = self._consumer, self._survey.for_optional_data()
+        named = {partition_name(each): each for each in consumer.assignment}
+        partition = named.get(error.where.partition(" ")[0])
+        if self._export is None or self._reset is not None or partition is None:
+            raise error
+        position = await consumer.position(partition)
+        await self._flush()
+        log = (await self._logs(survey, [partition])).get(partition)
+        if log is None:
+            self._skip(partition)
+            _print_gaps(survey)
+        elif partition in consumer.assignment:
+            offset = self._export.reposition(
+                partition, position, log, self._start, has_group="group" in self._arguments
+            )
+            consumer.seek(partition, offset)
 
 
 def _print_gaps(survey: Survey) -> None:

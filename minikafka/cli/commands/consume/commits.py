@@ -61,15 +61,15 @@ class Commits:
     def mark_printed(self, topic_partition: TopicPartition) -> None:
         self._tracked.add(topic_partition)
 
-    async def mark_flushed(self) -> None:
-        """Save the consumer's positions for the next commit.
+    async def mark_flushed(self, topic_partitions: Iterable[TopicPartition]) -> None:
+        """Save the consumer's positions in the given partitions for the next commit.
 
         The caller must have flushed every record that the consumer returned, or sought back to it.
         """
-        consumer = self._consumer
-        for topic_partition in consumer.assignment if self.is_enabled else ():
+        consumer, owned = self._consumer, self._consumer.assignment
+        for topic_partition in sorted(self._tracked.intersection(topic_partitions, owned)):
             # The position is known without a request once the partition has been fetched.
-            if topic_partition in self._tracked and consumer.lag(topic_partition) is not None:
+            if consumer.lag(topic_partition) is not None:
                 self._flushed[topic_partition] = await consumer.position(topic_partition)
 
     async def commit(self) -> None:

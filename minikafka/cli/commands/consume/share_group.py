@@ -6,6 +6,7 @@ released on exit, so that the broker delivers them to another member.
 
 from __future__ import annotations
 
+import math
 import sys
 from argparse import Namespace
 from typing import Final
@@ -26,6 +27,7 @@ from minikafka.cli.connecting.selection import select_topics
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.progress import Progress
+from minikafka.cli.terminal.record_writer import RecordWriter
 from minikafka_client import Admin, ShareConsumer
 
 _MAX_RECORDS: Final = 500
@@ -64,13 +66,13 @@ async def consume_share_group(options: Namespace) -> int:
         acknowledgement="explicit",
         # Acquiring a record without printing it would waste one of its delivery attempts.
         max_records=min(options.count or _MAX_RECORDS, _MAX_RECORDS),
+        max_hold_ms=math.inf,  # A slow reader must not receive its records again.
         **arguments,
     )
     progress = Progress(shown=not options.quiet and not sys.stdout.isatty())
     async with printer, connected(worker, bootstrap):
         try:
-            async with stop_on_broken_pipe(sys.stdout.fileno()):
-                await _pump(worker, printer, options, progress)
+            await _pump(worker, printer, options, progress)
         finally:
             progress.end()
         await worker.commit()
@@ -82,12 +84,16 @@ async def _pump(
 ) -> None:
     left = options.count
     while left != 0:
-        records = await worker.next_batch(_IDLE_MS, max_records=left)
+        async with stop_on_broken_pipe(sys.stdout.fileno()):
+            records = await worker.next_batch(_IDLE_MS, max_records=left)
         printed = await printer.format(records)
-        sys.stdout.buffer.write(printed)
-        sys.stdout.buffer.flush()
-        for record in records:
-            worker.accept(record)
+        (writer := RecordWriter()).add(printed)
+        try:
+            async with writer:
+                await writer.flush()
+        finally:  # The write may have been completed after a signal.
+            for record in records if writer.is_flushed else ():
+                worker.accept(record)
         progress.add(len(records), len(printed))
         if left is not None:
             left -= len(records)

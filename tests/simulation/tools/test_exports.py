@@ -1,0 +1,216 @@
+"""Tests that the commands which print records survive a slow reader, and report what they miss."""
+
+import asyncio
+import errno
+import os
+from types import SimpleNamespace
+
+import pytest
+from simulation.sdk_world import simulated
+from simulation.stopped_cluster import until
+
+from minikafka.cli.commands.consume import arguments, command, share_group
+from minikafka.cli.exits import ToolError
+from minikafka.cli.terminal import record_writer
+from minikafka.scripts import console_consumer
+from minikafka_client import Admin, ClientError, Producer, TopicPartition
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+SETTINGS = {
+    "share.coordinator.state.topic.replication.factor": "1",
+    "share.coordinator.state.topic.min.isr": "1",
+    "share.coordinator.state.topic.num.partitions": "1",
+}
+FIRST = TopicPartition("t", 0)
+ALL = list(range(40))
+EXPORT = "-e -X max.partition.fetch.bytes=20000"
+GROUP = f"{EXPORT} -g g -o beginning"
+SHARE = "-e --share g -o beginning"
+SCRIPT = "--topic t --group g --from-beginning --timeout-ms 20000"
+on_one_broker = simulated(1, SETTINGS)
+
+
+class Reader:
+    """Stands in for the writer's thread, and for the program that reads the output."""
+
+    def __init__(self):
+        self.numbers, self.pending = [], []
+        self.is_paused = False
+        self.capacity = 1000
+
+    async def read(self, write):
+        self.pending = numbers = [int(line) for line in write.args[1].splitlines()]
+        await until(lambda: not self.is_paused, 500)
+        if len(self.numbers) + len(numbers) > self.capacity:
+            raise OSError(errno.ENOSPC, "the disk is full")
+        self.numbers += numbers
+
+
+@pytest.fixture
+def reader(monkeypatch):
+    with open(os.devnull, "wb") as device:
+        monkeypatch.setattr(record_writer, "sys", SimpleNamespace(stdout=device))
+        monkeypatch.setattr(record_writer, "wait_in_thread", (found := Reader()).read)
+        yield found
+
+
+def consume(world, line):
+    words = [*line.split(), "--bootstrap-server", world.bootstrap]
+    if line == SCRIPT:
+        return console_consumer._run(console_consumer.SYNTAX.parse(words))
+    options = arguments.parser().parse_args(["t", *words])
+    if options.share:
+        return share_group.consume_share_group(options)
+    return command._Consumption(options).run()
+
+
+async def fill(world, partitions=1, numbers=ALL):
+    await world.create(*[[world.nodes[0].settings.node_id]] * partitions)
+    await send(world, numbers, partitions)
+
+
+async def send(world, numbers, partitions=1):
+    async with Producer(world.bootstrap) as producer:
+        for number in numbers:
+            await producer.send("t", b"%-10000d" % number, partition=number % partitions)
+
+
+async def start_blocked(world, reader, line):
+    reader.is_paused = True
+    task = asyncio.ensure_future(consume(world, line))
+    await until(lambda: reader.pending or task.done())
+    return task
+
+
+async def delete_before(world, offset):
+    async with Admin(world.bootstrap) as admin:
+        await admin.delete_records({FIRST: offset})
+
+
+@pytest.mark.parametrize("line", [GROUP, SHARE, SCRIPT])
+@on_one_broker
+async def test_slow_reader_gets_every_record_once(world, reader, line):
+    await fill(world)
+    task = await start_blocked(world, reader, line)
+    await asyncio.sleep(400 if line == SHARE else 70)
+    assert line == SHARE or len(reader.pending) <= 7
+    reader.is_paused = False
+    assert (await task, await consume(world, line), reader.numbers) == (0, 0, ALL)
+
+
+@pytest.mark.parametrize("ending", ["signal", "signal and read", "full disk"])
+@pytest.mark.parametrize("line", [GROUP, SHARE, SCRIPT])
+@on_one_broker
+async def test_exactly_the_written_records_are_committed(world, reader, line, ending):
+    await fill(world)
+    task = await start_blocked(world, reader, line)
+    if ending == "full disk":
+        reader.capacity = 0
+    else:
+        task.cancel()
+    await asyncio.sleep(1)
+    reader.is_paused = ending == "signal"
+    await until(task.done)
+    assert task.cancelled() or task.exception().errno == errno.ENOSPC
+    assert bool(reader.numbers) == (ending == "signal and read")
+    reader.is_paused, reader.capacity = False, 1000
+    assert (await consume(world, line), reader.numbers) == (0, ALL)
+
+
+@pytest.mark.parametrize("line", [GROUP, SCRIPT])
+@on_one_broker
+async def test_rebalance_commits_no_blocked_record(world, reader, line):
+    await fill(world, 2)
+    tasks = [await start_blocked(world, reader, line), asyncio.ensure_future(consume(world, line))]
+    await asyncio.sleep(18)
+    async with Admin(world.bootstrap) as admin:
+        assert not any((await admin.list_group_offsets("g")).values())
+    reader.is_paused = False
+    assert (await asyncio.gather(*tasks), set(reader.numbers)) == ([0, 0], set(ALL))
+
+
+@pytest.mark.parametrize("returns", [True, False])
+@on_one_broker
+async def test_lost_assignment_is_not_the_end(world, reader, returns):
+    await fill(world)
+    task = await start_blocked(world, reader, GROUP + " -X session.timeout.ms=6000")
+    world.nodes[0].crash(power=False)
+    await asyncio.sleep(15)
+    reader.is_paused = False
+    await asyncio.sleep(3)
+    if returns:
+        await world.start()
+        assert (await task, set(reader.numbers)) == (0, set(ALL))
+    else:
+        (outcome,) = await asyncio.gather(task, return_exceptions=True)
+        assert outcome == 1 or isinstance(outcome, ClientError | ToolError)
+
+
+@pytest.mark.parametrize("start", [30, 45])
+@pytest.mark.parametrize("line", [EXPORT, GROUP])
+@on_one_broker
+async def test_overtaken_export_continues_and_fails(world, reader, capfd, line, start):
+    await fill(world)
+    task = await start_blocked(world, reader, line)
+    await send(world, range(40, 50))
+    await delete_before(world, start)
+    reader.is_paused = False
+    assert await task == 1
+    first, *_, last = sorted(set(ALL) - set(reader.numbers))
+    assert reader.numbers == ALL[:first] + ALL[start:]
+    assert f"t-0: skipped offsets {first} to {last}," in capfd.readouterr().err
+
+
+@on_one_broker
+async def test_start_outside_the_log_only_warns(world, reader, capfd):
+    await fill(world)
+    await delete_before(world, 30)
+    for line in ("-e -o 0 -X auto.offset.reset=latest", "-e -o 99"):
+        assert (await consume(world, line), reader.numbers) == (0, [])
+    with pytest.raises(ClientError, match="OFFSET_OUT_OF_RANGE"):
+        await consume(world, "-e -o 0 -X auto.offset.reset=error")
+    assert (await consume(world, "-e -o 0"), reader.numbers) == (0, ALL[30:])
+    assert "offsets 0 to 29 were already deleted" in capfd.readouterr().err
+
+
+@on_one_broker
+async def test_recreated_topic_fails_the_export(world, reader):
+    await fill(world)
+    task = await start_blocked(world, reader, EXPORT)
+    await asyncio.sleep(2)
+    async with Admin(world.bootstrap) as admin:
+        await admin.delete_topic("t")
+    await fill(world)
+    reader.is_paused = False
+    with pytest.raises(ClientError, match="the topic was deleted"):
+        await task
+
+
+@pytest.mark.parametrize("kept", [1, 30])
+@simulated("1+3", {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"})
+async def test_truncated_log_fails_the_export(world, reader, capfd, kept):
+    leader, follower, _ = (each for each in world.nodes if not each.settings.is_controller)
+    await world.create([leader.settings.node_id, follower.settings.node_id])
+    await send(world, ALL[:kept])
+    follower.crash(power=False)
+    await send(world, ALL[kept:])
+    task = await start_blocked(world, reader, EXPORT)
+    leader.crash(power=False)
+    follower.start()
+    await asyncio.sleep(20)
+    reader.is_paused = False
+    assert await task == 1
+    assert "truncated" in capfd.readouterr().err
+
+
+@on_one_broker
+async def test_open_transaction_is_mentioned(world, reader, capfd):
+    await fill(world, numbers=[0])
+    line = "-e --isolation read_committed"
+    async with Producer(world.bootstrap, transactional_id="p") as producer, producer.transaction():
+        await producer.send("t", b"1")
+        assert (await consume(world, line), reader.numbers) == (0, [0])
+        assert "open transaction ended the read of t-0 at offset 1" in capfd.readouterr().err
+    await asyncio.sleep(1)
+    assert (await consume(world, line), capfd.readouterr().err) == (0, "")
