@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from functools import partial
 from typing import Final, TypeVar
 
-from minikafka.operations.cluster import list_brokers
+from minikafka.operations.cluster import broker_names, list_brokers
 from minikafka.operations.reassignments import Move, running_moves, start_moves
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics
@@ -96,11 +96,35 @@ async def _set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: in
     await patient.each(wanted, str, partial(_unless_deleted, add))
     for gap in patient.gaps:
         raise gap.error or ClientError(str(gap))
+    for broker_id in await _live_brokers(survey, moves):
+        rates = dict.fromkeys(_RATES, bytes_per_s)
+        await admin.alter_configs(ResourceType.BROKER, broker_id, rates)
+
+
+async def _live_brokers(survey: Survey, moves: Collection[Move]) -> list[int]:
     involved = {broker for move in moves for broker in (*move.before, *move.after)}
-    for broker in await list_brokers(survey):
-        if broker.node_id in involved and not broker.is_fenced:
-            rates = dict.fromkeys(_RATES, bytes_per_s)
-            await admin.alter_configs(ResourceType.BROKER, broker.node_id, rates)
+    brokers = await list_brokers(survey)
+    return [each.node_id for each in brokers if each.node_id in involved and not each.is_fenced]
+
+
+async def replaced_rates(survey: Survey, moves: Collection[Move], bytes_per_s: int) -> list[str]:
+    """Return a message for each other rate that is in effect where `moves` would be throttled."""
+    describe = partial(survey.admin.describe_configs, ResourceType.BROKER, keys=_RATES)
+    found = await survey.for_optional_data().each_broker(
+        await _live_brokers(survey, moves), lambda node, ms: describe(node, timeout_ms=ms)
+    )
+    brokers: dict[tuple[str, bool], list[int]] = {}
+    for broker_id, rates in found.items():
+        for key, entry in rates.items():
+            if entry.source is not ConfigSource.DEFAULT_CONFIG and entry.value != str(bytes_per_s):
+                is_own = entry.source is ConfigSource.DYNAMIC_BROKER_CONFIG
+                rate = f"{key}={entry.value}" if entry.value else key
+                brokers.setdefault((rate, is_own), []).append(broker_id)
+    return [
+        f"The throttle replaces {rate} on {broker_names(ids)}"
+        + (". That rate is not restored afterwards." if is_own else " until it is removed.")
+        for (rate, is_own), ids in brokers.items()
+    ]
 
 
 def list_bytes(move: Move) -> int:

@@ -476,3 +476,14 @@ async def test_voter_that_dies_during_the_question_prevents_a_removal(world, mon
     assert await run(world, line) == []
     async with Admin(world.bootstrap) as admin:
         assert len((await admin.describe_quorum()).voters) == 2
+
+
+@pytest.mark.parametrize("option", ["", " --no-wait"])
+@on_three_brokers
+async def test_throttle_names_the_rate_that_it_replaces(world, capsys, option):
+    await world.create([1])
+    for broker_id in (2, 3):
+        await configure(world, ResourceType.BROKER, broker_id, {throttles._RATES[0]: 777})
+    await run(world, MOVE + "1G" + option)
+    (line,) = (each for each in capsys.readouterr().err.splitlines() if "replaces" in each)
+    assert "leader.replication.throttled.rate=777 on broker 2." in line

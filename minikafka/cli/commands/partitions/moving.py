@@ -12,7 +12,7 @@ from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import Survey
 from minikafka.operations.reassignments import Move, Replicas, await_moves, move_progress
 from minikafka.operations.rounds import PlanRun
-from minikafka.operations.throttles import remove_throttles
+from minikafka.operations.throttles import remove_throttles, replaced_rates
 from minikafka.text.wording import counted
 from minikafka_client import TopicPartition
 
@@ -69,6 +69,7 @@ async def execute(
 
     Without a terminal, print one line for each round of a plan that has several.
     """
+    await print_replaced_rates(survey, moves, throttle)
     run, announced = PlanRun(survey, now, moves, throttle, print_message), set[int]()
 
     async def show() -> None:
@@ -92,6 +93,14 @@ async def execute(
                 f"{counted(run.waiting_count, 'reassignment')} did not start. Repeat the command "
                 "to continue."
             )
+
+
+async def print_replaced_rates(
+    survey: Survey, moves: Collection[Move], throttle: int | None
+) -> None:
+    if throttle is not None:
+        for line in await replaced_rates(survey, moves, throttle):
+            print_message(line)
 
 
 async def unthrottle(

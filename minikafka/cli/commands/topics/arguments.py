@@ -115,6 +115,9 @@ def parser() -> ArgumentParser:
     deleting.add_argument(
         "--if-exists", action="store_true", help="ignore topics that do not exist"
     )
+    deleting.add_argument(
+        "--dry-run", action="store_true", help="only print the topics that would be deleted"
+    )
     add_yes(deleting)
 
     altering = actions.add_parser("alter", help="increase the number of partitions of a topic")

@@ -21,7 +21,7 @@ from minikafka.cli.connecting.selection import (
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.times import time_ms
 from minikafka.cli.terminal.confirmation import confirm
-from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table
+from minikafka.cli.terminal.output import joined, print_json, print_message, print_rows, print_table
 from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import (
     Survey,
@@ -67,7 +67,10 @@ def run(options: Namespace) -> int:
 
 async def _list(survey: Survey, options: Namespace) -> None:
     there = await survey.admin.list_topics(internal=options.internal, timeout_ms=survey.timeout_ms)
-    names = select_names(there, options.topics, regex=options.regex)
+    _print_names(select_names(there, options.topics, regex=options.regex), options)
+
+
+def _print_names(names: list[str], options: Namespace) -> None:
     if options.json:
         print_json(names)
     else:
@@ -180,6 +183,12 @@ def _assignments(text: str | None) -> dict[int, list[int]] | None:
 async def _delete(survey: Survey, options: Namespace) -> None:
     if_exists = options.if_exists
     names = await topics_to_change(survey, options.topics, regex=options.regex, if_exists=if_exists)
+    if options.dry_run:
+        found = list(await describe_topics(survey, names, if_exists=if_exists))
+        await confirm_protected(found, "Deleting", yes=True)
+        _print_names(found, options)
+        print_message(f"Without --dry-run, this would delete {counted(len(found), 'topic')}.")
+        return
     await confirm_protected(names, "Deleting", yes=options.yes)
     if options.regex and names:
         what = (
