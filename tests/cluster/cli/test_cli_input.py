@@ -21,7 +21,7 @@ def cli(shared_broker: RunningBroker) -> Commands:
 
 
 def test_produce_accepts_kcat_json(cli: Commands) -> None:
-    cli.run("topics", "create", "typed-kcat", "-p", 1)
+    cli.run("topics", "create", "typed-kcat", "-c", "retention.ms=-1", "-p", 1)
     assert cli.run("produce", "typed-kcat", "-J", stdin=KCAT).err == ""
     record = json.loads(cli.run("consume", "typed-kcat", "-e", "-J").out)
     assert (record["key"], record["value"]) == (None, {"base64": "AP/toIA="})

@@ -24,6 +24,11 @@ Delimiters and formats may contain the escape sequences that `minikafka consume
 --help` lists. If the command cannot parse or encode a record, it sends the
 records before that one and exits with status 1. It keeps a byte order mark or
 a trailing carriage return, with a warning.
+
+If a record is rejected or times out, the command stops reading and exits with
+status 1, even after Ctrl-C. It names the line N from which a new run loses
+nothing, as with `tail -n +N FILE`. Some later lines may already have been
+written, and that run writes them again.
 """
 
 

@@ -15,16 +15,19 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from minikafka.cli.commands.produce.deliveries import Deliveries
+from minikafka.cli.commands.produce.retention import Retention, topic_configs
 from minikafka.cli.connecting.client_configs import (
     PRODUCER,
     REGISTRY,
     Arguments,
     configured_arguments,
     pop_registry_arguments,
+    with_option_names,
 )
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.connecting.schema_registry import names_registry, registry_extra
-from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.exits import OK, IncompleteError, ToolError, UsageError
 from minikafka.cli.notation.escapes import unescape
 from minikafka.cli.notation.record_format import compile_input, parse_header
 from minikafka.cli.terminal.output import print_message
@@ -32,6 +35,8 @@ from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.standard_input import split_input
 from minikafka.protocol.topic_names import SCHEMAS_TOPIC
 from minikafka.records.json_records import Line, parse_record
+from minikafka.runtime.clock import WallClock
+from minikafka.text.wording import counted
 from minikafka_client import BufferFull, ClientError, Producer
 
 if TYPE_CHECKING:
@@ -44,6 +49,7 @@ _FLUSH_TIMEOUT_MS: Final = 5_000
 stop.
 """
 _DEFAULT_BUFFER_BYTES: Final = 32 << 20
+_LINE_ENDS: Final = (b"\n", b"\r\n")
 _BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
@@ -61,7 +67,7 @@ def run(options: Namespace) -> int:
 
 
 class _Production:
-    """The state of one run of `minikafka produce`, including the first delivery failure."""
+    """The state of one run of `minikafka produce`."""
 
     def __init__(self, options: Namespace) -> None:
         self._options = options
@@ -77,7 +83,11 @@ class _Production:
         encodes_values = self._encoder is not None and options.encode != "key"
         self._skips_blanks = options.json or (encodes_values and not options.null)
         self._partitions: dict[str, int] = {}
-        self._failure: ClientError | None = None
+        self._bootstrap = self._arguments.pop("bootstrap", options.bootstrap_server)
+        self._retentions: dict[str, Retention] = {}
+        self._deliveries = Deliveries()
+        self._reading: asyncio.Timeout | None = None
+        """While the input is read, a failed record interrupts that by making this expire."""
         self._line = 0
         self._warned: set[str] = set()
 
@@ -86,15 +96,41 @@ class _Production:
         failed batch.
         """
         progress = Progress(shown=not self._options.quiet)
-        bootstrap = self._arguments.pop("bootstrap", self._options.bootstrap_server)
-        client = Producer(bootstrap, on_failure=self._failed, **self._arguments)
-        async with connected(client, bootstrap) as producer:
+        try:
+            await self._produce(progress)
+        except (ToolError, ClientError, OSError, asyncio.CancelledError) as error:
+            self._raise_failure(str(error))
+            raise
+        finally:
+            if progress.records:
+                progress.end()
+        if self._deliveries.failed_count:
+            self._raise_failure()
+        return OK
+
+    def _raise_failure(self, later_error: str = "") -> None:
+        """Raise IncompleteError if a record has failed, and say where a new run must start."""
+        if (failure := self._deliveries.first_failure()) is None:
+            return
+        number, error = failure
+        where = f"{'line' if self._delimiter in _LINE_ENDS else 'record'} {number}"
+        if self._options.files:
+            where = f"the file {self._options.files[number - 1]}"
+        text = (
+            f"{counted(self._deliveries.failed_count or 1, 'record')} failed ({error}). To lose "
+            f"nothing, send the input again from {where}, the first that failed; this repeats any "
+            "later records that were written"
+        )
+        raise IncompleteError([with_option_names(each) for each in (later_error, text) if each])
+
+    async def _produce(self, progress: Progress) -> None:
+        client = Producer(self._bootstrap, on_failure=self._failed, **self._arguments)
+        async with connected(client, self._bootstrap) as producer:
             if self._options.topic is not None:
                 await self._find(producer, self._options.topic)
             # Records before a malformed line or Ctrl-C are still sent.
             try:
-                send = self._send_files if self._options.files else self._send_input
-                await send(producer, progress)
+                await self._send_until_failure(producer, progress)
             except ToolError:
                 await producer.flush()
                 raise
@@ -105,10 +141,17 @@ class _Production:
                 if self._encoder is not None:
                     await self._encoder.close()
             await producer.flush()
-        progress.end()
-        if self._failure is not None:
-            raise self._failure
-        return OK
+
+    async def _send_until_failure(self, producer: Producer, progress: Progress) -> None:
+        send = self._send_files if self._options.files else self._send_input
+        try:
+            async with asyncio.timeout(None) as self._reading:
+                await send(producer, progress)
+        except TimeoutError:
+            if not self._deliveries.failed_count:
+                raise
+        finally:
+            self._reading = None
 
     async def _send_files(self, producer: Producer, progress: Progress) -> None:
         limit_bytes = self._arguments.get("buffer_bytes", _DEFAULT_BUFFER_BYTES)
@@ -117,8 +160,7 @@ class _Production:
             value = _read_value(path, limit_bytes)
             await self._send(producer, await self._record(value))
             progress.add(1, len(value))
-            if self._failure is not None:
-                return
+            await self._deliveries.trim(producer, len(value))
 
     async def _send_input(self, producer: Producer, progress: Progress) -> None:
         is_first = True
@@ -133,9 +175,10 @@ class _Production:
                     self._line += 1
                     if not self._skips_blanks or part.strip():
                         await self._send(producer, await self._record(part))
-            progress.add(len(parts), sum(map(len, parts)))
-            if self._failure is not None:
-                return
+                    else:
+                        self._deliveries.recent.append(None)
+            progress.add(len(parts), size_bytes := sum(map(len, parts)))
+            await self._deliveries.trim(producer, size_bytes)
 
     def _warn_of_editors(self, parts: list[bytes], *, is_first: bool) -> None:
         """Warn if the input contains a byte-order mark or carriage returns, which text editors add.
@@ -199,8 +242,13 @@ class _Production:
             partition = self._options.partition
         if partition is not None and not 0 <= partition < count:
             raise ToolError(f"record {self._line}: {topic} has no partition {partition}")
-        post = partial(
-            producer.post,
+        if line.timestamp_ms is not None:
+            retention = self._retentions.get(topic) or await self._find_retention(topic)
+            size_bytes = len(line.key or b"") + len(line.value or b"")
+            if warning := retention.add(line.timestamp_ms, size_bytes):
+                self._warn(warning)
+        send = partial(
+            producer.send,
             topic,
             line.value,
             key=line.key,
@@ -209,22 +257,22 @@ class _Production:
             timestamp_ms=line.timestamp_ms,
         )
         try:
-            post()
+            self._deliveries.recent.append(send())
         except BufferFull:
             await producer.ready()
-            post()
+            self._deliveries.recent.append(send())
 
     async def _send_values(self, producer: Producer, values: list[bytes]) -> None:
         """Send each input line as a record value. This method is a faster alternative to `_send`
         for input lines that contain only a value.
         """
-        post, topic = producer.post, self._options.topic
+        send, keep, topic = producer.send, self._deliveries.recent.append, self._options.topic
         for value in values:
             try:
-                post(topic, value)
+                keep(send(topic, value))
             except BufferFull:
                 await producer.ready()
-                post(topic, value)
+                keep(send(topic, value))
 
     async def _find(self, producer: Producer, topic: str) -> int:
         if topic == SCHEMAS_TOPIC:  # The brokers reject writes to the other protected topics.
@@ -233,9 +281,16 @@ class _Production:
         self._partitions[topic] = len(found)
         return len(found)
 
+    async def _find_retention(self, topic: str) -> Retention:
+        configs = await topic_configs(self._bootstrap, self._arguments, topic)
+        found = Retention(topic, configs, self._partitions[topic], WallClock().now_ms())
+        return self._retentions.setdefault(topic, found)
+
     def _failed(self, topic: str, partition: int, count: int, error: ClientError) -> None:
-        if self._failure is None:
-            self._failure = error
+        self._deliveries.failed_count += count
+        if self._reading is not None:
+            self._reading.reschedule(0)
+            self._reading = None
 
 
 def _read_value(path: str, limit_bytes: int) -> bytes:
