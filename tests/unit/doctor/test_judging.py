@@ -178,3 +178,9 @@ def test_deleted_records_are_lost_and_do_not_wait(lost: int, expected: object) -
 def test_an_emptied_partition_without_a_commit_is_no_backlog() -> None:
     emptied = PartitionProgress(PARTITION, None, 100, None, "a", None, 100)
     assert not is_worth_watching([sample("a", None)._replace(partitions=[emptied])])
+
+
+@pytest.mark.parametrize(("end", "codes"), [(99, ["commit-beyond-end"]), (100, []), (None, [])])
+def test_commit_beyond_the_end_is_reported(end: int | None, codes: list[str]) -> None:
+    progress = PartitionProgress(PARTITION, 100, end, 0, None)
+    assert judged(sample(None, 0)._replace(partitions=[progress])) == (codes, [])
