@@ -53,7 +53,7 @@ DESTRUCTIVE: Final[Mapping[str, Callable[[Namespace], bool]]] = {
     "partitions reassign": lambda options: options.execute,  # It deletes the old replicas.
     "quotas alter": lambda options: bool(options.delete) and not options.validate_only,
     "schemas delete": lambda options: not options.dry_run,
-    "topics delete": lambda options: not options.dry_run,
+    "topics delete": lambda options: not getattr(options, "dry_run", False),
     "topics delete-records": _always,
     "transactions abort": _always,
     "users delete": _always,
