@@ -57,7 +57,7 @@ def reader(monkeypatch):
 
 def consume(world, line):
     words = [*line.split(), "--bootstrap-server", world.bootstrap]
-    if line == SCRIPT:
+    if line.startswith(SCRIPT):
         return console_consumer._run(console_consumer.SYNTAX.parse(words))
     options = arguments.parser().parse_args(["t", *words])
     if options.share:
@@ -118,9 +118,10 @@ async def test_exactly_the_written_records_are_committed(world, reader, line, en
     assert (await consume(world, line), reader.numbers) == (0, ALL)
 
 
-@pytest.mark.parametrize("line", [GROUP, SCRIPT])
+@pytest.mark.parametrize("line", [f"{GROUP} -X", f"{SCRIPT} --command-property"])
 @on_one_broker
 async def test_rebalance_commits_no_blocked_record(world, reader, line):
+    line += " partition.assignment.strategy=range"  # It revokes all partitions.
     await fill(world, 2)
     tasks = [await start_blocked(world, reader, line), asyncio.ensure_future(consume(world, line))]
     await asyncio.sleep(18)
