@@ -1,4 +1,4 @@
-"""Ends connections in ways that asyncio does not offer.
+"""Ends connections, and notices their end, in ways that asyncio does not offer.
 
 Another thread can turn clients away while the event loop that owns the sockets is blocked. The
 sockets are then shut down but never closed, so the event loop's descriptors stay valid.
@@ -49,6 +49,23 @@ def disconnect(transport: asyncio.BaseTransport) -> None:
                 borrowed.shutdown(socket.SHUT_RDWR)
         finally:
             borrowed.detach()
+
+
+def has_peer_left(transport: asyncio.BaseTransport) -> bool:
+    """Return whether the event loop's next read is known to find the end of the connection."""
+    if transport.is_closing():
+        return True
+    if (exposed := transport.get_extra_info("socket")) is None:
+        return False
+    try:
+        borrowed = socket.socket(fileno=exposed.fileno())  # The exposed socket has no `recv`.
+        try:
+            borrowed.setblocking(False)
+            return not borrowed.recv(1, socket.MSG_PEEK)
+        finally:
+            borrowed.detach()
+    except OSError as error:
+        return isinstance(error, ConnectionError)
 
 
 def stop_listening(listening: socket.socket) -> None:

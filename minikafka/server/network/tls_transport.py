@@ -20,6 +20,7 @@ from contextlib import suppress
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final
 
+from minikafka.runtime.disconnecting import has_peer_left
 from minikafka.server.network.tls_session import PIECE_BYTES, TlsSession
 from minikafka.server.security.errors import HandshakeRefused, tls_reason
 
@@ -70,6 +71,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._session = TlsSession()
         self._linger: asyncio.TimerHandle | None = None
         self._is_reading = True
+        self._has_answered = False
 
     # --- protocol callbacks from the event loop
 
@@ -97,9 +99,10 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._session.receive_handshake(data)
             if self._state is _State.HANDSHAKE:
                 self._handshakes.wait_for_turn(self)
-            elif self._session.handshake_bytes < _HANDSHAKE_PIECE_BYTES:
-                return  # Keep reading, to notice if the client disconnects while it waits.
-            self._transport.pause_reading()
+            # Keep reading, to notice if the client leaves while it waits. But once it has an
+            # answer, it can send requests before it closes, and those must still be served.
+            if self._has_answered or self._session.handshake_bytes >= _HANDSHAKE_PIECE_BYTES:
+                self._transport.pause_reading()
 
     def pause_writing(self) -> None:
         self.connection.pause_writing()
@@ -119,6 +122,7 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._linger.cancel()
         self._end()
         self.connection.connection_lost(exc)
+        del self.connection  # It refers to this transport, which would leave a reference cycle.
 
     # --- the handshake
 
@@ -127,13 +131,17 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._state = _State.HANDSHAKE
         self._handshakes.add(self)
         if self._session.handshake_bytes:
-            self._transport.pause_reading()
             self._handshakes.wait_for_turn(self)
 
     def step(self) -> None:
         """Continue the TLS handshake with the data that the client has sent. If the handshake
         fails, send an alert and close the connection.
         """
+        # A client that gave up in the kernel's listen queue has left its greeting behind.
+        if not self._has_answered and has_peer_left(self._transport):
+            self._handshakes.remove(self)
+            self._transport.abort()
+            return
         try:
             if self._factory.is_closed:
                 self._session.refuse("the TLS settings of this listener could not be applied")
@@ -245,7 +253,8 @@ class TlsTransport(asyncio.BufferedProtocol):
 
         This order ensures that the connection sees EOF only after all data.
         """
-        self._deliver()
+        if self._state is _OPEN:
+            self._deliver()
         if not self.is_closing() and (self._is_reading or self._state is not _OPEN):
             self._transport.resume_reading()
 
@@ -267,8 +276,9 @@ class TlsTransport(asyncio.BufferedProtocol):
                 connection.buffer_updated(size)
 
     def _send_records(self) -> None:
-        if not self._transport.is_closing():
-            self._transport.write(self._session.records())
+        if not self._transport.is_closing() and (records := self._session.records()):
+            self._has_answered = True
+            self._transport.write(records)
 
     def _end(self) -> None:
         self._state = _State.ENDED
