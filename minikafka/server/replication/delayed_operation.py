@@ -37,8 +37,8 @@ class Watcher(Protocol):
         """
         ...
 
-    def changed(self, entry: Any, /) -> None:
-        """Record that a partition has changed.
+    def changed(self, entry: Any, /) -> bool | None:
+        """Record that a partition has changed. Return True to end the subscription to it.
 
         `entry` is the value that the watcher registered for that partition. Its type differs from
         watcher to watcher, and the purgatory passes it back unchanged.

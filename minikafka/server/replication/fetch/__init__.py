@@ -21,7 +21,8 @@ It takes the records from `PartitionLog.read_recent`, or else from `PartitionLog
 Two rules ensure that a session never skips a partition that has new records:
 
 1. Code that changes what a read would return notifies the purgatory. The purgatory calls `changed`,
-   which makes the partition dirty, and then retries the waiting fetch.
+   which makes the partition dirty, and then retries the waiting fetch. An idle session stops
+   watching only dirty partitions, and watches them again when it reads them.
 2. Only `FetchedPartitions.settle` makes a partition clean, and only after the outcome `CAUGHT_UP`.
 
 `api.partitions.fetch` translates the requests and responses. See docs/design/requests.md#fetch.
