@@ -16,9 +16,11 @@ class ClientConnection(Protocol):
 
     `listener` is the listener's name and `security` is its security configuration. `peer` is the
     client's (host, port). `principal` is the client's identity, as established by TLS or SASL
-    authentication.
+    authentication. `last_topic` is the topic that the client last wrote to, or empty. If that topic
+    is crowded, the client's next Produce request waits with the topic's other producers.
     """
 
+    last_topic: str
     listener: str
     security: ListenerSecurity
     peer: tuple[str, int]

@@ -8,6 +8,7 @@ from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.recovery.loaded_log import LoadedLog
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.gaps import Gaps
+from minikafka.server.network.request_receiver import RequestReceiver
 from minikafka.server.replication.fetch.implicit_session import ImplicitSession
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
@@ -44,6 +45,12 @@ _PROBES: Final = (
         ImplicitSession,
         "take_request",
         begins=lambda session: bool(session.topics),
+    ),
+    Probe(
+        "producer waited in a crowd",
+        RequestReceiver,
+        "take_turn",
+        begins=lambda receiver: receiver.waits_in_crowd,
     ),
 )
 BRANCHES: Final = tuple(probe.branch for probe in _PROBES)

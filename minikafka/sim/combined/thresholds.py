@@ -76,6 +76,7 @@ LOWERED: Final[dict[str, dict[str, int]]] = {
         "server.coordinators.runtime.coordinator_loader._RECORDS_PER_STEP": 2,
         "server.coordinators.runtime.latest_records.UNDECODED_BYTES_MAX": 200,
     },
+    "crowded topics": {"runtime.slices.CROWD_SIZE": 1, "runtime.slices._CROWD_SLICES": 1},
 }
 
 

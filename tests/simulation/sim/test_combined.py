@@ -145,6 +145,7 @@ def test_each_lowered_threshold_names_a_larger_constant_of_the_product() -> None
     [
         ("1", "implicit sessions, reader, three partitions", "implicit session reused"),
         ("1", "long logs, short slices", "producer snapshot written in steps"),
+        ("3", "crowded topics, short slices, writer", "producer waited in a crowd"),
         ("1", "failed move", "directory move failed"),
         ("1", "torn tail", "torn log cut at the start"),
         ("1+3", "cancel reassignment, two replicas", "reassignment cancelled"),

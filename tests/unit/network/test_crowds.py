@@ -1,0 +1,95 @@
+"""The producers of a crowded topic wait in a queue of their own."""
+
+import pytest
+from unit.network.rig import OTHER, PRODUCE, framed
+from unit.network.wire import Wire
+
+from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka.runtime.slices import CROWD_SIZE, slices_of
+from minikafka.runtime.tasks import let_loop_poll
+from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.server import Server
+
+
+@pytest.fixture(autouse=True)
+def slices_of_one_request(long_slices):
+    with slices_of(1_000_000):
+        yield
+
+
+class Node:
+    """A server on which each request takes one slice, and is answered with its last byte."""
+
+    def __init__(self, **limits):
+        self.count = 0
+        self.server = Server(NetworkLimits(**limits), self._serve)
+        WALL_TIME_NS.set(lambda: self.count * 1_000_000)
+
+    def _serve(self, exchange, frame):
+        self.count += 1
+        exchange.answer((bytes(frame[-1:]),))
+
+    def send(self, topic, *requests):
+        wire = Wire(self.server)
+        wire.connection.last_topic = topic
+        wire.feed(b"".join(map(framed, requests or [PRODUCE])))
+        return wire
+
+    def crowd(self, *requests, topic="crowded"):
+        return [self.send(topic, *requests) for _ in range(200)]
+
+
+@pytest.mark.parametrize("size", [0, 270_000])
+async def test_only_the_producers_of_the_crowded_topic_wait(size):
+    node = Node()
+    crowd = node.crowd(PRODUCE + bytes(size))
+    assert node.count <= 2 * CROWD_SIZE
+    assert crowd[-1].connection.busy
+    assert node.send("quiet").outbox
+    assert node.send("crowded", OTHER).outbox
+    while not crowd[-1].outbox:
+        before = node.count
+        await let_loop_poll()
+        assert 0 < node.count - before <= 20
+    assert all(wire.outbox and not wire.paused for wire in crowd)
+    assert node.server.memory.held_bytes == 0
+    assert node.send("crowded").outbox
+
+
+async def test_producers_of_many_topics_or_in_many_iterations_are_no_crowd():
+    node = Node()
+    assert all(node.send(f"topic-{number % 60}").outbox for number in range(300))
+    for _ in range(20):
+        await let_loop_poll()
+        assert all(node.send("busy").outbox for _ in range(CROWD_SIZE - 1))
+
+
+async def test_crowd_keeps_its_order_and_starves_neither_another_crowd_nor_a_pipeline():
+    node = Node()
+    first, second = node.crowd(PRODUCE + b"1", PRODUCE + b"2", OTHER + b"3"), node.crowd(topic="b")
+    while not second[-1].outbox:
+        node.send("crowded")
+        await let_loop_poll()
+    pipeline = node.send("quiet", OTHER + b"1", OTHER + b"2")
+    await let_loop_poll()
+    assert pipeline.outbox.endswith(b"2")
+    assert not first[-1].outbox.endswith(b"3")
+    for _ in range(200):
+        await let_loop_poll()
+    assert {bytes(wire.outbox[4::5]) for wire in first} == {b"123"}
+
+
+async def test_waiting_request_is_served_once_if_its_connection_is_lost():
+    node = Node()
+    for wire in node.crowd():
+        wire.cut()
+    await let_loop_poll()
+    assert (node.count, node.server.memory.held_bytes) == (200, 0)
+
+
+@pytest.mark.parametrize("size", [20_000, 300_000, 900_000])
+async def test_crowd_leaves_memory_for_a_large_fetch(size):
+    node = Node(request_max_bytes=1 << 20, queued_max_bytes=3 << 20)
+    node.crowd(PRODUCE + bytes(size))
+    assert node.server.memory.held_bytes <= 1 << 20
+    assert node.send("", OTHER + bytes(500_000)).outbox
