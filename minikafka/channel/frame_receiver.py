@@ -103,6 +103,11 @@ class FrameReceiver(asyncio.BufferedProtocol):
         self._part = end - position
         scratch[: self._part] = bytes(scratch[position:end])
 
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Free the buffers, because an owner or a traceback may keep this object for long."""
+        self._own = self._spare = None
+        self._scratch = memoryview(bytearray())
+
     def _make_room(self, arrived: memoryview) -> None:
         """Move the part of a frame that has arrived into a buffer with room for more."""
         self._filled = len(arrived)

@@ -80,6 +80,8 @@ class SimTransport(asyncio.Transport):
             self._disconnect()
             if self._protocol is not None:
                 self._loop.post(self._process, self._protocol.connection_lost, error)
+            # A real transport also lets go of its protocol, and so leaves no reference cycle.
+            self._protocol = self._sender.protocol = self._receiver.protocol = None
 
     def die(self, *, reset: bool) -> None:
         """Close the connection because its process has died.
@@ -202,5 +204,5 @@ class SimTransport(asyncio.Transport):
         self._protocol = self._sender.protocol = self._receiver.protocol = protocol
 
     def get_protocol(self) -> asyncio.BaseProtocol:
-        assert self._protocol is not None, "the connection is not established yet"
+        assert self._protocol is not None, "the connection is not established"
         return self._protocol

@@ -120,7 +120,7 @@ async def _deliver(answer: Awaitable[Message], on_response: OnResponse) -> None:
     try:
         response = await answer
     except ChannelError as error:
-        response = error
+        response = error.with_traceback(None)  # It would form a cycle with this frame.
     except UnsupportedVersion as error:  # The other broker is too old for this request.
         response = UnsupportedApi(str(error))
     except Exception as error:  # noqa: BLE001  # The caller retries it like any lost request.

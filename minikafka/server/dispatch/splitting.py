@@ -166,4 +166,4 @@ def drop_repeats(request: Struct, depth: int) -> Steps[None]:
     try:
         yield from clean(request, (), depth)
     finally:
-        seen.clear()  # `clean` refers to itself, so only the garbage collector would free this.
+        clean = None  # type: ignore[assignment]  # It refers to itself, which is a cycle.

@@ -262,7 +262,10 @@ class _Outcome:
     async def result(self) -> Any:
         answer = await self._answers.get()
         if isinstance(answer, KafkaError):
-            raise answer
+            try:
+                raise answer
+            finally:
+                del answer  # Its traceback refers to this frame, which would form a cycle.
         return answer
 
 

@@ -175,6 +175,8 @@ class GroupCoordinatorShard:
         Share groups also stop tracking these topics.
         """
         offset_commits.remove_topics(self.state, names, decision)
+        for topic_id in [*filter(self.state.topics.is_deleted, self.state.topic_ids)]:
+            del self.state.topic_ids[topic_id]
         for group in self.state.modern_groups.values():
             decision.records.extend(group.forget_deleted_topics(self.state.topics))
 
