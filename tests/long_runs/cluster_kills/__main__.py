@@ -6,6 +6,9 @@
 suspends a node with SIGSTOP for 15 s. `cuts` creates one-way and two-way network partitions, which
 needs root and iproute2. The exit status is 1 if a record is lost, duplicated or out of order, or
 was stored without being acknowledged.
+
+`--overload 60 --cycles 1` kills the leader while 300 more producers overload the nodes for a
+minute. Their acknowledged records are verified too.
 """
 
 import argparse
@@ -41,6 +44,9 @@ def main() -> int:
         "--records", type=int, default=0, help="the minimum number of records to write"
     )
     parser.add_argument("--rate", type=int, default=2000, help="records per second for each writer")
+    parser.add_argument(
+        "--overload", type=float, default=0, metavar="SECONDS", help="add a crowd of producers"
+    )
     parser.add_argument("--software", choices=[each.value for each in Software])
     parser.add_argument("--dynamic", action="store_true", help="use a dynamic quorum (KIP-853)")
     parser.add_argument("--keep", type=Path, help="keep the nodes' data and logs in this directory")
@@ -74,6 +80,7 @@ def main() -> int:
             records=options.records,
             say=say,
             network=network,
+            overload_s=options.overload,
         )
     for fault in faults:
         of_fault = [each for each in results if each.fault == fault.name]

@@ -10,6 +10,7 @@ from harness.brokers.cluster import RunningCluster
 from harness.hosts.namespaces import Network
 from harness.waiting import wait_until
 
+from long_runs.cluster_kills.crowd import KEY, Acknowledged, Crowd
 from long_runs.cluster_kills.faults import Fault, FaultTarget
 from long_runs.cluster_kills.verdict import Ledger, Row, Verdict
 from long_runs.cluster_kills.writer import Writer
@@ -36,14 +37,16 @@ def run(
     records: int,
     say: Callable[[str], None],
     network: Network | None = None,
+    overload_s: float = 0,
 ) -> tuple[Verdict, list[FaultResult]]:
     """Inject each fault while two writers produce `rate` records per second each.
 
     After the last fault, the writers continue until `records` records are acknowledged in total.
+    A crowd writes to the same topic during the faults, and for at least `overload_s`, if given.
     """
     cluster.create_topic(TOPIC, PARTITIONS)
-    results = []
-    with ExitStack() as stack:
+    results, crowd = [], Crowd(cluster.bootstrap, TOPIC, PARTITIONS)
+    with ExitStack() as stack, ExitStack() as overload:
         writers = [
             Writer(library, cluster.bootstrap, TOPIC, PARTITIONS, rate) for library in WRITERS
         ]
@@ -51,6 +54,8 @@ def run(
             stack.callback(writer.kill)
         scene = FaultTarget(cluster, TOPIC, network, lambda: [writer.acked for writer in writers])
         wait_until(scene.progress, all, what="the first acknowledgements")
+        if overload_s:
+            overload.enter_context(crowd.running(overload_s))
         for number, fault in enumerate(faults, 1):
             began = time.monotonic()
             fault.inject(scene)
@@ -64,15 +69,19 @@ def run(
             said = ", ".join(f"{who} stalled for {gap} ms" for who, gap in gaps.items())
             say(f"{number:>3} {fault.name}: {said}; in sync after {results[-1].took_s:.1f} s; ")
             say(f"    {acked} records acknowledged so far")
+        overload.close()
         wait_until(lambda: sum(scene.progress()) >= records, what="all records", timeout_s=3600)
         acknowledged: dict[Row, int] = {}
         for writer in writers:
             acknowledged |= writer.stop()
-    return read_all(cluster.bootstrap).verify(acknowledged), results
+    unread = dict(crowd.acknowledged)
+    verdict = read_all(cluster.bootstrap, unread).verify(acknowledged)
+    total = verdict.records + len(crowd.acknowledged)
+    return verdict._replace(records=total, lost=verdict.lost + len(unread)), results
 
 
-def read_all(bootstrap: str) -> Ledger:
-    """Read every record of the topic into a ledger."""
+def read_all(bootstrap: str, of_crowd: Acknowledged | None = None) -> Ledger:
+    """Read the writers' records into a ledger, and remove the crowd's from `of_crowd`."""
     consumer = confluent_kafka.Consumer(
         {
             "bootstrap.servers": bootstrap,
@@ -100,7 +109,11 @@ def read_all(bootstrap: str) -> Ledger:
                     writer, value = message.key(), message.value()
                     assert writer is not None
                     assert value is not None
-                    ledger.take(writer.decode(), partition, int(value.split()[0]))
+                    position = partition, message.offset() or 0
+                    if writer != KEY:
+                        ledger.take(writer.decode(), partition, int(value.split()[0]))
+                    elif of_crowd and of_crowd.get(position) == value:
+                        del of_crowd[position]
                 else:
                     assert error.code() == confluent_kafka.KafkaError._PARTITION_EOF, error
                     unfinished.discard(partition)
