@@ -81,6 +81,7 @@ class FranzGo:
     lz4: bool = False
     linger_ms: int = 5
     time_first_records: bool = False
+    warm_up_s: float = 0.1
 
     @property
     def has_consumers(self) -> bool:
@@ -126,6 +127,7 @@ class PythonClients:
     groups: int = 1
     records_per_s: int = 0
     seconds: float = 3.0
+    warm_up_s: float = 0.6
     has_consumers = True
 
     @property

@@ -121,6 +121,7 @@ def figures_of(outcome: Outcome) -> Figures:
         "records_per_s": outcome.measured / usage.elapsed_s,
         "p50_ms": outcome.p50_ms,
         "p99_ms": outcome.p99_ms,
+        "first_p99_ms": outcome.first_p99_ms,
     }
 
 

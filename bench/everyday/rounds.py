@@ -36,7 +36,8 @@ class Outcome:
 
     `usage` covers only the measured part of the round, and `measured` is the number of acknowledged
     records in that part. `unread` counts records that never reached a consumer. `surplus` counts
-    records that a consumer received twice or that were never sent.
+    records that a consumer received twice or that were never sent. `first_p99_ms` is the latency
+    before the measured part, while the producers connect.
     """
 
     usage: Usage
@@ -46,6 +47,7 @@ class Outcome:
     surplus: int = 0
     p50_ms: float = 0.0
     p99_ms: float = 0.0
+    first_p99_ms: float = 0.0
 
     def verify(self, stored: int) -> None:
         """Raise `LoadFailed` unless each acknowledged record was stored exactly once.

@@ -12,25 +12,32 @@ from bench.limits.search import DEFAULT_STEPS, Limit
 from bench.running import reported_run
 
 _STEP_S = 2.0
+_WARM_UP_S = 2.0
 
 
 def _orders(rate: int) -> Load:
-    return Load(f"rate-{rate}", FranzGo(4, 3, records_per_s=rate, seconds=_STEP_S))
+    return Load(
+        f"rate-{rate}", FranzGo(4, 3, records_per_s=rate, seconds=_STEP_S, warm_up_s=_WARM_UP_S)
+    )
 
 
 def _spread(partitions: int) -> Load:
-    client = FranzGo(4, 4, records_per_s=1_000, seconds=_STEP_S)
+    client = FranzGo(4, 4, records_per_s=1_000, seconds=_STEP_S, warm_up_s=_WARM_UP_S)
     return Load(f"spread-{partitions}", client, topic_count=4, partition_count=partitions // 4)
 
 
 def _trickle(partitions: int) -> Load:
-    client = PythonClients("confluent_kafka", 1, 2, groups=2, records_per_s=200, seconds=_STEP_S)
+    client = PythonClients(
+        "confluent_kafka", 1, 2, groups=2, records_per_s=200, seconds=_STEP_S, warm_up_s=_WARM_UP_S
+    )
     return Load(f"trickle-{partitions}", client, topic_count=25, partition_count=partitions // 25)
 
 
 def _services(clients: int) -> Load:
     topics = clients // 5
-    client = FranzGo(3 * topics, 2 * topics, records_per_s=10 * clients, seconds=_STEP_S)
+    client = FranzGo(
+        3 * topics, 2 * topics, records_per_s=10 * clients, seconds=_STEP_S, warm_up_s=_WARM_UP_S
+    )
     return Load(f"services-{clients}", client, topic_count=topics, partition_count=6)
 
 

@@ -67,10 +67,11 @@ class Limit(ClusterScenario):
             Figure("too_much", "smallest size that does not (0: none)", unit),
             Figure("cores", "broker CPU at the limit", "cores"),
             Figure("p99_ms", "end-to-end latency at the limit, p99", "ms"),
+            Figure("first_p99_ms", "the same while the clients connect", "ms"),
         )
 
     def run(self, cluster: RunningCluster) -> Figures:
-        measured: dict[int, Figures] = {0: {"cores": 0, "p99_ms": 0}}
+        measured: dict[int, Figures] = {0: {"cores": 0, "p99_ms": 0, "first_p99_ms": 0}}
 
         def keeps_up(size: int) -> bool:
             load = self.load_of(size)
@@ -79,7 +80,8 @@ class Limit(ClusterScenario):
             except LoadFailed as error:
                 print(f"{'':10}{self.name:18} {size:,}: {error}", file=sys.stderr)
                 return False
-            shown = (f"{key} {figures[key]:.4g}" for key in ("p99_ms", "cores", "records_per_s"))
+            keys = ("p99_ms", "first_p99_ms", "cores", "records_per_s")
+            shown = (f"{key} {figures[key]:.4g}" for key in keys)
             print(f"{'':10}{self.name:18} {size:,}: {', '.join(shown)}", file=sys.stderr)
             min_rate = _MIN_SHARE_OF_RATE * load.client.records_per_s
             return figures["p99_ms"] < MAX_P99_MS and figures["records_per_s"] >= min_rate

@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from typing import ClassVar
 
@@ -77,7 +78,7 @@ class LightLoad(ClusterScenario):
         yield
 
     def _disturb(self, cluster: RunningCluster) -> Figures:
-        """Run the other client for at most `seconds`, and return what it achieved."""
+        """Run the other client for about `seconds`, and return what it achieved."""
         return {}
 
 
@@ -209,11 +210,39 @@ class Flood(_Writers):
 
 
 class Crowd(_Writers):
-    """300 franz-go producers connect, and send 15,000 records a second without lingering."""
+    """300 franz-go producers connect, and send 15,000 records a second without lingering.
+
+    A second light load sends 100 records a second to their topic. That topic has no consumer, so
+    its latencies end with the acknowledgement.
+    """
 
     name = "crowd"
-    figures = (*_LATENCIES, _RECORDS_PER_S, Figure("rss_mb", "RSS after the round", "MB"))
-    writers = FranzGo(300, 0, records_per_s=15_000, seconds=86_400, linger_ms=0)
+    figures = (
+        *_LATENCIES,
+        _RECORDS_PER_S,
+        Figure("crowd_p50_ms", "crowd's acknowledgements, p50", "ms"),
+        Figure("crowd_p99_ms", "crowd's acknowledgements, p99", "ms"),
+        Figure("shared_p50_ms", "light load on the crowded topic, p50", "ms"),
+        Figure("shared_p99_ms", "light load on the crowded topic, p99", "ms"),
+        Figure("rss_mb", "RSS after the round", "MB"),
+    )
+
+    def _disturb(self, cluster: RunningCluster) -> Figures:
+        clients = (
+            FranzGo(300, 0, records_per_s=15_000, seconds=self.seconds, linger_ms=0),
+            FranzGo(4, 0, records_per_s=100, seconds=self.seconds),
+        )
+        topics = {_HEAVY: [0] * _PARTITIONS}
+        with ThreadPoolExecutor(len(clients)) as threads:
+            crowd, shared = threads.map(lambda client: client.run(cluster, topics), clients)
+        crowd.verify(record_count(end_offsets(cluster, [_HEAVY])) - shared.acknowledged)
+        return {
+            "records_per_s": crowd.measured / crowd.usage.elapsed_s,
+            "crowd_p50_ms": crowd.p50_ms,
+            "crowd_p99_ms": crowd.p99_ms,
+            "shared_p50_ms": shared.p50_ms,
+            "shared_p99_ms": shared.p99_ms,
+        }
 
 
 def _kcat(cluster: RunningCluster) -> list[str]:

@@ -24,6 +24,8 @@ type outcome struct {
 	Surplus int64   `json:"surplus"`
 	P50Ms   float64 `json:"p50_ms"`
 	P99Ms   float64 `json:"p99_ms"`
+	// FirstP99Ms covers the records that were sent before "begin", while the producers connected.
+	FirstP99Ms float64 `json:"first_p99_ms"`
 }
 
 // timing holds the times at which a record was sent and read, relative to the ledger's origin.
@@ -95,15 +97,25 @@ func (l *ledger) allRead() bool { return l.unread() == 0 }
 func (l *ledger) outcome(timeFirstRecords bool) outcome {
 	result := outcome{Acknowledged: l.acknowledged.Load(), Unread: l.unread(), Surplus: l.surplus}
 	result.Measured = result.Acknowledged - l.acknowledgedBefore
-	var latenciesMs []float64
+	var latenciesMs, firstMs []float64
 	for _, each := range l.timings {
+		latencyMs := (each.read - each.sent).Seconds() * 1000
+		if each.sent < l.began {
+			firstMs = append(firstMs, latencyMs)
+		}
 		if timeFirstRecords || each.sent >= l.began {
-			latenciesMs = append(latenciesMs, (each.read-each.sent).Seconds()*1000)
+			latenciesMs = append(latenciesMs, latencyMs)
 		}
 	}
-	if count := len(latenciesMs); count > 0 {
-		slices.Sort(latenciesMs)
-		result.P50Ms, result.P99Ms = latenciesMs[count/2], latenciesMs[count*99/100]
-	}
+	result.P50Ms, result.P99Ms = percentile(latenciesMs, 50), percentile(latenciesMs, 99)
+	result.FirstP99Ms = percentile(firstMs, 99)
 	return result
+}
+
+func percentile(values []float64, percent int) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	slices.Sort(values)
+	return values[len(values)*percent/100]
 }

@@ -45,6 +45,8 @@ type plan struct {
 	LingerMs int   `json:"linger_ms"`
 	// TimeFirstRecords counts the latency of records sent while the producers were connecting.
 	TimeFirstRecords bool `json:"time_first_records"`
+	// WarmUpSeconds is the time from the last producer's first acknowledgement to "begin".
+	WarmUpSeconds float64 `json:"warm_up_s"`
 }
 
 func (p plan) topics() []string {
@@ -81,7 +83,7 @@ func main() {
 	waitFor("every producer's first acknowledgement", writers.connected)
 	if work.RecordsPerSecond > 0 {
 		// Skip the backlog that built up while the producers were connecting.
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(time.Duration(work.WarmUpSeconds * float64(time.Second)))
 	}
 
 	book.begin()

@@ -63,11 +63,15 @@ func startProducers(work plan, book *ledger) *producers {
 // send runs one producer until the round ends.
 func (p *producers) send(client *kgo.Client, random *rand.Rand) {
 	var first sync.Once
-	acknowledged := func(_ *kgo.Record, err error) {
+	acknowledged := func(record *kgo.Record, err error) {
 		if err != nil {
 			log.Fatalf("a record could not be delivered: %v", err)
 		}
 		p.book.acknowledged.Add(1)
+		if p.work.Consumers == 0 && p.work.RecordsPerSecond > 0 {
+			// Without consumers, a record's latency ends with its acknowledgement.
+			p.book.read([]*kgo.Record{record})
+		}
 		first.Do(func() { p.answered.Add(1) })
 	}
 	share := float64(p.work.Producers)

@@ -66,7 +66,7 @@ class Round:
         plan, started_s = self._plan, time.monotonic()
         for record in poisson_records(plan):
             now_s = time.monotonic()
-            if not self._began_s and now_s > started_s + _SETTLING_S:
+            if not self._began_s and now_s > started_s + plan.warm_up_s:
                 if self._unread() <= plan.records_per_s / 10 or now_s > started_s + 5:
                     self.begin()
             elif self._began_s and now_s > self._began_s + plan.seconds:
@@ -100,20 +100,25 @@ class Round:
             for number, _, _ in read
         )
         expected = sum(number < self._sent for _, number in reads)
-        latencies_ms = sorted(
-            (read_s - sent_s) * 1000
-            for read in timings.values()
-            for _, sent_s, read_s in read
-            if sent_s >= self._began_s
-        ) or [0.0]
+        latencies_ms: list[float] = []
+        first_ms: list[float] = []
+        for read in timings.values():
+            for _, sent_s, read_s in read:
+                period = first_ms if sent_s < self._began_s else latencies_ms
+                period.append((read_s - sent_s) * 1000)
         return {
             "acknowledged": self._sent,
             "measured": self._sent - self._sent_before,
             "unread": self._sent * self._plan.groups - expected,
             "surplus": reads.total() - expected,
-            "p50_ms": latencies_ms[len(latencies_ms) // 2],
-            "p99_ms": latencies_ms[len(latencies_ms) * 99 // 100],
+            "p50_ms": _percentile(latencies_ms, 50),
+            "p99_ms": _percentile(latencies_ms, 99),
+            "first_p99_ms": _percentile(first_ms, 99),
         }
+
+
+def _percentile(values: list[float], percent: int) -> float:
+    return sorted(values)[len(values) * percent // 100] if values else 0.0
 
 
 def _eventually(condition: Callable[[], bool]) -> bool:

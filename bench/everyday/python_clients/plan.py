@@ -42,6 +42,7 @@ class Plan:
     name: str
     bootstrap: str
     end_offsets: dict[str, list[int]]
+    warm_up_s: float = 0.0
 
     def group_of(self, consumer: int) -> str:
         return f"{self.name}-{consumer % self.groups}"
