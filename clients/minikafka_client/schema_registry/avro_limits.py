@@ -29,8 +29,9 @@ DEPTH_MAX: Final = 1_000
 _LEVELS_ON_ANY_STACK: Final = 200
 _LEVELS_MAX: Final = 20_000
 _LARGE_STACK_BYTES: Final = 64 << 20
-_STACK_SIZE_LOCKS: Final[dict[None, threading.Lock]] = {}
-after_fork(_STACK_SIZE_LOCKS.clear)  # The thread that holds the lock does not exist in the child.
+_STACK_SIZE_LOCK: Final = threading.Lock()
+# A thread that holds the lock during a fork does not exist in the child.
+after_fork(lambda: _STACK_SIZE_LOCK.release() if _STACK_SIZE_LOCK.locked() else None)
 
 T = TypeVar("T")
 
@@ -164,8 +165,7 @@ def _depth(value: Any, limit: int) -> int:
 
 def _on_large_stack(work: Callable[[Any], T], argument: Any) -> T:
     with ThreadPoolExecutor(1, thread_name_prefix="minikafka-avro") as executor:
-        # The size applies to every new thread of the process.
-        with _STACK_SIZE_LOCKS.setdefault(None, threading.Lock()):
+        with _STACK_SIZE_LOCK:  # The size applies to every new thread of the process.
             usual_bytes = threading.stack_size(_LARGE_STACK_BYTES)
             try:
                 result = executor.submit(work, argument)
