@@ -232,12 +232,12 @@ class Crowd(_Writers):
             FranzGo(300, 0, records_per_s=15_000, seconds=self.seconds, linger_ms=0),
             FranzGo(4, 0, records_per_s=100, seconds=self.seconds),
         )
-        topics = {_HEAVY: [0] * _PARTITIONS}
+        topics, started_s = {_HEAVY: [0] * _PARTITIONS}, now_s()
         with ThreadPoolExecutor(len(clients)) as threads:
             crowd, shared = threads.map(lambda client: client.run(cluster, topics), clients)
         crowd.verify(record_count(end_offsets(cluster, [_HEAVY])) - shared.acknowledged)
         return {
-            "records_per_s": crowd.measured / crowd.usage.elapsed_s,
+            "records_per_s": crowd.acknowledged / (now_s() - started_s),
             "crowd_p50_ms": crowd.p50_ms,
             "crowd_p99_ms": crowd.p99_ms,
             "shared_p50_ms": shared.p50_ms,
