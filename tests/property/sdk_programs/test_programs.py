@@ -1,0 +1,57 @@
+"""A few random programs of each kind keep the SDK's promises. `make search` replaces the seeds."""
+
+import pytest
+from property.sdk_programs.kinds import KINDS, draw_features, run_program
+from property.sdk_programs.program import BrokenPromise
+
+from minikafka_client import Consumer
+from minikafka_client.consumer.leases import Leases
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_random_program(kind, seed):
+    run_program(kind, seed, draw_features(kind, seed))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [2])
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_random_program_with_failovers(kind, seed):
+    run_program(kind, seed, draw_features(kind, seed) | {"faults", "replicas"})
+
+
+@pytest.mark.parametrize("seed", [0])
+@pytest.mark.parametrize(
+    ("kind", "features"),
+    [
+        ("consumer", "workers returns"),
+        ("consumer", "cancel quiet slow"),
+        ("transactions", "workers explicit oversize timeout"),
+        ("transactions", "workers gather fail"),
+        ("pipeline", "recreate blocked"),
+        ("pipeline", "restart"),
+    ],
+)
+def test_features_that_have_found_a_bug(kind, features, seed):
+    run_program(kind, seed, set(features.split()))
+
+
+@pytest.mark.parametrize(
+    ("kind", "bug"),
+    [
+        ("consumer", (Leases, "give_back", Leases.finish)),
+        ("pipeline", (Consumer, "seek_to_committed", lambda _: None)),
+    ],
+)
+def test_a_planted_bug_that_skips_failed_records_is_found(kind, bug, monkeypatch):
+    monkeypatch.setattr(*bug)
+    with pytest.raises(BrokenPromise):
+        run_program(kind, 0, {"fail"})
+
+
+def test_a_seed_repeats_its_program():
+    first, second = (run_program("consumer", 0, {"workers", "timeout", "faults"}) for _ in range(2))
+    assert first == second
