@@ -12,7 +12,7 @@ from property.sdk_programs.groups import Group, Reader
 from property.sdk_programs.inputs import TOPICS, deserialize
 from property.sdk_programs.program import ApplicationError
 
-from minikafka_client import ClientError, Consumer, DeserializationError
+from minikafka_client import ClientError, Closed, Consumer, DeserializationError
 
 FEATURES = groups.FEATURES | {
     "assign": "The consumer chooses its partitions itself.",
@@ -120,6 +120,9 @@ class Member:
                 await self._handle(name, records)
                 if program.maybe("new_loop", 0.15):
                     reader = Reader(program, self._consumer)
+        except Closed:
+            if not program.has("close"):
+                raise
         except asyncio.CancelledError:
             if not program.has("quiet"):
                 raise
