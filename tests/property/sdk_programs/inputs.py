@@ -7,8 +7,7 @@ import asyncio
 from collections import Counter, defaultdict
 from contextlib import suppress
 
-from minikafka.protocol.errors import ErrorCode
-from minikafka_client import BrokerError, NewTopic, Producer, TopicPartition
+from minikafka_client import BrokerError, Producer, TopicPartition
 
 FEATURES = {
     "blocked": "The application blocks its event loop while a topic is recreated.",
@@ -28,14 +27,6 @@ def deserialize(value):
     if int(value) % 11 == 3:
         raise ValueError("this record is unreadable")
     return value
-
-
-async def grow(program, topic, partition_count):
-    try:
-        await program.admin.create_partitions(topic, partition_count)
-    except BrokerError as error:
-        if error.code != ErrorCode.INVALID_PARTITIONS:  # A fault can hide the first success.
-            raise
 
 
 class Inputs:
@@ -71,7 +62,7 @@ class Inputs:
     async def create(self, topic):
         program, old_id = self._program, self._topic_ids.get(topic)
         count = self.partition_counts[topic] = program.pick(1, 2, 3)
-        await program.admin.create_topic(NewTopic(topic, count), if_not_exists=True)
+        await program.create_topic(topic, count)
         while self._topic_ids.get(topic) == old_id:
             await asyncio.sleep(0.01)
             with suppress(BrokerError):  # This broker does not know the topic yet.
@@ -95,7 +86,7 @@ class Inputs:
                 elif program.maybe("grow", 0.08):
                     program.note(f"topic {topic} grows")
                     self.partition_counts[topic] += 1
-                    await grow(program, topic, self.partition_counts[topic])
+                    await program.grow_topic(topic, self.partition_counts[topic])
                     await producer.partitions(topic)
                 elif program.maybe("recreate", 0.1):
                     await self._recreate(topic)

@@ -9,7 +9,7 @@ from property.sdk_programs.groups import Group, Reader
 from property.sdk_programs.inputs import TOPICS
 from property.sdk_programs.program import ApplicationError
 
-from minikafka_client import Consumer, NewTopic, Producer, ProducerFenced, TransactionAborted
+from minikafka_client import Consumer, Producer, ProducerFenced, TransactionAborted
 
 FEATURES = groups.FEATURES | {
     "give_back": "Workers give their records back, inside a transaction or after it.",
@@ -36,7 +36,7 @@ async def run(program):
                 # The manual allows this when the coordinator moves or restarts.
                 program.check(program.has("faults", "crashes"), f"{name} was fenced")
 
-    await program.admin.create_topic(NewTopic(_OUTPUT, 2))
+    await program.create_topic(_OUTPUT, 2)
     async with asyncio.TaskGroup() as tasks:
         follower = tasks.create_task(_follow_output(group))
         await group.run(member)

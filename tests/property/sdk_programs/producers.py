@@ -7,7 +7,7 @@ No record is lost without a report, and no delivery is pending after `flush` or 
 import asyncio
 from contextlib import suppress
 
-from property.sdk_programs.inputs import TOPICS, grow
+from property.sdk_programs.inputs import TOPICS
 from property.sdk_programs.timeouts import StepTimeout
 
 from minikafka_client import ClientError, NewTopic, Producer
@@ -54,7 +54,7 @@ async def run(program):
     async for _ in program.steps(12):
         if program.maybe("grow", 0.2):
             partition_count += 1
-            await grow(program, TOPICS[0], partition_count)
+            await program.grow_topic(TOPICS[0], partition_count)
     ending.set()
     await has_ended.wait()
     records = [each for topic in TOPICS for each in await program.simulation.records(topic)]

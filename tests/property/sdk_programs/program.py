@@ -7,6 +7,9 @@ from random import Random
 
 from property.sdk_programs.timeouts import StepTimeout
 
+from minikafka.protocol.errors import ErrorCode
+from minikafka_client import BrokerError, NewTopic
+
 FEATURES = {
     "faults": "Brokers are killed, stopped or frozen, and links are cut, reset, slow or lossy.",
     "replicas": "The cluster has three brokers instead of one.",
@@ -68,6 +71,12 @@ class Program:
         if self.maybe("fail", failure_chance):
             raise ApplicationError
 
+    async def create_topic(self, topic, partition_count):
+        await _add_partitions(self.admin.create_topic, NewTopic(topic, partition_count))
+
+    async def grow_topic(self, topic, partition_count):
+        await _add_partitions(self.admin.create_partitions, topic, partition_count)
+
     def start_process(self, main, *arguments):
         """Run `main` on a machine whose links can fail. Return an event for its return."""
         has_returned = asyncio.Event()
@@ -104,3 +113,16 @@ class Program:
             await asyncio.sleep(2)
         self.note("the program becomes calm")
         self.is_calm = True
+
+
+async def _add_partitions(call, *arguments):
+    """Repeat an admin call until enough brokers are up. A fault can hide its first success."""
+    while True:
+        try:
+            return await call(*arguments)
+        except BrokerError as error:
+            if error.code in (ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.INVALID_PARTITIONS):
+                return None
+            if error.code != ErrorCode.INVALID_REPLICATION_FACTOR:
+                raise
+        await asyncio.sleep(0.5)

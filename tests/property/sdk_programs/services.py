@@ -11,7 +11,7 @@ from property.sdk_programs.groups import Group
 from property.sdk_programs.inputs import TOPICS, deserialize, key_of
 from property.sdk_programs.program import ApplicationError
 
-from minikafka_client import NewTopic, Retry, Service
+from minikafka_client import Retry, Service
 from minikafka_client.service.dead_letters import DeadLetters
 
 ANY_SERVICE_FEATURES = {
@@ -57,7 +57,7 @@ class Services:
             self._group.inputs.finish(record.value)
 
         program.patch.setattr(DeadLetters, "send", watched)
-        await program.admin.create_topic(NewTopic(_DEAD_LETTERS, 1))
+        await program.create_topic(_DEAD_LETTERS, 1)
         await self._group.run(self._member)
         stored = {each.value for each in await program.simulation.records(_DEAD_LETTERS)}
         program.check(given_up <= stored, f"dead letters are missing: {sorted(given_up - stored)}")

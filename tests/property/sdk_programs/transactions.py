@@ -14,7 +14,6 @@ from property.sdk_programs.program import ApplicationError
 
 from minikafka_client import (
     ClientError,
-    NewTopic,
     Producer,
     ProducerFenced,
     TransactionOutcomeUnknown,
@@ -36,7 +35,7 @@ async def run(program):
     async for _ in program.steps(12):
         if writers.late_topics:
             topics.append(writers.late_topics.pop(0))
-            await program.admin.create_topic(NewTopic(topics[-1], 1), if_not_exists=True)
+            await program.create_topic(topics[-1], 1)
     await has_ended.wait()
     stored = Counter()
     for topic in topics:
