@@ -38,6 +38,7 @@ class Inputs:
         self.finished = Counter()
         self.deleted = set()
         self._topic_ids = {}
+        self._deleted_ids = set()
         self._logs = defaultdict(dict)  # (topic id, partition) -> offset -> value
         self._places = {}  # value -> (topic id, partition, offset)
 
@@ -60,13 +61,15 @@ class Inputs:
         return [each for each in values if each not in self.finished and each not in self.deleted]
 
     async def create(self, topic):
-        program, old_id = self._program, self._topic_ids.get(topic)
-        count = self.partition_counts[topic] = program.pick(1, 2, 3)
-        await program.create_topic(topic, count)
-        while self._topic_ids.get(topic) == old_id:
+        program = self._program
+        await program.create_topic(topic, program.pick(1, 2, 3))
+        while topic not in self._topic_ids:
             await asyncio.sleep(0.01)
             with suppress(BrokerError):  # This broker does not know the topic yet.
-                self._topic_ids[topic] = (await program.admin.describe_topic(topic)).topic_id
+                found = await program.admin.describe_topic(topic)
+                if found.topic_id not in self._deleted_ids:
+                    self._topic_ids[topic] = found.topic_id
+                    self.partition_counts[topic] = len(found.partitions)
 
     async def feed(self, on_recreated):
         """Write records and change the topics, until the program becomes calm.
@@ -118,10 +121,11 @@ class Inputs:
 
     async def _recreate(self, topic):
         self._program.note(f"topic {topic} is recreated")
+        self._deleted_ids.add(topic_id := self._topic_ids.pop(topic))
         for partition in range(self.partition_counts[topic]):
-            self.deleted.update(self._logs[self._topic_ids[topic], partition].values())
+            self.deleted.update(self._logs[topic_id, partition].values())
         await asyncio.sleep(0.002)  # The program begins to handle the latest records.
         with self._program.maybe_blocked():
-            await self._program.admin.delete_topic(topic, if_exists=True)
+            await self._program.delete_topic(topic_id)
             await asyncio.sleep(self._program.pick(0, 0.3))
             await self.create(topic)

@@ -8,6 +8,11 @@ from random import Random
 from property.sdk_programs.timeouts import StepTimeout
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.delete_topics import (
+    DeleteTopicsRequest,
+    DeleteTopicsResponse,
+    DeleteTopicState,
+)
 from minikafka_client import BrokerError, NewTopic
 
 FEATURES = {
@@ -76,6 +81,21 @@ class Program:
 
     async def grow_topic(self, topic, partition_count):
         await _add_partitions(self.admin.create_partitions, topic, partition_count)
+
+    async def delete_topic(self, topic_id):
+        """Delete a topic by its id, which `Admin` does not offer.
+
+        A request with the name could wait in a frozen broker, and then delete the next topic.
+        """
+
+        def check(response):
+            (result,) = response.responses
+            if result.error_code not in (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_ID):
+                raise BrokerError(result.error_code, str(topic_id))
+
+        topics = [DeleteTopicState(name=None, topic_id=topic_id)]
+        request = DeleteTopicsRequest(topics=topics, timeout_ms=30_000)
+        await self.admin._ask(request, DeleteTopicsResponse, check, self.admin._deadline(None))
 
     def start_process(self, main, *arguments):
         """Run `main` on a machine whose links can fail. Return an event for its return."""
