@@ -4,7 +4,6 @@ import os
 import signal
 import sys
 from contextlib import closing
-from unittest.mock import patch
 
 import pytest
 from testing.projects import Project
@@ -91,8 +90,8 @@ def test_an_exception_waits_only_briefly_for_a_stopped_node(launcher, monkeypatc
 
 def test_the_addresses_behave_like_plain_attributes(launcher):
     kafka = Cluster(launcher=launcher)
-    with patch.object(kafka, "addresses", {}, create=True):
-        assert kafka.addresses == {}
+    kafka.addresses = {}
+    del kafka.addresses
     assert not hasattr(kafka, "addresses")
     kafka.bootstrap = None
     with kafka:
