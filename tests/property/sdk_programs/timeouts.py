@@ -18,6 +18,7 @@ class StepTimeout:
 
     def __await__(self):
         self._task = asyncio.current_task()
+        earlier_cancellations = self._task.cancelling()  # Python 3.11's TaskGroup can leave one.
         steps, error = self._work.__await__(), None
         try:
             for step in count():
@@ -32,7 +33,7 @@ class StepTimeout:
                     error = thrown
         except BaseException as end:
             self._has_ended = True
-            is_timeout = self._has_expired and self._task.uncancel() == 0
+            is_timeout = self._has_expired and self._task.uncancel() <= earlier_cancellations
             if isinstance(end, StopIteration):
                 return end.value
             if is_timeout and isinstance(end, asyncio.CancelledError):
