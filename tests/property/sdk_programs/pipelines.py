@@ -117,10 +117,15 @@ class Member:
                     self._program.note(f"{name} reads {[each.value for each in records]}")
                     await self._copy(name, records)
 
-        if self._program.has("helpers"):
+        async def run_helpers():
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(copy_lists(1))
                 tasks.create_task(copy_lists(2))
+
+        if self._program.has("helpers"):
+            # In Python 3.11, a failed TaskGroup can leave its task marked as cancelled, and a
+            # timeout would then end the worker.
+            await asyncio.create_task(run_helpers())
         else:
             await copy_lists(1)
 

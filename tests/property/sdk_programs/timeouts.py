@@ -18,7 +18,7 @@ class StepTimeout:
 
     def __await__(self):
         self._task = asyncio.current_task()
-        earlier_cancellations = self._task.cancelling()  # Python 3.11's TaskGroup can leave one.
+        earlier_cancellations = self._task.cancelling()
         steps, error = self._work.__await__(), None
         try:
             for step in count():
