@@ -86,31 +86,35 @@ class SaslFuzzer(Fuzzer):
 
     def _validate_login(self, payloads: list[bytes], answers: list[bytes]) -> None:
         sent = " ".join(payload.hex() for payload in payloads)
-        if answers and self._is_refusal(answers[-1], payloads):
+        last_payload = b"".join(payloads[len(answers) - 1 : len(answers)])
+        if answers and self._is_refusal(answers[-1], last_payload):
             answers = answers[:-1]  # Kafka also sends this before it closes the connection.
         if any(answer.startswith(SENTINEL.to_bytes(4)) for answer in answers):
             raise BadAnswerError(f"the broker served an unauthenticated client that sent {sent}")
         for payload, answer in zip(payloads, answers, strict=False):
-            has_header = len(payload) >= 8 and answer[:4] == payload[4:8]
-            if has_header and int.from_bytes(payload[:2]) not in OF_A_LOGIN:
+            if _needs_authentication(payload, answer):
                 raise BadAnswerError(
                     f"{payload.hex()} was answered before authentication in {sent}"
                 )
         self.outcomes["answered"] += len(answers)
 
-    def _is_refusal(self, answer: bytes, payloads: list[bytes]) -> bool:
+    def _is_refusal(self, answer: bytes, payload: bytes) -> bool:
         """Return whether a response has ILLEGAL_SASL_STATE, or has no entry that could hold it."""
         body, blank = answer[4:], {0, 1, 0xFF}
         if ErrorCode.ILLEGAL_SASL_STATE.to_bytes(2) in body or set(body) <= blank:
             return True
+        if not _needs_authentication(payload, answer):
+            return False
         # A refusal may repeat ids from the request, such as those of topics without partitions.
-        for payload in payloads:
-            if payload[4:8] == answer[:4] and int.from_bytes(payload[:2]) not in OF_A_LOGIN:
-                number = int.from_bytes(answer[:4], signed=True)
-                request = FuzzRequest(payload, number, is_well_formed=False)
-                codes = self._error_codes_in(request, answer)
-                return not codes and set(body) <= blank | set(payload)
-        return False
+        number = int.from_bytes(answer[:4], signed=True)
+        codes = self._error_codes_in(FuzzRequest(payload, number, is_well_formed=False), answer)
+        return not codes and set(body) <= blank | set(payload)
+
+
+def _needs_authentication(payload: bytes, answer: bytes) -> bool:
+    """Return whether `answer` responds to `payload`, and that request is no part of a login."""
+    has_header = len(payload) >= 8 and answer[:4] == payload[4:8]
+    return has_header and int.from_bytes(payload[:2]) not in OF_A_LOGIN
 
 
 def _authenticate(message: bytes, version: int) -> bytes:
