@@ -1,11 +1,12 @@
 """The producers of a crowded topic wait in a queue of their own."""
 
 import pytest
-from unit.network.rig import OTHER, PRODUCE, framed
+from harness.waiting import eventually
+from unit.network.rig import OTHER, PRODUCE, client, framed, on_both_loops, run, serving
 from unit.network.wire import Wire
 
 from minikafka.runtime.clock import WALL_TIME_NS
-from minikafka.runtime.slices import CROWD_SIZE, slices_of
+from minikafka.runtime.slices import CROWD_SIZE, Turns, slices_of
 from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.server import Server
@@ -87,9 +88,42 @@ async def test_waiting_request_is_served_once_if_its_connection_is_lost():
     assert (node.count, node.server.memory.held_bytes) == (200, 0)
 
 
+@pytest.mark.parametrize("size", [1, 50_000])
+async def test_lost_connection_is_not_written_to(size):
+    node = Node()
+    last = node.crowd()[-1]
+    node.server.serve = lambda exchange, _: exchange.answer((bytes(size),))
+    last.cut()
+    assert not last.outbox
+
+
 @pytest.mark.parametrize("size", [20_000, 300_000, 900_000])
 async def test_crowd_leaves_memory_for_a_large_fetch(size):
     node = Node(request_max_bytes=1 << 20, queued_max_bytes=3 << 20)
     node.crowd(PRODUCE + bytes(size))
     assert node.server.memory.held_bytes <= 1 << 20
     assert node.send("", OTHER + bytes(500_000)).outbox
+
+
+@on_both_loops
+def test_pipeline_of_a_broken_socket_is_served(loop_name, monkeypatch, caplog):
+    monkeypatch.setattr(Turns, "is_crowded", lambda *_: True)
+    monkeypatch.setattr(Turns, "add", lambda *_: None)
+    served = []
+
+    def serve(exchange, frame):
+        served.append(bytes(frame))
+        exchange.answer((bytes(50_000),))
+
+    async def main():
+        WALL_TIME_NS.set(lambda: 0)
+        async with serving(serve) as (server, port), client(port) as producer:
+            await producer.send(framed(PRODUCE + b"1") + framed(PRODUCE + b"2"))
+            await eventually(lambda: any(each.busy for each in server.connections))
+            (connection,) = server.connections
+            connection.transport.abort()
+            await eventually(lambda: not server.connections)
+
+    run(loop_name, main())
+    assert served == [PRODUCE + b"1", PRODUCE + b"2"]
+    assert "failed" not in caplog.text
