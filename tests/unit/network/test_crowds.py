@@ -88,6 +88,15 @@ async def test_waiting_request_is_served_once_if_its_connection_is_lost():
     assert (node.count, node.server.memory.held_bytes) == (200, 0)
 
 
+async def test_turn_of_a_connection_that_left_its_crowd_serves_no_partial_request():
+    node = Node()
+    last = node.crowd()[-1]
+    last.connection.receiver.leave_crowd()
+    last.feed(framed(PRODUCE + b"partial")[:-1])
+    await eventually(lambda: not node.server.turns.has_waiting("crowded"))
+    assert node.count == 200
+
+
 @pytest.mark.parametrize("size", [1, 50_000])
 async def test_lost_connection_is_not_written_to(size):
     node = Node()
