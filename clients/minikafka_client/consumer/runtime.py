@@ -67,6 +67,7 @@ class ConsumerRuntime:
             self._end = EndWatch(
                 cluster, subscriptions, topics, errors, coordinator, settings.until
             )
+            self.subscriber.on_update = self._end.deletions.note_topics
         self.reader = Reader(
             subscriptions,
             errors,

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from itertools import chain
 
 from minikafka.runtime.tasks import Scope
@@ -50,6 +50,8 @@ class Subscriber:
         self._unsubscribing: asyncio.Task[None] | None = None
         self._changed_in_generation: int | None = None
         self._is_closing = False
+        self.on_update: Callable[[], None] = lambda: None
+        """Called when the consumer's topics or their metadata may have changed."""
 
     @property
     def in_hook(self) -> bool:
@@ -66,6 +68,7 @@ class Subscriber:
         cluster, subscriptions, committer = self._cluster, self._subscriptions, self._committer
         topics, settings = self.topics, self.topics.settings
         topics.update()
+        self.on_update()
         if committer is None or not settings.is_member:
             return
         if self.member is None:
@@ -90,6 +93,7 @@ class Subscriber:
                     self._committer.release(state)
                 self._subscriptions.remove(state)
         self.topics.assign_manually(offsets)
+        self.on_update()
 
     async def subscribe(
         self, names: tuple[str, ...], pattern: re.Pattern[str] | None, deadline: float
