@@ -85,6 +85,12 @@ def test_produce_names_the_first_rejected_line(cli, name, monkeypatch, ending):
     assert ("record 14" in errors) == bool(ending)
 
 
+@pytest.mark.parametrize(("line", "code"), [(b'{"topic": "a b"}', 1), (b'{"timestamp": -5}', 2)])
+def test_produce_names_a_line_that_it_cannot_send(cli, name, line, code):
+    done = cli.run("produce", name, "--json", stdin=b'{"value": "a"}\n' + line, code=code)
+    assert ("record 2: " in done.err, cli.run("consume", name, "-e").out) == (True, "a\n")
+
+
 def test_produce_reports_a_rejection_while_its_input_is_idle(cli, name):
     with shell(cli, f"minikafka produce {name}") as process:
         process.stdin.write(b"small\n" + LARGE)

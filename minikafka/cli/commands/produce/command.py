@@ -37,7 +37,7 @@ from minikafka.protocol.topic_names import SCHEMAS_TOPIC
 from minikafka.records.json_records import Line, parse_record
 from minikafka.runtime.clock import WallClock
 from minikafka.text.wording import counted
-from minikafka_client import BufferFull, ClientError, Producer
+from minikafka_client import BufferFull, ClientError, ConfigError, Producer
 
 if TYPE_CHECKING:
     from minikafka.cli.commands.produce.encoding import Encoder
@@ -174,11 +174,19 @@ class _Production:
                 for part in parts:
                     self._line += 1
                     if not self._skips_blanks or part.strip():
-                        await self._send(producer, await self._record(part))
+                        await self._send_line(producer, part)
                     else:
                         self._deliveries.recent.append(None)
             progress.add(len(parts), size_bytes := sum(map(len, parts)))
             await self._deliveries.trim(producer, size_bytes)
+
+    async def _send_line(self, producer: Producer, part: bytes) -> None:
+        line = await self._record(part)
+        try:
+            await self._send(producer, line)
+        except ClientError as error:  # For example, the line names a topic that does not exist.
+            kind = UsageError if isinstance(error, ConfigError) else ToolError
+            raise kind(f"record {self._line}: {with_option_names(str(error))}") from error
 
     def _warn_of_editors(self, parts: list[bytes], *, is_first: bool) -> None:
         """Warn if the input contains a byte-order mark or carriage returns, which text editors add.
