@@ -13,7 +13,7 @@ from minikafka.cli.commands.consume import arguments, command, share_group
 from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal import record_writer
 from minikafka.scripts import console_consumer
-from minikafka_client import Admin, ClientError, Producer, TopicPartition
+from minikafka_client import Admin, ClientError, Consumer, Producer, TopicPartition
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -163,6 +163,39 @@ async def test_overtaken_export_continues_and_fails(world, reader, capfd, line, 
     assert f"t-0: skipped offsets {first} to {last}," in capfd.readouterr().err
 
 
+@pytest.mark.parametrize(("count", "status"), [(15, 0), (40, 1)])
+@on_one_broker
+async def test_overtaken_export_succeeds_if_it_reaches_its_count(
+    world, reader, capfd, count, status
+):
+    await fill(world)
+    task = await start_blocked(world, reader, f"{EXPORT} -c {count}")
+    await delete_before(world, 25)
+    reader.is_paused = False
+    assert (await task, "skipped offsets" in capfd.readouterr().err) == (status, True)
+
+
+@on_one_broker
+async def test_partitions_of_other_members_are_mentioned(world, reader, capfd):
+    await fill(world, 2)
+    async with Consumer(world.bootstrap, "t", group="g", start="earliest") as other:
+        await until(lambda: other.assignment)
+        assert (await consume(world, GROUP), len(reader.numbers)) == (0, 20)
+    assert f"other members read t-{1 - reader.numbers[0]}," in capfd.readouterr().err
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@on_one_broker
+async def test_export_waits_for_the_partition_of_a_dead_member(world, reader, protocol):
+    await fill(world)
+    # A static member does not leave its group when it closes.
+    options = {"start": "earliest", "group_protocol": protocol, "group_instance_id": "dead"}
+    async with Consumer(world.bootstrap, "t", group="g", **options) as other:
+        await until(lambda: other.assignment)
+    assert await consume(world, GROUP) == 0
+    assert reader.numbers == ALL
+
+
 @on_one_broker
 async def test_start_outside_the_log_only_warns(world, reader, capfd):
     await fill(world)
@@ -179,7 +212,6 @@ async def test_start_outside_the_log_only_warns(world, reader, capfd):
 async def test_recreated_topic_fails_the_export(world, reader):
     await fill(world)
     task = await start_blocked(world, reader, EXPORT)
-    await asyncio.sleep(2)
     async with Admin(world.bootstrap) as admin:
         await admin.delete_topic("t")
     await fill(world)

@@ -41,9 +41,10 @@ to another member, and before it exits. It also commits past transaction
 markers, so a group that has read everything has no lag. A new group commits
 its start even where it prints nothing, so the next run skips no record.
 
-With -e, status 0 means that the read reached its end. If records are deleted
-before the command reaches them, it names their offsets, prints the rest and
-exits with status 1 (docs/reference/cli.md#complete-exports).
+With -e, status 0 means that the read reached its end, or the count of -c. If
+records are deleted before the command reaches them, it names their offsets,
+prints the rest and exits with status 1. For the exact rules, see
+docs/reference/cli.md#complete-exports.
 
 The command never creates a topic, but waits for a missing one, or with -e
 exits with status 1. If a partition has no leader, it reads the others, and

@@ -131,9 +131,8 @@ class _Consumption:
             if self._ends and "group" in self._arguments:
                 await self._require_coordinator()
             await self._consume(topics)
-        if self._export is not None and self._export.has_lost_records:
-            return FAILED
-        is_incomplete = self._missing and self._left != 0
+        has_lost_records = self._export is not None and self._export.has_lost_records
+        is_incomplete = (self._missing or has_lost_records) and self._left != 0
         return FAILED if is_incomplete or self._printer.has_failures else OK
 
     async def _consume(self, topics: list[str]) -> None:
@@ -175,6 +174,7 @@ class _Consumption:
             await self._commits.commit()
             if self._export is not None and self._left != 0:
                 self._export.mention_transactions(set(consumer.assignment) - self._missing)
+                self._export.mention_other_members({*consumer.assignment, *self._missing})
 
     async def _plan_export(self, topics: list[str]) -> None:
         # These warnings give advice about the SDK's arguments. The command has its own.

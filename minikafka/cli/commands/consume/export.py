@@ -65,6 +65,14 @@ class Export:
         print_message(f"minikafka consume: {name}: {problem}; continuing at {resumed}")
         return resumed
 
+    def mention_other_members(self, own: set[TopicPartition]) -> None:
+        if others := sorted(self.stops.keys() - own):
+            print_message(
+                "minikafka consume: warning: the group's other members read "
+                f"{some_of([partition_name(each) for each in others])}, so this output lacks "
+                "the records that they receive"
+            )
+
     def mention_transactions(self, finished: set[TopicPartition]) -> None:
         if blocked := sorted(self.blocked & finished):
             where = some_of([f"{partition_name(p)} at offset {self.stops[p]}" for p in blocked])
