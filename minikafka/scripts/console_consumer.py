@@ -15,7 +15,7 @@ from typing import Final
 from minikafka.cli.connecting.client_configs import CONSUMER, Arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, UsageError
-from minikafka.cli.terminal.record_writer import RecordWriter
+from minikafka.cli.terminal.record_writer import SLOW_READER_LOGGER, RecordWriter
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.system import is_broken_stdout
 from minikafka.scripts.connecting import (
@@ -79,7 +79,7 @@ _STOPPING: Final = "Error processing message, terminating consumer process: "
 def run(words: Sequence[str]) -> int:
     options = SYNTAX.parse(words)
     _check(options)
-    return run_async(_run(options))
+    return run_async(_run(options), muted=[SLOW_READER_LOGGER])
 
 
 async def _run(options: Options) -> int:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Collection, Coroutine
 from contextlib import asynccontextmanager
 from typing import Any, Protocol, TypeVar
 
@@ -76,15 +76,16 @@ async def connected(client: C, bootstrap: str) -> AsyncIterator[C]:
         await client.close()
 
 
-def run_async(work: Coroutine[Any, Any, int]) -> int:
+def run_async(work: Coroutine[Any, Any, int], *, muted: Collection[str] = ()) -> int:
     """Run a coroutine and return its exit status, or 128 plus the signal number if interrupted.
 
-    Client errors are raised as ToolError.
+    Client errors are raised as ToolError. `muted` names loggers whose warnings are not printed.
     """
     # Print the warnings that a client logs while it retries, for example about an unreachable
     # broker.
     handler = logging.StreamHandler()
     handler.setFormatter(_OneLine("minikafka: %(message)s"))
+    handler.addFilter(lambda record: record.name not in muted or record.levelno > logging.WARNING)
     handler.addFilter(_Once())
     logging.basicConfig(handlers=[handler], level=logging.WARNING)
     try:

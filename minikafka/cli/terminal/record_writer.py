@@ -8,7 +8,6 @@ directly. Both bypass `sys.stdout`, whose lock a blocked thread would hold when 
 from __future__ import annotations
 
 import asyncio
-import logging
 import os
 import stat
 import sys
@@ -19,6 +18,8 @@ from typing import Final, Self
 from minikafka.runtime.pipes import wait_in_thread, write_all
 from minikafka.runtime.tasks import Scope
 
+SLOW_READER_LOGGER: Final = "minikafka_client.consumer.leases"
+"""Its warning about slow processing would block the event loop with `2>&1 | less`."""
 _BUFFER_BYTES: Final = 64 * 1024
 _PATIENCE_S: Final = 2.0
 """How long a signal or a rebalance waits for a slow reader."""
@@ -41,8 +42,6 @@ class RecordWriter:
         self._is_closed = False
 
     async def __aenter__(self) -> Self:
-        # The SDK's warning about slow processing would block the event loop with `2>&1 | less`.
-        logging.getLogger("minikafka_client.consumer.leases").setLevel(logging.ERROR)
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:

@@ -8,7 +8,6 @@ partition's next consumer.
 from __future__ import annotations
 
 import asyncio
-import logging
 import sys
 from argparse import Namespace
 from contextlib import suppress
@@ -42,7 +41,7 @@ from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageErr
 from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.progress import Progress
-from minikafka.cli.terminal.record_writer import RecordWriter
+from minikafka.cli.terminal.record_writer import SLOW_READER_LOGGER, RecordWriter
 from minikafka.operations import Survey, describe_topics
 from minikafka.operations.group_kinds import find_group
 from minikafka.operations.topics import log_ranges, partition_name
@@ -72,7 +71,9 @@ def run(options: Namespace) -> int:
         raise UsageError("-r means --regex; pass the URL of a registry with --schema-registry")
     if options.share is not None:
         return run_async(consume_share_group(options))
-    return run_async(_Consumption(options).run())
+    # The warnings about bounds give advice about the SDK's arguments. The command has its own.
+    muted = (SLOW_READER_LOGGER, "minikafka_client.consumer.bound_warnings")
+    return run_async(_Consumption(options).run(), muted=muted)
 
 
 class _Consumption:
@@ -177,8 +178,6 @@ class _Consumption:
                 self._export.mention_other_members({*consumer.assignment, *self._missing})
 
     async def _plan_export(self, topics: list[str]) -> None:
-        # These warnings give advice about the SDK's arguments. The command has its own.
-        logging.getLogger("minikafka_client.consumer.bound_warnings").setLevel(logging.ERROR)
         survey, selected = self._survey.for_optional_data(), await self._selected_partitions(topics)
         self._export = await Export.look_up(
             survey, selected, self._range, read_committed=self._reads_committed
