@@ -51,6 +51,16 @@ def thread_cpu_s() -> float:
     return time.thread_time()
 
 
+def thread_cpu_wait_s() -> float | None:
+    """Return how long this thread has waited for a CPU, or None if the system cannot tell.
+
+    The time includes throttling by a container's CPU limit.
+    """
+    with suppress(OSError, IndexError):  # Only Linux has the file, and a sandbox may empty it.
+        return int(Path("/proc/thread-self/schedstat").read_bytes().split()[1]) / 1e9
+    return None
+
+
 @contextmanager
 def open_descriptors() -> Iterator[Iterator[object]]:
     """Provide an iterator with one item for each open file descriptor of this process.

@@ -10,9 +10,11 @@ from minikafka.server.metrics.partition_offsets import EARLIEST, LATEST, Partiti
 from minikafka.server.metrics.series.cluster import ClusterSeries
 from minikafka.server.metrics.series.configs import write_unapplied_configs
 from minikafka.server.metrics.series.groups import GroupSeries
+from minikafka.server.metrics.series.log_tails import LogTails
 from minikafka.server.metrics.series.memory import write_objects
 from minikafka.server.metrics.series.process import (
     LoopLoad,
+    write_authentications,
     write_certificates,
     write_connections,
     write_descriptors,
@@ -78,6 +80,7 @@ class Scraper:
             await in_slices(write_objects(out, self._status))
             await in_slices(write_descriptors(out))
             await in_slices(write_connections(out, self._status.listeners))
+            write_authentications(out, self._status.listeners)
             write_certificates(out, self._status.listeners)
             write_revocation_lists(out, self._status.listeners)
             write_directories(out, self._settings, self._disk)
@@ -96,12 +99,14 @@ class _BrokerScraper:
     def __init__(self, services: BrokerServices) -> None:
         self._services = services
         self.traffic = BrokerTraffic(services.replicas)
+        self._tails = LogTails(services.replicas)
         self._groups = GroupSeries(services.groups)
         self._starts = PartitionOffsets(services, EARLIEST)
         self._ends = PartitionOffsets(services, LATEST)
 
     async def write(self, out: Exposition) -> None:
         await in_slices(write_replicas(out, self._services))
+        await in_slices(self._tails.write(out))
         await in_slices(self.traffic.write(out))
         await in_slices(self._groups.write_members(out))
         consumed: dict[str, set[int]] = {}

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.image import QuotaEntity
     from minikafka.server.network.connection import Connection
     from minikafka.server.network.exchange import Exchange, Refuse, Serve
-    from minikafka.server.security.listener import ListenerSecurity
+    from minikafka.server.security.listener import AuthenticationCounts, ListenerSecurity
     from minikafka.server.security.node import NodeSecurity
     from minikafka.server.security.tls.expiry import Expiry, ListExpiry
     from minikafka.server.settings.broker import BrokerSettings
@@ -83,6 +83,10 @@ class Listeners:
             if self._security_of[name].is_anonymous
             and not all(map(is_loopback, self._server.bound_hosts(name)))
         ]
+
+    def authentications(self) -> dict[str, AuthenticationCounts]:
+        """Return the outcomes of authentication on each listener."""
+        return {name: each.authentications for name, each in self._security_of.items()}
 
     def certificate_expiries(self) -> dict[str, list[Expiry]]:
         """Return when the certificates of each TLS listener and their authorities expire."""

@@ -149,6 +149,7 @@ class TlsTransport(asyncio.BufferedProtocol):
                 # With SASL, the principal comes from SASL authentication instead.
                 if self.connection.security.sasl is None:
                     self.connection.principal = self._session.principal()
+                    self.connection.security.authentications.successful += 1
                 self._handshakes.remove(self)
                 self._state = _OPEN
         except HandshakeRefused as error:
@@ -173,6 +174,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         sent its first request. Without the delay, the client would conclude that the broker is down
         and retry forever.
         """
+        self.connection.security.authentications.failed += 1
         self._log_failure(reason)
         self._send_records()
         self._end()

@@ -25,7 +25,7 @@ class TopicTraffic:
 
     The byte counters measure whole batches. `bytes_out` counts data sent to consumers, and
     `replication_bytes_out` counts data sent to followers. Data that this broker fetches as a
-    follower is not counted.
+    follower is not counted. `overtaken_fetches` counts consumers' fetches below the log start.
     """
 
     bytes_in: int = 0
@@ -36,6 +36,7 @@ class TopicTraffic:
     replication_bytes_out: int = 0
     fetch_requests: int = 0
     failed_fetch_requests: int = 0
+    overtaken_fetches: int = 0
 
     def fetched(self, size_bytes: int, by_consumer: bool) -> None:
         """Count one fetch of a partition of this topic, which returned `size_bytes` of records."""

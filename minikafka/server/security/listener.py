@@ -2,19 +2,32 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from minikafka.server.security.sasl.listener import SaslListener
     from minikafka.server.security.tls.factory import SslFactory
 
 
-class ListenerSecurity(NamedTuple):
+@dataclass(slots=True)
+class AuthenticationCounts:
+    """How often clients have authenticated on a listener, and how often they have failed to."""
+
+    successful: int = 0
+    failed: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class ListenerSecurity:
     """The security configuration of one listener. `protocol` is a Kafka security protocol name."""
 
     protocol: str
     sasl: SaslListener | None = None
     tls: SslFactory | None = None
+    authentications: AuthenticationCounts = field(
+        default_factory=AuthenticationCounts, compare=False
+    )
 
     @property
     def is_anonymous(self) -> bool:

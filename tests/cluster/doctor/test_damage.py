@@ -21,6 +21,7 @@ from harness.tools.advice import (
     readable_offsets,
 )
 from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
+from harness.waiting import wait_until
 
 from minikafka_client import Admin, NewTopic, Producer, ResourceType
 
@@ -91,7 +92,9 @@ async def test_only_replica_is_reported_until_the_advised_repair(
     assert "ERROR" not in node.output_file.read_text()
 
 
-async def test_lost_start_and_end_are_reported_until_dismissed(node: RunningBroker) -> None:
+async def test_lost_start_and_end_are_reported_until_dismissed(
+    node: RunningBroker, metrics: str
+) -> None:
     for path in node.log_dir.glob(f"orders-0/{0:020d}.*"):
         path.unlink()
     last = node.log_dir / f"orders-0/{20:020d}.log"
@@ -106,7 +109,10 @@ async def test_lost_start_and_end_are_reported_until_dismissed(node: RunningBrok
     (finding,) = (await examine(node.bootstrap)).findings
     assert (finding.code, finding.subjects) == ("segments-lost", ("orders-0",))
     assert "offsets 0 to 9, 25 to 29" in finding.problem
+    losses = partial(wait_until, lambda: Samples([metrics]).values("minikafka_log_lost_offsets"))
+    losses(lambda values: values == [15])
     follow_advice(finding)
+    losses(lambda values: not values)
     assert not (await examine(node.bootstrap)).findings
 
 

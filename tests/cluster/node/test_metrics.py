@@ -1,5 +1,6 @@
 """Checks the exact values at /metrics on a three-node cluster with known contents."""
 
+import socket
 import time
 
 import pytest
@@ -19,7 +20,7 @@ from minikafka.protocol.messages.create_topics import (
 from minikafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from minikafka.records.builder import build_batch
 from minikafka.testing import Cluster
-from minikafka_client import Admin, ShareConsumer, TopicPartition
+from minikafka_client import Admin, Producer, SaslError, ShareConsumer, TopicPartition
 
 TRAFFIC = "kafka_server_brokertopicmetrics_"
 CONTROLLER = "kafka_controller_kafkacontroller_"
@@ -169,11 +170,15 @@ def test_deleted_records_are_lost_instead_of_lag(cluster):
         produce(cluster, "lost", batch_of(10), partition)
     commit(cluster, "late", "lost", [1, 8, 10])
     Commands(cluster.bootstrap).run("topics", "delete-records", "lost", "--before", 7)
+    with connect(cluster, cluster.leader("lost")) as leader:
+        for offset in (6, 7, 99):
+            Topic(leader, "lost").fetch(offset)
 
     @wait_for_metrics(cluster)
     def check(found):
         assert found.values("kafka_consumergroup_lag", consumergroup="late") == [3, 2, 0]
         assert found.values("minikafka_consumergroup_lost_records", consumergroup="late") == [6]
+        assert sum(found.values("minikafka_overtaken_fetches_total", topic="lost")) == 1
 
 
 def test_records_that_the_lag_omits_are_counted(cluster):
@@ -288,6 +293,63 @@ async def test_share_group_lag_excludes_finished_and_deleted_records(cluster):
     async with Admin(cluster.bootstrap) as admin:
         await admin.delete_records({TopicPartition("jobs", index): 8 for index in range(3)})
     wait_until(lambda: backlog() == [1, 2, 3])
+
+    @wait_for_metrics(cluster)
+    def check(found):
+        assert found.values("minikafka_sharegroup_finished_offsets", topic="jobs") == [5] * 3
+        assert found.values("minikafka_sharegroup_lost_records", topic="jobs") == [3] * 3
+
+
+async def test_markers_and_aborted_records_do_not_count_as_the_last_records(cluster):
+    def expect(end, records_end):
+        @wait_for_metrics(cluster)
+        def check(found):
+            assert found.values("kafka_topic_partition_current_offset", topic="tail") == [end]
+            assert (
+                found.values("minikafka_partition_records_end_offset", topic="tail") == records_end
+            )
+
+    cluster.create_topic("tail")
+    async with (
+        Producer(cluster.bootstrap, transactional_id="commits") as commits,
+        Producer(cluster.bootstrap, transactional_id="aborts") as aborts,
+    ):
+        await aborts.begin_transaction()
+        await aborts.send("tail", b"aborted")
+        async with commits.transaction():
+            await commits.send("tail", b"committed")
+        await aborts.send("tail", b"aborted")
+        await aborts.abort_transaction()
+        expect(5, [2])
+        async with aborts.transaction():
+            await aborts.send("tail", b"committed")
+        expect(7, [6])
+    produce(cluster, "tail", batch_of(1))
+    expect(8, [])
+
+
+async def test_tls_and_sasl_authentications_are_counted():
+    def count(outcome):
+        name = f"kafka_server_socket_server_metrics_{outcome}_authentication_total"
+        return sum(scrape(cluster).values(name))
+
+    async def authenticate(**options):
+        async with Admin(cluster.bootstrap, **cluster.client_settings("sdk", **options)) as admin:
+            await admin.list_topics()
+
+    with Cluster(
+        config={"minikafka.metrics.port": 0}, security={"kind": "plain", "tls": True}
+    ) as cluster:
+        await authenticate()
+        assert wait_until(lambda: count("successful"))
+        assert count("failed") == 0
+        host, _, port = cluster.bootstrap.partition(":")
+        with socket.create_connection((host, int(port))) as plaintext:
+            plaintext.sendall(bytes(8))
+            wait_until(lambda: count("failed") == 1)
+        with pytest.raises(SaslError):
+            await authenticate(password="wrong")
+        wait_until(lambda: count("failed") > 1)
 
 
 def test_a_streams_group_has_members_and_lag(cluster):

@@ -2,8 +2,12 @@
 
 from uuid import UUID
 
+import pytest
+
+from minikafka.server.metrics.exposition import Exposition
 from minikafka.server.metrics.partition_offsets import OffsetHistory
 from minikafka.server.metrics.recent import RecentIncrease
+from minikafka.server.metrics.series import process
 
 
 def test_rate_covers_the_last_minute_at_any_scrape_interval():
@@ -34,3 +38,14 @@ def test_thinned_history_keeps_the_oldest_time_and_never_overstates_lag():
         history.add(step, step)
     assert history.lag_ms(0, 1000) == 999
     assert all(history.lag_ms(offset, 1000) <= 999 - offset for offset in range(1000))
+
+
+@pytest.mark.parametrize(
+    ("waits_s", "idle"), [((1, 6), 0.125), ((None, None), 0.75), ((9, None), 0.75)]
+)
+def test_waiting_for_a_cpu_is_not_idle_time(monkeypatch, waits_s, idle):
+    clocks = {"real_time_s": (0, 8), "thread_cpu_s": (0, 2), "thread_cpu_wait_s": waits_s}
+    for name, readings in clocks.items():
+        monkeypatch.setattr(process, name, iter(readings).__next__)
+    process.LoopLoad().write(out := Exposition())
+    assert float(b"".join(out.take_text()).split()[-1]) == idle

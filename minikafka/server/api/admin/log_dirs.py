@@ -30,7 +30,7 @@ from minikafka.server.disk_reserve import SpaceLevel
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.log.directories.directory import LogDirectory
-from minikafka.server.log.formats.loss_notes import describe_losses, loss_note_name
+from minikafka.server.log.formats.loss_notes import describe_losses
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
 from minikafka.server.metadata.topic_image import NO_LEADER
 from minikafka.server.security.authorizer.permissions import Permission
@@ -124,11 +124,7 @@ def _describe(
                 log_end_offset=end_offset,
                 last_epoch=log.leader_epochs.at(end_offset - 1),
                 compaction_error=replicas.uncleanable.get(log, ""),
-                lost_offsets=describe_losses(
-                    each
-                    for each in log.lost_offsets  # The operator may have deleted the note.
-                    if directory.disk.exists(f"{log.directory}/{loss_note_name(each)}")
-                ),
+                lost_offsets=describe_losses(directory.undismissed_losses(log)),
             )
         )
         yield

@@ -70,6 +70,20 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Steps[None]:
             counts[name] += value
     _write_counts(out, services, counts)
     _write_damage(out, services)
+    yield from _write_losses(out, services)
+
+
+def _write_losses(out: Exposition, services: BrokerServices) -> Steps[None]:
+    lost = out.gauge(
+        "minikafka_log_lost_offsets",
+        "Number of offsets that the only replica has lost, until the operator dismisses the loss.",
+    )
+    for directory in list(services.replicas.log_manager.online_directories):
+        for (topic, index), log in directory.logs.copy().items():
+            with suppress(OSError):  # A failing disk must not fail the scrape that reports it.
+                if count := sum(map(len, directory.undismissed_losses(log))):
+                    lost.add(count, f'{label("topic", topic)},partition="{index}"')
+            yield
 
 
 def _write_counts(out: Exposition, services: BrokerServices, counts: Counter[str]) -> None:

@@ -45,6 +45,14 @@ def write_backlog(
         "kafka_sharegroup_lag",
         "Number of offsets that the share group has neither accepted nor archived.",
     )
+    finished_offsets = out.gauge(
+        "minikafka_sharegroup_finished_offsets",
+        "The start offset plus the number of later offsets that are accepted or archived.",
+    )
+    lost = out.gauge(
+        "minikafka_sharegroup_lost_records",
+        "Number of offsets that were deleted before the share group had finished with them.",
+    )
     for key, topic, state in _states(services):
         yield
         if state.start_offset < 0:
@@ -52,11 +60,13 @@ def write_backlog(
         group, index = label("sharegroup", key.group_id), key.partition
         labels = f'{group},{label("topic", topic)},partition="{index}"'
         start_offset.add(state.start_offset, labels)
+        finished = state.start_offset + max(0, state.delivery_complete_count)
+        finished_offsets.add(finished, labels)
         start, end = starts.get(topic, index), ends.get(topic, index)
         if start is not None and end is not None:
-            finished = state.start_offset + max(0, state.delivery_complete_count)
             # Records that retention has deleted do not count as lag.
             lag.add(end.lag(max(finished, start.offset)), labels)
+            lost.add(max(0, start.offset - finished), labels)
 
 
 def _states(services: BrokerServices) -> Iterator[tuple[SharePartitionKey, str, ShareState]]:

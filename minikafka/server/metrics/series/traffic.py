@@ -76,9 +76,14 @@ class BrokerTraffic:
             field: out.counter(f"kafka_server_brokertopicmetrics_{name}_total", help_text)
             for field, name, help_text in _COUNTERS
         }
+        overtaken = out.counter(
+            "minikafka_overtaken_fetches_total",
+            "Number of times that a consumer asked for records that were already deleted.",
+        )
         sums = self._of_deleted.copy()
         for (name, _), traffic in self._topics.copy().items():
             labels = label("topic", name)
+            overtaken.add(traffic.overtaken_fetches, labels)
             for field, family in families.items():
                 family.add(value := getattr(traffic, field), labels)
                 sums[field] += value
