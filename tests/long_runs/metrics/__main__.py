@@ -1,4 +1,4 @@
-"""Runs the Prometheus test. It needs `prometheus` and `promtool`, and takes about two minutes."""
+"""Runs the Prometheus test. It needs `prometheus` and `promtool`, and takes about three minutes."""
 
 import shutil
 import subprocess
@@ -11,6 +11,7 @@ from harness.brokers.cluster import RunningCluster
 
 from long_runs.metrics import steps
 from long_runs.metrics.prometheus import scraping
+from long_runs.metrics.timelines import check_timelines
 
 # The brokers must authenticate when they ask each other for end offsets.
 _LOGIN = (
@@ -31,6 +32,7 @@ def main() -> None:
     cases = Path(__file__).with_name("alert_cases.yml")
     subprocess.run(["promtool", "test", "rules", str(cases)], check=True)
     with tempfile.TemporaryDirectory(prefix="minikafka-metrics-") as scratch:
+        check_timelines(Path(scratch))
         cluster = RunningCluster(Path(scratch), 3, software=Software.MINIKAFKA)
         targets = []
         for node in cluster.nodes:
@@ -46,7 +48,9 @@ def main() -> None:
         ):
             steps.counts_are_exact(cluster, prometheus)
             steps.the_dashboard_has_data(prometheus)
+            steps.a_rolling_restart_is_silent(cluster, prometheus, targets)
             steps.the_controller_dies_and_returns(cluster, prometheus)
+            steps.the_dashboard_shows_a_lost_quorum(cluster, prometheus)
 
 
 if __name__ == "__main__":

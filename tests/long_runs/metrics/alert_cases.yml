@@ -11,7 +11,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: critical }
-            exp_annotations: { summary: "n1 is down or does not respond to scrapes." }
+            exp_annotations: { summary: "n1 is down or does not respond to scrapes. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_kafkaserver_brokerstate{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -21,7 +21,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
-            exp_annotations: { summary: "n1 is stuck in startup or shutdown. Check /readyz for the reason." }
+            exp_annotations: { summary: "n1 is stuck in startup or shutdown. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'kafka_controller_kafkacontroller_activecontrollercount{kafka_cluster="a",instance="n1"}', values: 0x15 }
@@ -31,7 +31,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: critical }
-            exp_annotations: { summary: "0 controllers are active instead of one. Check that a majority of the voters is running." }
+            exp_annotations: { summary: "0 controllers are active instead of one. Check that a majority of the voters is running. Run `minikafka doctor server.properties` on a controller." }
   - interval: 1m
     input_series:
       - { series: 'kafka_topic_partition_leader{kafka_cluster="a",instance="n1",topic="t"}', values: -1x15 }
@@ -41,7 +41,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, topic: t, severity: critical }
-            exp_annotations: { summary: "Partitions of t without a leader: 1." }
+            exp_annotations: { summary: "Partitions of t without a leader: 1. Run `minikafka doctor`." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_replicamanager_underminisrpartitioncount{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -51,7 +51,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: critical }
-            exp_annotations: { summary: "Partitions that are below min.insync.replicas and reject writes with acks=all: 2." }
+            exp_annotations: { summary: "Partitions that are below min.insync.replicas and reject writes with acks=all: 2. Run `minikafka doctor`." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_replicamanager_underreplicatedpartitions{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -61,7 +61,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: warning }
-            exp_annotations: { summary: "Under-replicated partitions: 2." }
+            exp_annotations: { summary: "Under-replicated partitions: 2. Run `minikafka doctor`." }
   - interval: 1m
     input_series:
       - { series: 'kafka_controller_controllerstats_uncleanleaderelections_total{kafka_cluster="a",instance="n1"}', values: 0x8 1x6 }
@@ -71,7 +71,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: critical }
-            exp_annotations: { summary: "An unclean leader election made an out-of-sync replica the leader. Records may be lost." }
+            exp_annotations: { summary: "A replica that was out of sync, had crashed or had lost its log became a leader. Records may be lost. Run `journalctl -u minikafka` on the active controller to find the partitions." }
   - interval: 1m
     input_series:
       - { series: 'kafka_log_logmanager_offlinelogdirectorycount{kafka_cluster="a",instance="n1"}', values: 1x15 }
@@ -81,7 +81,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: critical }
-            exp_annotations: { summary: "A log directory of n1 has failed." }
+            exp_annotations: { summary: "A log directory of n1 has failed. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_log_directory_free_bytes{kafka_cluster="a",instance="n1",directory="/d"}', values: 9x15 }
@@ -93,7 +93,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, directory: /d, severity: warning }
-            exp_annotations: { summary: "/d on n1 is running out of disk space or inodes." }
+            exp_annotations: { summary: "/d on n1 is running out of disk space or inodes. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_log_directory_space_level{kafka_cluster="a",instance="n1",directory="/d"}', values: 2x15 }
@@ -103,12 +103,12 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, directory: /d, severity: critical }
-            exp_annotations: { summary: "/d on n1 has no space or inodes left for records." }
+            exp_annotations: { summary: "/d on n1 has no space or inodes left for records. Run `minikafka doctor server.properties` on that node." }
       - alertname: KafkaDiskAlmostFull
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: b, instance: n2, directory: /d, severity: warning }
-            exp_annotations: { summary: "/d on n2 is running out of disk space or inodes." }
+            exp_annotations: { summary: "/d on n2 is running out of disk space or inodes. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'process_open_fds{kafka_cluster="a",instance="n1"}', values: 81x15 }
@@ -120,7 +120,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
-            exp_annotations: { summary: "n1 uses more than 80% of its open file limit." }
+            exp_annotations: { summary: "n1 uses more than 80% of its open file limit. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent{kafka_cluster="a",instance="n1"}', values: 0.05x15 }
@@ -130,7 +130,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
-            exp_annotations: { summary: "n1 is CPU-bound: its event loop is idle less than 10% of the time." }
+            exp_annotations: { summary: "n1 is CPU-bound: its event loop is idle less than 10% of the time. Run `top` on that node, and check its CPU limit." }
   - interval: 1m
     input_series:
       - { series: 'kafka_consumergroup_lag_sum{kafka_cluster="a",instance="n1",consumergroup="g",topic="t"}', values: 5000x15 }
@@ -142,17 +142,19 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, consumergroup: g, topic: t, severity: warning }
-            exp_annotations: { summary: "Consumer group g lags by 5000 offsets and more than a minute on t." }
+            exp_annotations: { summary: "Consumer group g lags by 5000 offsets and more than a minute on t. Run `minikafka groups lag`." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_consumergroup_lost_records{kafka_cluster="a",instance="n1",consumergroup="g",topic="t"}', values: 70x15 }
+      - { series: 'kafka_consumergroup_current_offset{kafka_cluster="a",instance="n1",consumergroup="g",topic="t",partition="0"}', values: 0x15 }
+      - { series: 'kafka_topic_partition_oldest_offset{kafka_cluster="a",instance="n1",topic="t",partition="0"}', values: 70x15 }
       - { series: 'minikafka_consumergroup_lost_records{kafka_cluster="b",instance="n2",consumergroup="g",topic="t"}', values: 1x15 }
     alert_rule_test:
       - alertname: KafkaGroupLostRecords
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, consumergroup: g, topic: t, severity: warning }
-            exp_annotations: { summary: "Records of t were deleted before consumer group g read them." }
+            exp_annotations: { summary: "Records of t were deleted before consumer group g read them. Run `minikafka groups lag`, and check the retention of the topic." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_memory_short{kafka_cluster="a",instance="n1"}', values: 1x15 }
@@ -162,7 +164,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
-            exp_annotations: { summary: "n1 is close to its memory limit. Run minikafka doctor." }
+            exp_annotations: { summary: "n1 is close to its memory limit. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_log_directory_stalled{kafka_cluster="a",instance="n1",directory="/d"}', values: 1x15 }
@@ -172,7 +174,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, directory: /d, severity: critical }
-            exp_annotations: { summary: "The disk of /d on n1 does not respond." }
+            exp_annotations: { summary: "The disk of /d on n1 does not respond. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_damaged_replicas{kafka_cluster="a",instance="n1",state="no_copy"}', values: 1x15 }
@@ -184,9 +186,9 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
-            exp_annotations: { summary: "n1 has a damaged replica, or has repaired one in the last hour. Check its disk." }
+            exp_annotations: { summary: "n1 has a damaged replica, or has repaired one in the last hour. Check its disk. Run `minikafka doctor`." }
           - exp_labels: { kafka_cluster: a, instance: n3, severity: warning }
-            exp_annotations: { summary: "n3 has a damaged replica, or has repaired one in the last hour. Check its disk." }
+            exp_annotations: { summary: "n3 has a damaged replica, or has repaired one in the last hour. Check its disk. Run `minikafka doctor`." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_damaged_replicas{kafka_cluster="a",instance="n1",state="no_copy"}', values: 1x15 }
@@ -196,7 +198,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, state: no_copy, severity: critical }
-            exp_annotations: { summary: "n1 cannot repair a damaged replica (no_copy). Run minikafka doctor." }
+            exp_annotations: { summary: "n1 cannot repair a damaged replica (no_copy). Run `minikafka doctor`." }
   - interval: 1m
     input_series:
       - { series: 'kafka_log_logcleanermanager_uncleanable_partitions_count{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -206,7 +208,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
-            exp_annotations: { summary: "Logs on n1 that are no longer compacted: 2. Run minikafka doctor." }
+            exp_annotations: { summary: "Logs on n1 that are no longer compacted: 2. Run `minikafka doctor`." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_listener_certificate_renewal_timestamp_seconds{kafka_cluster="a",instance="n1",listener="SSL"}', values: 600x15 }
@@ -219,9 +221,9 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, listener: SSL, severity: warning }
-            exp_annotations: { summary: "The certificate of listener SSL on n1, or its authority, expires soon or has expired. Run minikafka doctor." }
+            exp_annotations: { summary: "The certificate of listener SSL on n1, or its authority, expires soon or has expired. Run `minikafka doctor server.properties` on that node." }
           - exp_labels: { kafka_cluster: a, instance: n3, listener: SSL, severity: warning }
-            exp_annotations: { summary: "The certificate of listener SSL on n3, or its authority, expires soon or has expired. Run minikafka doctor." }
+            exp_annotations: { summary: "The certificate of listener SSL on n3, or its authority, expires soon or has expired. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_listener_revocation_list_renewal_timestamp_seconds{kafka_cluster="a",instance="n1",listener="SSL",issuer="CN=ca"}', values: 600x15 }
@@ -231,4 +233,4 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, listener: SSL, issuer: CN=ca, severity: warning }
-            exp_annotations: { summary: "The revocation list of CN=ca for listener SSL on n1 is in the last quarter of its validity, or has expired." }
+            exp_annotations: { summary: "The revocation list of CN=ca for listener SSL on n1 is in the last quarter of its validity, or has expired. Run `minikafka doctor server.properties` on that node." }

@@ -9,6 +9,7 @@ from threading import Event, Thread
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.brokers.cluster import RunningCluster
+from harness.brokers.metrics import get
 from harness.waiting import wait_until
 
 from long_runs.metrics.prometheus import Prometheus
@@ -99,6 +100,35 @@ def the_dashboard_has_data(prometheus: Prometheus) -> None:
     sys.stderr.write(f"ok  all {len(queries)} queries of the dashboard have data\n")
 
 
+def a_rolling_restart_is_silent(
+    cluster: RunningCluster, prometheus: Prometheus, targets: list[str]
+) -> None:
+    for node in cluster.nodes:
+        node.stop()
+        node.start()
+        wait_until(lambda: all(get(each, "/readyz/in-sync")[0] == 200 for each in targets))
+    prometheus.expect("changes(process_start_time_seconds[1h])", 1, 1, 1)
+    prometheus.expect(f"count_over_time({_FIRING}[1h])")
+
+
+def the_dashboard_shows_a_lost_quorum(cluster: RunningCluster, prometheus: Prometheus) -> None:
+    """Check the figures in the top row, where the dashboard displays -1 as "Unknown"."""
+    panels = json.loads((prometheus.directory / "dashboard.json").read_text())["panels"]
+    queries = {
+        each["title"]: each["targets"][0]["expr"].replace("$cluster", "minikafka")
+        for each in panels
+        if each["type"] == "stat"
+    }
+    for query in queries.values():
+        prometheus.expect(f"({query}) >= bool 0", 1)
+    for node in cluster.nodes[1:]:
+        node.kill()
+    for title, query in queries.items():
+        prometheus.expect(query, 0 if title == "Active controllers" else -1)
+    cluster.start()
+    prometheus.expect(queries["Brokers"], 3)
+
+
 def the_controller_dies_and_returns(cluster: RunningCluster, prometheus: Prometheus) -> None:
     dead = cluster.controller()
     dead.kill()
@@ -116,4 +146,4 @@ def the_controller_dies_and_returns(cluster: RunningCluster, prometheus: Prometh
     prometheus.expect(_FIRING)
     with cluster.controller().peer(60) as peer:
         peer.delete_topic("orders")
-    prometheus.expect('count({topic="orders"})')
+    prometheus.expect('count({job="minikafka", topic="orders"})')

@@ -1,0 +1,305 @@
+"""Incidents and healthy periods for `promtool test rules`, which checks all alerts in each.
+
+Each series has one value per minute: `5x9` is ten times 5, `0+2x9` counts up, and `_` is a gap.
+"""
+
+import json
+import subprocess
+from pathlib import Path
+
+import minikafka.server.metrics
+
+RULES = Path(minikafka.server.metrics.__file__).with_name("files") / "alerts.yml"
+
+
+def series(name, **usual):
+    def with_values(values, **own):
+        labels = {"kafka_cluster": "a", "instance": "n1"} | usual | own
+        text = ",".join(f'{key}="{value}"' for key, value in labels.items())
+        return {"series": f"{name}{{{text}}}", "values": values}
+
+    return with_values
+
+
+def _case(name, inputs, queries):
+    tests = [
+        {
+            "expr": f"group by (alertname) ({query})",
+            "eval_time": f"{minute}m",
+            "exp_samples": [{"labels": f'{{alertname="{each}"}}', "value": 1} for each in alerts],
+        }
+        for minute, query, alerts in queries
+    ]
+    return {"name": name, "interval": "1m", "input_series": inputs, "promql_expr_test": tests}
+
+
+_NOW = 'ALERTS{alertstate="firing"}'
+_EVER = f"count_over_time({_NOW}[1w])"
+
+
+def fires(alert, minutes, name, *inputs):
+    """Expect only `alert`. At the three `minutes`, it is yet to fire, firing and resolved."""
+    before, during, after = minutes
+    queries = [(before, _EVER, []), (during, _NOW, [alert]), (after, _NOW, [])]
+    return _case(name, inputs, [*queries, (after, _EVER, [alert])])
+
+
+def silent(minutes, name, *inputs):
+    return _case(name, inputs, [(minutes, _EVER, [])])
+
+
+up = series("up")
+state = series("kafka_server_kafkaserver_brokerstate")
+started = series("process_start_time_seconds")
+blocked = series("minikafka_event_loop_unresponsive_seconds")
+idle = series("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent")
+exception = series("minikafka_last_unexpected_exception_timestamp_seconds")
+unapplied = series("minikafka_dynamic_configs_unapplied")
+active = series("kafka_controller_kafkacontroller_activecontrollercount")
+unclean = series("kafka_controller_controllerstats_uncleanleaderelections_total")
+role = series("kafka_server_raftmetrics_current_state")
+quorum_leader = series("kafka_server_raftmetrics_current_leader")
+metadata_end = series("kafka_server_raftmetrics_log_end_offset")
+metadata_committed = series("kafka_server_raftmetrics_high_watermark")
+failed = series("kafka_server_socket_server_metrics_failed_authentication_total")
+successful = series("kafka_server_socket_server_metrics_successful_authentication_total")
+_ON_LEADER = {"instance": "n3", "topic": "t", "partition": 0}
+leader = series("kafka_topic_partition_leader", **_ON_LEADER)
+start = series("kafka_topic_partition_oldest_offset", **_ON_LEADER)
+end = series("kafka_topic_partition_current_offset", **_ON_LEADER)
+records_end = series("minikafka_partition_records_end_offset", **_ON_LEADER)
+lost_offsets = series("minikafka_log_lost_offsets", **_ON_LEADER)
+overtaken = series("minikafka_overtaken_fetches_total", instance="n3", topic="t")
+_GROUP = {"consumergroup": "g", "topic": "t"}
+members = series("kafka_consumergroup_members", consumergroup="g")
+commit = series("kafka_consumergroup_current_offset", partition=0, **_GROUP)
+commit_sum = series("kafka_consumergroup_current_offset_sum", **_GROUP)
+lag = series("kafka_consumergroup_lag", partition=0, **_GROUP)
+lag_sum = series("kafka_consumergroup_lag_sum", **_GROUP)
+lag_ms = series("kafka_consumer_lag_millis", **_GROUP)
+lost = series("minikafka_consumergroup_lost_records", **_GROUP)
+_QUEUE = {"instance": "n2", "sharegroup": "g", "topic": "t", "partition": 0}
+backlog = series("kafka_sharegroup_lag", **_QUEUE)
+lost_jobs = series("minikafka_sharegroup_lost_records", **_QUEUE)
+finished = series("minikafka_sharegroup_finished_offsets", **_QUEUE)
+
+
+def group(counts, commits, lags, **own):
+    """Return the series of a group that reads one partition."""
+    return (
+        members(counts, **own),
+        commit(commits, **own),
+        commit_sum(commits, **own),
+        lag(lags, **own),
+        lag_sum(lags, **own),
+    )
+
+
+NODES = [
+    fires("KafkaNodeHangs", (2, 5, 15), "a hang", blocked("0x2 30+60x10 0"), state("3x15")),
+    silent(9, "a long recovery", blocked("0+60x5 0x3"), state("2x5 3x3")),
+    fires("KafkaNodeRestarting", (3, 6, 70), "crashes", started("0+60x5 300x70")),
+    fires("KafkaUnexpectedException", (2, 30, 65), "then a restart", exception("0x2 170 0x70")),
+    *(
+        fires("KafkaConfigsUnapplied", (3, 8, 12), each, unapplied("1x9 0x5", reason=each))
+        for each in ("dropped", "suspended", "failed")
+    ),
+    fires("KafkaNodeSaturated", (9, 11, 15), "a partial scrape", idle("0x5 stale 0x5 1x5")),
+    fires("KafkaSegmentsLost", (1, 5, 15), "until dismissed", lost_offsets("_ _ 942x8 stale")),
+    fires(
+        "KafkaUncleanElection", (1, 3, 15), "at startup", unclean("_ _ 1x15"), started("_ _ 90x15")
+    ),
+    fires("KafkaLeaderWithoutLog", (3, 7, 12), "no log", leader("3x15"), end("_x9 0x5")),
+    fires("KafkaNotOneActiveController", (1, 5, 9), "only brokers", quorum_leader("1 1 -1x5 1x3")),
+    fires(
+        "KafkaControllerWithoutVote",
+        (9, 12, 20),
+        "a new disk",
+        active("0x20"),
+        active("1x20", instance="n2"),
+        role("1x14 stale", current_state="observer"),
+    ),
+    fires(
+        "KafkaControllerWithoutVote",
+        (9, 16, 22),
+        "a voter that stays behind",
+        active("0x25"),
+        active("1x25", instance="n2"),
+        metadata_end("0x19 2000+100x5"),
+        metadata_committed("0+100x25", instance="n2"),
+    ),
+    silent(20, "a broker is an observer", role("1x20", current_state="observer")),
+    silent(
+        9,
+        "two clusters",
+        active("1x9"),
+        active("0x9", instance="n2"),
+        active("1x9", kafka_cluster="b"),
+    ),
+    fires(
+        "KafkaAuthenticationsFailing",
+        (4, 9, 20),
+        "nearly all fail",
+        failed("0+30x10 300x10"),
+        successful("0+1x20"),
+    ),
+    silent(20, "one client of many fails", failed("0+30x20"), successful("0+30x20")),
+    silent(20, "a mistyped password", failed("0 1 3x20"), successful("0x20")),
+    silent(
+        30,
+        "a rolling restart",
+        up("1x4 0 1x25"),
+        started("0x4 stale 330x25"),
+        state("3x4 stale 2 3x24"),
+        unclean("0x4 stale 0x25"),
+        active("1x4 stale 0x25"),
+        active("0x4 1x26", instance="n2"),
+        role("_x6 1 stale", current_state="unattached"),
+        *group("1x4 stale", "0+9x4 stale", "9x4 stale"),
+        *group("_x5 1x25", "_x5 36+9x25", "_x5 9x25", instance="n2"),
+    ),
+]
+
+PROGRESS = [
+    fires(
+        "KafkaGroupStuck", (9, 15, 21), "a small lag", *group("1x25", "1x20 900x4", "899x20 0x4")
+    ),
+    fires(
+        "KafkaGroupStuck",
+        (9, 15, 21),
+        "a member that keeps crashing",
+        *group("1 0 0 " * 8, "1x20 9x4", "8x20 0x4"),
+    ),
+    fires(
+        "KafkaGroupStuck",
+        (15, 22, 27),
+        "one partition stops",
+        *group("1x30", "0+9x30", "9x30"),
+        commit("0x25 99x4", partition=1),
+        lag("0x5 5+5x19 0x4", partition=1),
+    ),
+    fires(
+        "KafkaGroupAbandoned",
+        (1559, 1561, 1572),
+        "the coordinator moves",
+        *group("0x700 stale", "1x700 stale", "899x700 stale"),
+        *group("_x703 0x870", "_x703 1x865 900x4", "_x703 899x865 0x4", instance="n2"),
+    ),
+    fires(
+        "KafkaQueueStuck",
+        (9, 15, 21),
+        "stuck workers",
+        members("2x25"),
+        finished("1x20 5x4"),
+        backlog("50x25"),
+    ),
+    fires(
+        "KafkaQueueAbandoned",
+        (1559, 1561, 1567),
+        "no worker",
+        members("0x1570"),
+        finished("1x1565 5x4"),
+        backlog("50000x1570"),
+    ),
+    silent(30, "a slow queue", members("2x30"), finished("0+1x30"), backlog("50+9x30")),
+    fires(
+        "KafkaGroupBehind",
+        (9, 15, 22),
+        "a slow consumer with assigned partitions",
+        *group("0x25", "0+9x25", "5000+500x20 0x4"),
+        lag_ms("90000x25"),
+    ),
+    silent(
+        1600,
+        "a nightly job",
+        *group(
+            "0x1434 1x65 0x100",
+            "0x1439 0+2500x60 150000x100",
+            "0+100x1439 144000-2400x60 100+100x100",
+        ),
+        lag_ms("0+60000x1439 86400000-1440000x60 0+60000x100"),
+    ),
+    silent(30, "one commit a minute", *group("1x30", "0+6000x30", "5900x30"), lag_ms("59000x30")),
+    silent(30, "a small, growing lag", *group("1x30", "0+500x30", "11+9x30"), lag_ms("900x30")),
+    silent(40, "a rare burst", *group("1x40", "5x31 9x8", "0x29 4 4 0x8")),
+    silent(30, "one marker", *group("1x30", "5x30", "1x30")),
+    silent(
+        30,
+        "an aborted tail",
+        *group("1x30", "5x30", "4000x30"),
+        lag_ms("0+60000x30"),
+        records_end("_ 5x30"),
+    ),
+    fires(
+        "KafkaGroupStuck",
+        (9, 15, 21),
+        "a record before an aborted tail",
+        *group("1x25", "4x20 5x4", "41x20 40x4"),
+        records_end("5x25"),
+    ),
+    fires(
+        "KafkaGroupStuck",
+        (9, 15, 27),
+        "an unsubscribed topic, until its offsets are deleted",
+        *group("1x30", "4x20 stale", "9+9x20 stale"),
+    ),
+]
+
+LOSSES = [
+    fires(
+        "KafkaGroupLostRecords",
+        (4, 60, 70),
+        "a stopped group resumes",
+        members("0x5 1x65"),
+        commit("0x5 9000x65"),
+        start("0x4 6103x65"),
+        lost("0x4 6103 0x65"),
+    ),
+    fires(
+        "KafkaGroupLostRecords",
+        (4, 60, 70),
+        "a member resumes between two scrapes",
+        members("1x70"),
+        commit("0x4 9000x65"),
+        start("0x4 6103x65"),
+        lost("0x70"),
+        overtaken("0x4 1x65"),
+    ),
+    fires(
+        "KafkaGroupLostRecords",
+        (5, 9, 75),
+        "a member does not commit",
+        members("1x75"),
+        commit("0x9 9000x65"),
+        start("0x4 6103x70"),
+        lost("0x4 6103x4 0x65"),
+    ),
+    silent(
+        15,
+        "a late commit of deleted records",
+        members("1x15"),
+        commit("0x5 9000x9"),
+        start("0x4 6103x10"),
+        lost("0x4 6103 0x9"),
+        overtaken("0x15"),
+    ),
+    silent(
+        9, "another group is overtaken", commit("90x9"), start("0x4 60x4"), overtaken("0x4 1x4")
+    ),
+    silent(
+        9,
+        "retention deletes the last marker of each partition",
+        lost("3x9"),
+        *(commit("5x9", partition=index) for index in range(3)),
+        *(start("6x9", partition=index) for index in range(3)),
+    ),
+    fires("KafkaQueueLostRecords", (4, 60, 70), "a queue resumes", lost_jobs("1x4 80 0x65")),
+    fires("KafkaGroupBeyondEnd", (4, 9, 12), "a restore", commit("90x10 0x4"), end("90x4 40x10")),
+    silent(20, "the leader is scraped first", commit("50+100x20"), end("0+100x20")),
+]
+
+
+def check_timelines(directory: Path) -> None:
+    path, cases = directory / "timelines.json", NODES + PROGRESS + LOSSES
+    path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": cases}))
+    subprocess.run(["promtool", "test", "rules", str(path)], check=True)
