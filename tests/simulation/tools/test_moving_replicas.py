@@ -11,6 +11,7 @@ from simulation.stopped_cluster import until
 from simulation.tools.commands import run_action
 
 from minikafka.cli.commands.cluster import membership
+from minikafka.cli.exits import ToolError
 from minikafka.operations import OperationError, Survey, rounds, throttles, topics
 from minikafka.operations.reassignments import Move, cancel_moves
 from minikafka.server.controller_core import write_limit
@@ -428,6 +429,45 @@ async def test_dead_broker_is_replaced_by_one_that_its_blocked_move_would_drain(
     await asyncio.sleep(5)
     assert await run(world, "cluster retire 2") == []
     assert (sorted(replicas(world)[0]), sorted(image(world).brokers)) == ([1, 3], [1, 3])
+
+
+async def elect_added_replica(world):
+    """Kill brokers 1 and 2 during a move from them to broker 3, and elect that one uncleanly."""
+    await create_filled(world, 1)
+    await run(world, "partitions reassign t -r 2 --brokers 1,2 --execute")
+    await run(world, "partitions reassign t -r 1 --brokers 3 --execute --throttle 1 --no-wait")
+    for node in world.nodes[1:3]:
+        node.crash(power=False)
+    await asyncio.sleep(5)
+    assert await run(world, "partitions elect t:0 --unclean --lost 1,2") == []
+    async with asyncio.timeout(30):
+        failures = await run(world, "partitions moves --wait")
+    assert "`minikafka cluster retire 1 2`" in " ".join(failures)
+
+
+@pytest.mark.parametrize("is_unregistered", [False, True], ids=["fenced", "unregistered"])
+@on_three_brokers
+async def test_retirement_completes_a_move_whose_added_replica_was_elected(world, is_unregistered):
+    await elect_added_replica(world)
+    with pytest.raises(ToolError, match="broker 1 was not unregistered"):
+        await run(world, "cluster retire 1")
+    assert replicas(world) == [[3, 1, 2]], "nobody has given up the copy on broker 2"
+    if is_unregistered:
+        async with Admin(world.bootstrap) as admin:
+            await admin.unregister_broker(1)
+            await admin.unregister_broker(2)
+        await asyncio.sleep(0.2)
+    assert await run(world, "cluster retire 1 2") == []
+    assert (replicas(world), list(image(world).brokers)) == ([[3]], [3])
+    assert ("t", LEADERS) not in throttle_configs(world)
+
+
+@on_three_brokers
+async def test_returning_broker_completes_a_move_whose_added_replica_was_elected(world):
+    await elect_added_replica(world)
+    for node in world.nodes[1:3]:
+        node.start()
+    await until(lambda: replicas(world) == [[3]], 30)
 
 
 @pytest.mark.parametrize("uninformed", [[3], [1, 2, 3]], ids=["one broker", "all brokers"])
