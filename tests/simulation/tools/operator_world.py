@@ -232,6 +232,8 @@ class World:
         if kind in ("kill", "destroy"):
             node.crash(power=False)
         elif kind == "stop":
+            # If the shutdown causes an unclean election, the log is cut before the next poll.
+            self.look()
             node.stop()
         elif kind == "pause":
             node.machine.pause()
