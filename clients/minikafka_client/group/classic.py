@@ -14,6 +14,10 @@ from contextlib import suppress
 from typing import TypeVar
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.describe_groups import (
+    DescribeGroupsRequest,
+    DescribeGroupsResponse,
+)
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from minikafka.protocol.messages.join_group import (
     JoinGroupRequest,
@@ -223,11 +227,26 @@ class ClassicMembership(Membership):
         topics = sorted({topic for each in members.values() for topic in each.topics})
         await self._cluster.refresh(topics, self._cluster.config.request_timeout_s, create=False)
         self._assigned_counts = self._partition_counts(topics)
-        # A static leader has restarted, and the existing assignment remains valid (KIP-814).
+        # A static leader has restarted, and the group keeps its assignment (KIP-814).
         if joined.skip_assignment:
+            if not await self._is_assignment_current():
+                self._request_join()
             return {}
         assignors = {each.name: each for each in self._settings.assignors}
         return run_assignor(assignors[joined.protocol_name or ""], members, self._assigned_counts)
+
+    async def _is_assignment_current(self) -> bool:
+        """Return whether the coordinator confirms that exactly the subscribed partitions are owned.
+
+        Only the leader watches the partition counts, so nobody did while it was restarting.
+        """
+        request = DescribeGroupsRequest(groups=[self._coordinator.group_id])
+        deadline = self._heartbeat_deadline()
+        answer = await self._coordinator.ask(request, DescribeGroupsResponse, deadline, 5)
+        members = [member for group in answer.groups for member in group.members]
+        owned = {each for member in members for each in read_assignment(member.member_assignment)}
+        counts = self._assigned_counts
+        return owned == {TopicPartition(topic, n) for topic in counts for n in range(counts[topic])}
 
     async def _sync(
         self, protocol: str | None, assignment: Assignment

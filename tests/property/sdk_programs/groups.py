@@ -52,10 +52,9 @@ class Group:
         else:
             options |= {"session_timeout_ms": 4000, "heartbeat_interval_ms": 400}
             options["assignors"] = ["range" if program.has("eager") else "cooperative-sticky"]
-            # The manual warns that a static member's restart keeps an outdated assignment.
+            # The manual warns that a static member's restart can keep its old subscription.
             restarts = program.has("crashes", "returns")
-            changes = program.has("grow", "recreate", "subscribe")
-            if program.has("static") and not (restarts and changes):
+            if program.has("static") and not (restarts and program.has("subscribe")):
                 options["group_instance_id"] = name
         if program.has("small"):
             options |= {"partition_max_bytes": 200, "max_buffered_bytes": 600}
