@@ -11,7 +11,7 @@ from simulation.sdk_world import intercept, simulated
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.end_txn import EndTxnResponse
 from minikafka.protocol.messages.txn_offset_commit import TxnOffsetCommitResponse
-from minikafka_client import Admin, Producer, TransactionAborted
+from minikafka_client import Admin, Consumer, Producer, TransactionAborted
 from minikafka_client.consumer.topics import TopicTracker
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -309,3 +309,28 @@ async def test_workers_that_return_inside_one_block_repeat_nothing(world, is_can
             await asyncio.gather(worker(1), worker(3))
         await copy_all(consumer, producer)
     assert sorted(await world.stored()) == values
+
+
+@pytest.mark.parametrize("is_overtaken", [False, True])
+@simulated(1)
+async def test_a_block_that_aborts_itself_neither_skips_nor_repeats_input(world, is_overtaken):
+    async def copy_rest():
+        async with producer.transaction(consumer):
+            for record in await consumer.poll(timeout_ms=2000):
+                producer.post("t", record.value)
+
+    consumer = Consumer(world.bootstrap, "in", group="g", start="earliest", auto_commit_ms=None)
+    async with Producer(world.bootstrap) as source:
+        await source.send("in", b"input")
+    async with producing(world) as producer, consumer:
+        (record,) = await consumer.poll(timeout_ms=10_000)
+        with suppress(TransactionAborted):
+            async with producer.transaction(consumer):
+                await producer.abort_transaction()
+                if is_overtaken:
+                    await asyncio.create_task(copy_rest())
+                else:
+                    await producer.begin_transaction()
+                    producer.post("t", record.value)
+        await copy_rest()
+    assert await world.stored() == [b"input"]
