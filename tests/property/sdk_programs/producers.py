@@ -139,7 +139,8 @@ class Writers:
         check, stored = self._program.check, {each.value: each for each in records}
         check(len(stored) == len(records), "a record was stored twice")
         check(self._acknowledged <= stored.keys(), "send_many lost a record")
-        check(len(self._posted - stored.keys()) <= self._failed_count, "post hid a lost record")
+        lost = {*self._posted, *self._deliveries} - stored.keys()
+        check(len(lost) <= self._failed_count, "on_failure missed a lost record")
         for value, delivery in self._deliveries.items():
             check(delivery.done, "a delivery is pending after close")
             if delivery.done and not delivery.failure:
