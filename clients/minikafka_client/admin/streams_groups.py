@@ -110,9 +110,8 @@ class StreamsGroupAdmin(AdminCalls):
             The group's state, topology and members.
 
         Raises:
-            BrokerError: The request was rejected. The code is `GROUP_ID_NOT_FOUND` if the group
-                does not exist or is not a streams group, and `UNSUPPORTED_VERSION` before Kafka
-                4.1.
+            BrokerError: The request was rejected. The code is `GROUP_ID_NOT_FOUND` if no streams
+                group has this id, and `UNSUPPORTED_VERSION` before Kafka 4.1.
             Timeout: The call did not finish within `timeout_ms`.
         """
         answer = await self._ask_coordinator(

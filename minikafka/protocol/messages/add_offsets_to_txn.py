@@ -13,7 +13,6 @@ from minikafka.protocol.types import Int16, Int32, Int64, Message, String
 class AddOffsetsToTxnRequest(Message, api_key=25, versions=(0, 4), flexible=3):
     transactional_id: String = ""
     producer_id: Int64 = 0
-    # The current epoch associated with the producer id.
     producer_epoch: Int16 = 0
     group_id: String = ""
 

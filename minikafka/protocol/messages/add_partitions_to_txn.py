@@ -29,7 +29,6 @@ class AddPartitionsToTxnRequest(Message, api_key=24, versions=(0, 5), flexible=3
     transactions: Annotated[list[AddPartitionsToTxnTransaction], since(4)] = FRESH
     v3_and_below_transactional_id: Annotated[String, until(3)] = ""
     v3_and_below_producer_id: Annotated[Int64, until(3)] = 0
-    # The current epoch associated with the producer id.
     v3_and_below_producer_epoch: Annotated[Int16, until(3)] = 0
     v3_and_below_topics: Annotated[list[AddPartitionsToTxnTopic], until(3)] = FRESH
 
@@ -37,9 +36,9 @@ class AddPartitionsToTxnRequest(Message, api_key=24, versions=(0, 5), flexible=3
 class AddPartitionsToTxnTransaction(Struct):
     transactional_id: String = ""
     producer_id: Int64 = 0
-    # The current epoch associated with the producer id.
     producer_epoch: Int16 = 0
-    # Whether to only verify that the partitions are in the transaction, instead of adding them.
+    # A partition's leader sets this to check a batch's transaction. The coordinator then adds
+    # nothing.
     verify_only: Bool = False
     topics: list[AddPartitionsToTxnTopic] = FRESH
 

@@ -25,13 +25,13 @@ from minikafka.protocol.types import (
 
 class AddRaftVoterRequest(Message, api_key=80, versions=(0, 1), flexible=0):
     cluster_id: String | None = ""
-    # The maximum time to wait for the request to complete before returning.
+    # minikafka's leader applies `controller.quorum.request.timeout.ms` instead.
     timeout_ms: Int32 = 0
     voter_id: Int32 = 0
     voter_directory_id: Uuid = ZERO_UUID
     listeners: list[Listener] = FRESH
-    # When true, return a response after the new voter set is committed. Otherwise, return after the
-    # leader writes the changes locally.
+    # A controller that joins automatically sends false, and is answered without waiting for a
+    # majority.
     ack_when_committed: Annotated[Bool, since(1)] = True
 
 

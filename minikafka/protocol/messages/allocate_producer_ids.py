@@ -15,6 +15,5 @@ class AllocateProducerIdsRequest(Message, api_key=67, versions=(0, 0), flexible=
 class AllocateProducerIdsResponse(Message, api_key=67, versions=(0, 0), flexible=0):
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
-    # The first producer ID in this range, inclusive.
     producer_id_start: Int64 = 0
     producer_id_len: Int32 = 0

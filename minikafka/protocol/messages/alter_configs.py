@@ -10,7 +10,6 @@ from minikafka.protocol.types import FRESH, Bool, Int8, Int16, Int32, Message, S
 
 class AlterConfigsRequest(Message, api_key=33, versions=(0, 2), flexible=2):
     resources: list[AlterConfigsResource] = FRESH
-    # Whether to only validate the request, without changing anything.
     validate_only: Bool = False
 
 

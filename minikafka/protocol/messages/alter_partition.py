@@ -39,18 +39,17 @@ class AlterPartitionRequestTopicData(Struct):
 class AlterPartitionRequestPartitionData(Struct):
     partition_index: Int32 = 0
     leader_epoch: Int32 = 0
-    # The ISR for this partition. Deprecated since version 3.
     new_isr: Annotated[list[Int32], until(2)] = FRESH
     new_isr_with_epochs: Annotated[list[BrokerState], since(3)] = FRESH
-    # 1 if the partition is recovering from an unclean leader election; 0 otherwise.
+    # An unclean election sets this to 1, until the new leader reports 0.
     leader_recovery_state: Int8 = 0
-    # The expected epoch of the partition which is being updated.
+    # The controller rejects the change if the partition has moved past this epoch.
     partition_epoch: Int32 = 0
 
 
 class BrokerState(Struct):
     broker_id: Int32 = 0
-    # The epoch of the broker. It will be -1 if the epoch check is not supported.
+    # This keeps a broker out of the ISR if it has restarted since it caught up. -1 skips the check.
     broker_epoch: Int64 = -1
 
 
@@ -71,7 +70,7 @@ class AlterPartitionResponsePartitionData(Struct):
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
     isr: list[Int32] = FRESH
-    # 1 if the partition is recovering from an unclean leader election; 0 otherwise.
+    # An unclean election sets this to 1, until the new leader reports 0.
     leader_recovery_state: Annotated[Int8, ignorable] = 0
-    # The current epoch for the partition for KRaft controllers.
+    # The leader sends this epoch with its next change.
     partition_epoch: Int32 = 0

@@ -34,8 +34,8 @@ class ReassignableTopic(Struct):
 
 class ReassignablePartition(Struct):
     partition_index: Int32 = 0
-    # The replicas to place the partitions on, or null to cancel a pending reassignment for this
-    # partition.
+    # The first broker becomes the preferred leader. Null reverts a reassignment that is in
+    # progress.
     replicas: list[Int32] | None = None
 
 

@@ -8,7 +8,6 @@ from minikafka.protocol.types import FRESH, Int16, Int32, Message, String, Struc
 
 
 class AlterReplicaLogDirsRequest(Message, api_key=34, versions=(1, 2), flexible=2):
-    # The alterations to make for each directory.
     dirs: list[AlterReplicaLogDir] = FRESH
 
 

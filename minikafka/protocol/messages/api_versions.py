@@ -33,7 +33,8 @@ from minikafka.protocol.types import (
 class ApiVersionsRequest(Message, api_key=18, versions=(0, 5), flexible=3):
     client_software_name: Annotated[String, since(3), ignorable] = ""
     client_software_version: Annotated[String, since(3), ignorable] = ""
-    # The cluster and the node that the client expects to reach. It names both or neither.
+    # With `node_id`, this detects an address that now leads elsewhere. A client sets both or
+    # neither.
     cluster_id: Annotated[String | None, since(5), ignorable] = None
     node_id: Annotated[Int32, since(5), ignorable] = -1
 
@@ -42,16 +43,12 @@ class ApiVersionsResponse(Message, api_key=18, versions=(0, 5), flexible=3):
     error_code: Int16 = 0
     api_keys: list[ApiVersion] = FRESH
     throttle_time_ms: Annotated[Int32, since(1), ignorable] = 0
-    # The features supported by the broker. Before version 4, features with minimum version 0 are
-    # omitted.
+    # These are the levels that this node could run, whichever the cluster has chosen.
     supported_features: Annotated[list[SupportedFeatureKey], tag(0, 3), ignorable] = FRESH
-    # The monotonically increasing epoch for the finalized features information. Valid values are >=
-    # 0. A value of -1 is special and represents unknown epoch.
+    # A node sends the offset of its metadata image, so a higher value is newer. -1 means unknown.
     finalized_features_epoch: Annotated[Int64, tag(1, 3), ignorable] = -1
-    # The list of cluster-wide finalized features. The information is valid only if the epoch is not
-    # negative.
     finalized_features: Annotated[list[FinalizedFeatureKey], tag(2, 3), ignorable] = FRESH
-    # Whether the node is configured for a migration from ZooKeeper.
+    # minikafka never sets this, because it cannot migrate from ZooKeeper.
     zk_migration_ready: Annotated[Bool, tag(3, 3), ignorable] = False
 
 
@@ -69,7 +66,6 @@ class SupportedFeatureKey(Struct):
 
 class FinalizedFeatureKey(Struct):
     name: String = ""
-    # The cluster-wide finalized max version level for the feature.
+    # A feature has one finalized level, which the node puts into both fields.
     max_version_level: Int16 = 0
-    # The cluster-wide finalized min version level for the feature.
     min_version_level: Int16 = 0

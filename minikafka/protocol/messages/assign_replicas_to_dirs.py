@@ -10,7 +10,6 @@ from minikafka.protocol.types import FRESH, ZERO_UUID, Int16, Int32, Int64, Mess
 class AssignReplicasToDirsRequest(Message, api_key=73, versions=(0, 0), flexible=0):
     broker_id: Int32 = 0
     broker_epoch: Int64 = -1
-    # The directories to which replicas should be assigned.
     directories: list[AssignReplicasToDirsRequestDirectoryData] = FRESH
 
 

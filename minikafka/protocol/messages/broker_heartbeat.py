@@ -29,14 +29,13 @@ class DamagedPartition(Struct):
 class BrokerHeartbeatRequest(Message, api_key=63, versions=(0, 2), flexible=0):
     broker_id: Int32 = 0
     broker_epoch: Int64 = -1
-    # The highest metadata offset which the broker has reached.
+    # The offset of the broker's metadata image, from which the controller derives `is_caught_up`.
     current_metadata_offset: Int64 = 0
     want_fence: Bool = False
-    # True if the broker wants to be shut down.
+    # This starts a controlled shutdown. The broker repeats it until it gets `should_shut_down`.
     want_shut_down: Bool = False
     offline_log_dirs: Annotated[list[Uuid], tag(0, 1)] = FRESH
-    # The list of log directories that are cordoned. This is null before the broker reaches the
-    # RECOVERY state.
+    # These directories take no new replicas. Null keeps the registered list.
     cordoned_log_dirs: Annotated[list[Uuid] | None, tag(1, 2)] = None
     # Only minikafka has this field. It lists the partitions whose preferred replica is on this
     # broker, but is damaged and would hand the leadership over again.
@@ -47,7 +46,7 @@ class BrokerHeartbeatRequest(Message, api_key=63, versions=(0, 2), flexible=0):
 class BrokerHeartbeatResponse(Message, api_key=63, versions=(0, 2), flexible=0):
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
-    # True if the broker has approximately caught up with the latest metadata.
+    # True once the broker has replayed its own registration. Until then, it stays fenced.
     is_caught_up: Bool = False
     is_fenced: Bool = True
     should_shut_down: Bool = False

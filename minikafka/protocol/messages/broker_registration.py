@@ -28,14 +28,15 @@ class BrokerRegistrationRequest(Message, api_key=62, versions=(0, 4), flexible=0
     cluster_id: String = ""
     incarnation_id: Uuid = ZERO_UUID
     listeners: list[Listener] = FRESH
-    # The features on this broker. Before version 4, features with minimum version 0 are omitted.
+    # The controller refuses a broker whose ranges do not include the cluster's finalized levels.
     features: list[Feature] = FRESH
     rack: String | None = ""
-    # Whether the node is configured for a migration from ZooKeeper.
+    # minikafka's controller refuses a broker that sets this.
     is_migrating_zk_broker: Annotated[Bool, since(1)] = False
-    # The log directories configured in this broker which are available.
+    # The `directory.id` of each log directory that has not failed.
     log_dirs: Annotated[list[Uuid], since(2), ignorable] = FRESH
-    # The epoch before a clean shutdown.
+    # The broker reads this from its clean shutdown marker, and sends -1 without one. Unless it
+    # equals the registered epoch, the controller assumes a crash.
     previous_broker_epoch: Annotated[Int64, since(3), ignorable] = -1
 
 
@@ -55,5 +56,5 @@ class Feature(Struct):
 class BrokerRegistrationResponse(Message, api_key=62, versions=(0, 4), flexible=0):
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
-    # The broker's assigned epoch, or -1 if none was assigned.
+    # The broker identifies itself with this epoch in later requests. It is -1 after an error.
     broker_epoch: Int64 = -1

@@ -43,7 +43,7 @@ class DescribedGroup(Struct):
     assignment_epoch: Int32 = 0
     assignor_name: String = ""
     members: list[Member] = FRESH
-    # A bit field of the operations that the client may perform on this group.
+    # Bit n is set if the caller is allowed `AclOperation` n. The default means "not computed".
     authorized_operations: Int32 = -0x80000000
 
 
@@ -55,11 +55,11 @@ class Member(Struct):
     client_id: String = ""
     client_host: String = ""
     subscribed_topic_names: list[String] = FRESH
-    # The subscribed topic regex, or null if there is none.
     subscribed_topic_regex: String | None = None
     assignment: Assignment = FRESH
     target_assignment: Assignment = FRESH
-    # 0 for a classic member, 1 for a consumer protocol member, or -1 if unknown.
+    # The coordinator sends 0 if the member joined with JoinGroup, and 1 if it joined with a
+    # heartbeat.
     member_type: Annotated[Int8, since(1), ignorable] = -1
 
 

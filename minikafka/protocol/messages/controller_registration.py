@@ -20,9 +20,9 @@ from minikafka.protocol.types import (
 
 class ControllerRegistrationRequest(Message, api_key=70, versions=(0, 0), flexible=0):
     controller_id: Int32 = 0
-    # The controller incarnation ID, which is unique to each process run.
+    # A restart changes this id.
     incarnation_id: Uuid = ZERO_UUID
-    # Whether the node is configured for a migration from ZooKeeper.
+    # minikafka stores this flag, but does not act on it.
     zk_migration_ready: Bool = False
     listeners: list[Listener] = FRESH
     features: list[Feature] = FRESH

@@ -19,9 +19,8 @@ class AclCreation(Struct):
     resource_pattern_type: Int8 = 3
     principal: String = ""
     host: String = ""
-    # The operation type for the ACL (read, write, etc.).
+    # The values of these two fields are `AclOperation` and `PermissionType` in `protocol.acls`.
     operation: Int8 = 0
-    # The permission type for the ACL (allow, deny, etc.).
     permission_type: Int8 = 0
 
 

@@ -21,14 +21,11 @@ from minikafka.protocol.types import (
 
 
 class CreateDelegationTokenRequest(Message, api_key=38, versions=(1, 3), flexible=2):
-    # The principal type of the owner of the token. If it's null it defaults to the token request
-    # principal.
     owner_principal_type: Annotated[String | None, since(3)] = ""
-    # The principal name of the owner of the token. If it's null it defaults to the token request
-    # principal.
+    # Without a name, the caller becomes the owner, and the type is ignored.
     owner_principal_name: Annotated[String | None, since(3)] = ""
     renewers: list[CreatableRenewers] = FRESH
-    # The maximum lifetime of the token in milliseconds, or -1 to use the server side default.
+    # `delegation.token.max.lifetime.ms` caps this value, and replaces one that is not positive.
     max_lifetime_ms: Int64 = 0
 
 

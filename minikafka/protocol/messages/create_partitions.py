@@ -11,7 +11,6 @@ from minikafka.protocol.types import FRESH, Bool, Int16, Int32, Message, String,
 class CreatePartitionsRequest(Message, api_key=37, versions=(0, 3), flexible=2):
     topics: list[CreatePartitionsTopic] = FRESH
     timeout_ms: Int32 = 0
-    # Whether to only validate the request, without changing anything.
     validate_only: Bool = False
 
 

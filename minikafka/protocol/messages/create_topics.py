@@ -31,19 +31,15 @@ from minikafka.protocol.types import (
 class CreateTopicsRequest(Message, api_key=19, versions=(2, 7), flexible=5):
     topics: list[CreatableTopic] = FRESH
     timeout_ms: Int32 = 60000
-    # Whether to only validate the request, without changing anything.
     validate_only: Bool = False
 
 
 class CreatableTopic(Struct):
     name: String = ""
-    # The number of partitions to create in the topic, or -1 for the default or with a manual
-    # replica assignment.
+    # In these two fields, -1 selects `num.partitions` and `default.replication.factor`.
     num_partitions: Int32 = 0
-    # The number of replicas to create for each partition in the topic, or -1 for the default or
-    # with a manual replica assignment.
     replication_factor: Int16 = 0
-    # The manual partition assignment, or an empty array for automatic assignment.
+    # A client that places the replicas itself must send -1 in both fields above.
     assignments: list[CreatableReplicaAssignment] = FRESH
     configs: list[CreatableTopicConfig] = FRESH
 
@@ -68,7 +64,7 @@ class CreatableTopicResult(Struct):
     topic_id: Annotated[Uuid, since(7), ignorable] = ZERO_UUID
     error_code: Int16 = 0
     error_message: Annotated[String | None, ignorable] = ""
-    # The optional topic config error returned if configs are not returned in the response.
+    # TOPIC_AUTHORIZATION_FAILED if the caller may create the topic, but may not read its configs.
     topic_config_error_code: Annotated[Int16, tag(0, 5), ignorable] = 0
     num_partitions: Annotated[Int32, since(5), ignorable] = -1
     replication_factor: Annotated[Int16, since(5), ignorable] = -1

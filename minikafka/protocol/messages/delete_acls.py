@@ -15,12 +15,10 @@ class DeleteAclsRequest(Message, api_key=31, versions=(1, 3), flexible=2):
 
 class DeleteAclsFilter(Struct):
     resource_type_filter: Int8 = 0
-    # The resource name, or null to match any resource name.
+    # Each of the three strings is compared only if it is not null.
     resource_name_filter: String | None = ""
     pattern_type_filter: Int8 = 3
-    # The principal filter, or null to accept all principals.
     principal_filter: String | None = ""
-    # The host filter, or null to accept all hosts.
     host_filter: String | None = ""
     operation: Int8 = 0
     permission_type: Int8 = 0

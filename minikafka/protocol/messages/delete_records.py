@@ -19,7 +19,7 @@ class DeleteRecordsTopic(Struct):
 
 class DeleteRecordsPartition(Struct):
     partition_index: Int32 = 0
-    # The deletion offset. -1 means that records should be truncated to the high watermark.
+    # This becomes the log start offset. The leader replaces -1 with its high watermark.
     offset: Int64 = 0
 
 

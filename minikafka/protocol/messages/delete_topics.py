@@ -28,7 +28,6 @@ from minikafka.protocol.types import (
 class DeleteTopicsRequest(Message, api_key=20, versions=(1, 6), flexible=4):
     topics: Annotated[list[DeleteTopicState], since(6)] = FRESH
     topic_names: Annotated[list[String], until(5), ignorable] = FRESH
-    # The length of time in milliseconds to wait for the deletions to complete.
     timeout_ms: Int32 = 0
 
 

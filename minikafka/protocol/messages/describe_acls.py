@@ -11,12 +11,10 @@ from minikafka.protocol.types import FRESH, Int8, Int16, Int32, Message, String,
 
 class DescribeAclsRequest(Message, api_key=29, versions=(1, 3), flexible=2):
     resource_type_filter: Int8 = 0
-    # The resource name, or null to match any resource name.
+    # Each of the three strings is compared only if it is not null.
     resource_name_filter: String | None = ""
     pattern_type_filter: Int8 = 3
-    # The principal to match, or null to match any principal.
     principal_filter: String | None = ""
-    # The host to match, or null to match any host.
     host_filter: String | None = ""
     operation: Int8 = 0
     permission_type: Int8 = 0

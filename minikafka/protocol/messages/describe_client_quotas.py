@@ -24,9 +24,9 @@ class DescribeClientQuotasRequest(Message, api_key=48, versions=(0, 1), flexible
 
 class ComponentData(Struct):
     entity_type: String = ""
-    # How to match the entity: 0 by exact name, 1 the default entity, and 2 any named entity.
+    # 0 selects the name in `match`, 1 selects the default entity, and 2 ignores the name.
     match_type: Int8 = 0
-    # The string to match against, or null if unused for the match type.
+    # Type 0 requires a name, and the other types require null.
     match: String | None = ""
 
 
@@ -44,7 +44,7 @@ class EntryData(Struct):
 
 class EntityData(Struct):
     entity_type: String = ""
-    # The name of the entity, or null for the default entity.
+    # Null stands for the default, which covers the entities that have no quota of their own.
     entity_name: String | None = ""
 
 

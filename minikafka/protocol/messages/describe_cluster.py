@@ -27,7 +27,7 @@ class DescribeClusterResponse(Message, api_key=60, versions=(0, 2), flexible=0):
     cluster_id: String = ""
     controller_id: Int32 = -1
     brokers: list[DescribeClusterBroker] = FRESH
-    # A bit field of the operations that the client may perform on this cluster.
+    # Bit n is set if the caller is allowed `AclOperation` n. The default means "not computed".
     cluster_authorized_operations: Int32 = -0x80000000
 
 
@@ -35,6 +35,6 @@ class DescribeClusterBroker(Struct):
     broker_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # The rack of the broker, or null if it has not been assigned to a rack.
+    # The node's `broker.rack`, if it is set.
     rack: String | None = None
     is_fenced: Annotated[Bool, since(2)] = False

@@ -32,7 +32,7 @@ class DescribeConfigsRequest(Message, api_key=32, versions=(1, 4), flexible=4):
 class DescribeConfigsResource(Struct):
     resource_type: Int8 = 0
     resource_name: String = ""
-    # The configuration keys to list, or null to list all configuration keys.
+    # Null selects every config of the resource.
     configuration_keys: list[String] | None = FRESH
 
 

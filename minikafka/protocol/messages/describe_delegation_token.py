@@ -42,7 +42,7 @@ class DescribedDelegationToken(Struct):
     token_requester_principal_name: Annotated[String, since(3)] = ""
     issue_timestamp: Int64 = 0
     expiry_timestamp: Int64 = 0
-    # The time in milliseconds after which the token can no longer be renewed.
+    # No renewal moves the expiry past this Unix time in milliseconds.
     max_timestamp: Int64 = 0
     token_id: String = ""
     hmac: Bytes = b""

@@ -39,12 +39,12 @@ class DescribedGroup(Struct):
     error_message: Annotated[String | None, since(6)] = None
     group_id: String = ""
     group_state: String = ""
-    # The group protocol type, or the empty string.
+    # This is empty for a group that only stores offsets.
     protocol_type: String = ""
-    # The group protocol data, or the empty string.
+    # The name of the selected protocol. For consumers, that is the assignor, such as "range".
     protocol_data: String = ""
     members: list[DescribedGroupMember] = FRESH
-    # A bit field of the operations that the client may perform on this group.
+    # Bit n is set if the caller is allowed `AclOperation` n. The default means "not computed".
     authorized_operations: Annotated[Int32, since(3)] = -0x80000000
 
 

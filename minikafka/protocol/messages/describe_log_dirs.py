@@ -57,11 +57,10 @@ class DescribeLogDirsTopic(Struct):
 class DescribeLogDirsPartition(Struct):
     partition_index: Int32 = 0
     partition_size: Int64 = 0
-    # How far the log end offset is behind the high watermark or, for a future log, behind the
-    # current log's end offset.
+    # The number of offsets that the replica lacks up to the high watermark. A copy in progress
+    # counts up to the end of its source instead.
     offset_lag: Int64 = 0
-    # True if this log is created by AlterReplicaLogDirsRequest and will replace the current log of
-    # the replica in the future.
+    # This marks a copy in progress, as during a move between log directories.
     is_future_key: Bool = False
     # Only minikafka has these fields, and sends them only for a replica with a fault.
     # See docs/design/replication.md#stepping-aside.

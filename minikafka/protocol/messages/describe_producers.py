@@ -13,7 +13,6 @@ class DescribeProducersRequest(Message, api_key=61, versions=(0, 0), flexible=0)
 
 class TopicRequest(Struct):
     name: String = ""
-    # The indexes of the partitions to list producers for.
     partition_indexes: list[Int32] = FRESH
 
 
@@ -30,7 +29,6 @@ class TopicResponse(Struct):
 class PartitionResponse(Struct):
     partition_index: Int32 = 0
     error_code: Int16 = 0
-    # The partition error message, which may be null if no additional details are available.
     error_message: String | None = None
     active_producers: list[ProducerState] = FRESH
 
@@ -40,6 +38,6 @@ class ProducerState(Struct):
     producer_epoch: Int32 = 0
     last_sequence: Int32 = -1
     last_timestamp: Int64 = -1
-    # The current epoch of the transaction coordinator.
+    # This comes from the producer's latest transaction marker, and is -1 before the first.
     coordinator_epoch: Int32 = 0
     current_txn_start_offset: Int64 = -1

@@ -54,7 +54,7 @@ class DescribeQuorumResponsePartitionData(Struct):
     partition_index: Int32 = 0
     error_code: Int16 = 0
     error_message: Annotated[String | None, since(2), ignorable] = ""
-    # The ID of the current leader or -1 if the leader is unknown.
+    # A node that knows of no leader sends -1.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
     high_watermark: Int64 = 0
@@ -65,12 +65,11 @@ class DescribeQuorumResponsePartitionData(Struct):
 class ReplicaState(Struct):
     replica_id: Int32 = 0
     replica_directory_id: Annotated[Uuid, since(2)] = ZERO_UUID
-    # The last known log end offset of the follower or -1 if it is unknown.
+    # The leader learns this from the replica's fetches, and reports -1 before the first.
     log_end_offset: Int64 = 0
-    # The leader's time at the follower's last fetch, or -1 for the leader itself or if unknown.
+    # Both timestamps are Unix times in milliseconds on the leader's clock, or -1 for "never". For
+    # itself, the leader reports the current time.
     last_fetch_timestamp: Annotated[Int64, since(1), ignorable] = -1
-    # The leader's time when the follower was last caught up, the current time for the leader
-    # itself, or -1 if unknown.
     last_caught_up_timestamp: Annotated[Int64, since(1), ignorable] = -1
 
 

@@ -29,7 +29,7 @@ class DescribeShareGroupOffsetsRequest(Message, api_key=90, versions=(0, 1), fle
 
 class DescribeShareGroupOffsetsRequestGroup(Struct):
     group_id: String = ""
-    # The topics to describe offsets for, or null for all topic-partitions.
+    # Null selects every partition for which the group has share state.
     topics: list[DescribeShareGroupOffsetsRequestTopic] | None = FRESH
 
 

@@ -23,7 +23,7 @@ from minikafka.protocol.types import (
 class DescribeTopicPartitionsRequest(Message, api_key=75, versions=(0, 0), flexible=0):
     topics: list[TopicRequest] = FRESH
     response_partition_limit: Int32 = 2000
-    # The first topic and partition index to fetch details for.
+    # A client sends null for the first page, and then the previous response's `next_cursor`.
     cursor: Cursor | None = None
 
 
@@ -39,7 +39,7 @@ class Cursor(Struct):
 class DescribeTopicPartitionsResponse(Message, api_key=75, versions=(0, 0), flexible=0):
     throttle_time_ms: Annotated[Int32, ignorable] = 0
     topics: list[DescribeTopicPartitionsResponseTopic] = FRESH
-    # The next topic and partition index to fetch details for.
+    # This is null on the last page.
     next_cursor: Cursor | None = None
 
 
@@ -49,7 +49,7 @@ class DescribeTopicPartitionsResponseTopic(Struct):
     topic_id: Annotated[Uuid, ignorable] = ZERO_UUID
     is_internal: Annotated[Bool, ignorable] = False
     partitions: list[DescribeTopicPartitionsResponsePartition] = FRESH
-    # A bit field of the operations that the client may perform on this topic.
+    # Bit n is set if the caller is allowed `AclOperation` n. The default means "not computed".
     topic_authorized_operations: Int32 = -0x80000000
 
 
@@ -59,7 +59,6 @@ class DescribeTopicPartitionsResponsePartition(Struct):
     leader_id: Int32 = 0
     leader_epoch: Annotated[Int32, ignorable] = -1
     replica_nodes: list[Int32] = FRESH
-    # The set of nodes that are in sync with the leader for this partition.
     isr_nodes: list[Int32] = FRESH
     eligible_leader_replicas: list[Int32] | None = None
     last_known_elr: list[Int32] | None = None

@@ -8,8 +8,6 @@ from minikafka.protocol.types import FRESH, Int16, Int32, Int64, Message, String
 
 
 class DescribeTransactionsRequest(Message, api_key=65, versions=(0, 0), flexible=0):
-    # The array of transactionalIds to include in describe results. If empty, then no results will
-    # be returned.
     transactional_ids: list[String] = FRESH
 
 
@@ -26,8 +24,6 @@ class TransactionState(Struct):
     transaction_start_time_ms: Int64 = 0
     producer_id: Int64 = 0
     producer_epoch: Int16 = 0
-    # The set of partitions included in the current transaction (if active). When a transaction is
-    # preparing to commit or abort, this will include only partitions which do not have markers.
     topics: list[TopicData] = FRESH
 
 

@@ -8,7 +8,7 @@ from minikafka.protocol.types import FRESH, Int8, Int16, Int32, Message, String,
 
 
 class DescribeUserScramCredentialsRequest(Message, api_key=50, versions=(0, 0), flexible=0):
-    # The users to describe, or null/empty to describe all users.
+    # A request that names nobody selects every user that has a credential.
     users: list[UserName] | None = FRESH
 
 

@@ -11,7 +11,7 @@ from minikafka.protocol.types import FRESH, Int8, Int16, Int32, Message, String,
 
 
 class ElectLeadersRequest(Message, api_key=43, versions=(0, 2), flexible=2):
-    # 0 to elect the preferred replica, or 1 to elect the first live replica if none is in sync.
+    # 0 is a preferred election. 1 is an unclean election, which can lose committed records.
     election_type: Annotated[Int8, since(1)] = 0
     topic_partitions: list[TopicPartitions] | None = FRESH
     timeout_ms: Int32 = 60000
@@ -25,8 +25,6 @@ class TopicPartitions(Struct):
 class ElectLeadersResponse(Message, api_key=43, versions=(0, 2), flexible=2):
     throttle_time_ms: Int32 = 0
     error_code: Annotated[Int16, since(1)] = 0
-    # The election results, or an empty array if the requester did not have permission and the
-    # request asks for all partitions.
     replica_election_results: list[ReplicaElectionResult] = FRESH
 
 

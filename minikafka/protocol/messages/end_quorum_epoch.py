@@ -70,7 +70,7 @@ class EndQuorumEpochResponseTopicData(Struct):
 class EndQuorumEpochResponsePartitionData(Struct):
     partition_index: Int32 = 0
     error_code: Int16 = 0
-    # The ID of the current leader or -1 if the leader is unknown.
+    # A node that knows of no leader sends -1.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
 

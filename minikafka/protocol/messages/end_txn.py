@@ -16,7 +16,7 @@ class EndTxnRequest(Message, api_key=26, versions=(0, 5), flexible=3):
     transactional_id: String = ""
     producer_id: Int64 = 0
     producer_epoch: Int16 = 0
-    # True if the transaction was committed, false if it was aborted.
+    # False means abort.
     committed: Bool = False
 
 

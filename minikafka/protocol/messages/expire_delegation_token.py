@@ -14,6 +14,5 @@ class ExpireDelegationTokenRequest(Message, api_key=40, versions=(1, 2), flexibl
 
 class ExpireDelegationTokenResponse(Message, api_key=40, versions=(1, 2), flexible=2):
     error_code: Int16 = 0
-    # The timestamp in milliseconds at which this token expires.
     expiry_timestamp_ms: Int64 = 0
     throttle_time_ms: Int32 = 0

@@ -43,20 +43,23 @@ from minikafka.protocol.types import (
 
 
 class FetchRequest(Message, api_key=1, versions=(4, 18), flexible=12):
-    # The cluster id if it is known, which validates metadata fetches before a broker registers.
+    # Only the metadata quorum checks this, to reject nodes of another cluster. Null skips the
+    # check.
     cluster_id: Annotated[String | None, tag(0, 12), ignorable] = None
-    # The broker ID of the follower, or -1 if this request is from a consumer.
+    # Followers send their node id. Consumers send -1.
     replica_id: Annotated[Int32, until(14)] = -1
     replica_state: Annotated[ReplicaState | None, tag(1, 15), never_null] = None
-    # The maximum time in milliseconds to wait for the response.
+    # The broker holds the request for up to this long while it has less than `min_bytes` to return.
     max_wait_ms: Int32 = 0
     min_bytes: Int32 = 0
-    # The maximum bytes to fetch. See KIP-74 for cases where this limit may not be honored.
+    # The first batch is returned even if it is larger, so that the reader always makes progress.
     max_bytes: Annotated[Int32, ignorable] = 0x7FFFFFFF
-    # 0 for read_uncommitted, or 1 for read_committed.
+    # A consumer sees up to the high watermark with 0, and up to the last stable offset with 1
+    # (`read_committed`).
     isolation_level: Annotated[Int8, ignorable] = 0
     session_id: Annotated[Int32, since(7), ignorable] = 0
-    # The fetch session epoch, which is used for ordering requests in a session.
+    # 0 starts a session, whose further requests count up from 1. -1 fetches without a session, and
+    # closes the one in `session_id`.
     session_epoch: Annotated[Int32, since(7), ignorable] = -1
     topics: list[FetchTopic] = FRESH
     forgotten_topics_data: Annotated[list[ForgottenTopic], since(7)] = FRESH
@@ -64,9 +67,9 @@ class FetchRequest(Message, api_key=1, versions=(4, 18), flexible=12):
 
 
 class ReplicaState(Struct):
-    # The replica ID of the follower, or -1 if this request is from a consumer.
+    # Followers send their node id. Consumers send -1.
     replica_id: Int32 = -1
-    # The epoch of this follower, or -1 if not available.
+    # The follower's broker epoch, which the leader needs to add it to the ISR. -1 means unknown.
     replica_epoch: Int64 = -1
 
 
@@ -80,17 +83,15 @@ class FetchPartition(Struct):
     partition: Int32 = 0
     current_leader_epoch: Annotated[Int32, since(9), ignorable] = -1
     fetch_offset: Int64 = 0
-    # The epoch of the last fetched record or -1 if there is none.
+    # The leader compares this leader epoch and `fetch_offset` with its own log to detect
+    # divergence. -1 skips the check.
     last_fetched_epoch: Annotated[Int32, since(12)] = -1
-    # The earliest available offset of the follower replica. The field is only used when the request
-    # is sent by the follower.
+    # Followers report this, so that the leader knows when a DeleteRecords request has reached them.
     log_start_offset: Annotated[Int64, since(5), ignorable] = -1
-    # The maximum bytes to fetch from this partition. See KIP-74 for cases where this limit may not
-    # be honored.
     partition_max_bytes: Int32 = 0
     replica_directory_id: Annotated[Uuid, tag(0, 17), ignorable] = ZERO_UUID
-    # The high-watermark known by the replica. -1 if the high-watermark is not known and
-    # 9223372036854775807 if the feature is not supported.
+    # The quorum's leader answers without waiting if its own high watermark is above this one. With
+    # the default, that never happens.
     high_watermark: Annotated[Int64, tag(1, 18), ignorable] = 0x7FFFFFFFFFFFFFFF
 
 
@@ -103,10 +104,10 @@ class ForgottenTopic(Struct):
 class FetchResponse(Message, api_key=1, versions=(4, 18), flexible=12):
     throttle_time_ms: Annotated[Int32, ignorable] = 0
     error_code: Annotated[Int16, since(7), ignorable] = 0
-    # The fetch session ID, or 0 if this is not part of a fetch session.
+    # With 0, the broker keeps no session, and the next request must list all partitions again.
     session_id: Annotated[Int32, since(7)] = 0
     responses: list[FetchableTopicResponse] = FRESH
-    # The endpoints of the current leaders that this response refers to.
+    # The addresses for each `current_leader`, which save the client a Metadata request.
     node_endpoints: Annotated[list[NodeEndpoint], tag(0, 16)] = FRESH
 
 
@@ -122,14 +123,15 @@ class PartitionData(Struct):
     high_watermark: Int64 = 0
     last_stable_offset: Annotated[Int64, ignorable] = -1
     log_start_offset: Annotated[Int64, since(5), ignorable] = -1
-    # If the fetcher's log has diverged, the last epoch that both logs share and its end offset.
+    # The leader sends this instead of records to make the follower truncate its log.
     diverging_epoch: Annotated[EpochEndOffset | None, tag(0, 12), never_null] = None
     current_leader: Annotated[LeaderIdAndEpoch | None, tag(1, 12), never_null] = None
-    # The snapshot to fetch with FetchSnapshot, if the requested offset is below the log start
-    # offset.
+    # The quorum's leader sends this instead of records to a node that is too far behind. That node
+    # continues with FetchSnapshot.
     snapshot_id: Annotated[SnapshotId | None, tag(2, 12), never_null] = None
     aborted_transactions: Annotated[list[AbortedTransaction] | None, ignorable] = FRESH
-    # The preferred read replica for the consumer to use on its next fetch request.
+    # The leader redirects a consumer to this broker, which is in the consumer's rack. -1 means
+    # "stay".
     preferred_read_replica: Annotated[Int32, since(11)] = -1
     records: Records | None = None
 
@@ -140,7 +142,7 @@ class EpochEndOffset(Struct):
 
 
 class LeaderIdAndEpoch(Struct):
-    # The ID of the current leader or -1 if the leader is unknown.
+    # A node that knows of no leader sends -1.
     leader_id: Int32 = -1
     leader_epoch: Int32 = -1
 
@@ -159,5 +161,5 @@ class NodeEndpoint(Struct):
     node_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # The rack of the node, or null if it has not been assigned to a rack.
+    # The node's `broker.rack`, if it is set.
     rack: String | None = None

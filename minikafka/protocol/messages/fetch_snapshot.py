@@ -26,7 +26,8 @@ from minikafka.protocol.types import (
 
 
 class FetchSnapshotRequest(Message, api_key=59, versions=(0, 1), flexible=0):
-    # The cluster id if it is known, which validates metadata fetches before a broker registers.
+    # Only the metadata quorum checks this, to reject nodes of another cluster. Null skips the
+    # check.
     cluster_id: Annotated[String | None, tag(0, 0)] = None
     replica_id: Int32 = -1
     max_bytes: Int32 = 0x7FFFFFFF
@@ -70,12 +71,12 @@ class FetchSnapshotResponsePartitionSnapshot(Struct):
     current_leader: Annotated[LeaderIdAndEpoch | None, tag(0, 0), never_null] = None
     size: Int64 = 0
     position: Int64 = 0
-    # The snapshot data in records format which may not be aligned on an offset boundary.
+    # A range of the snapshot file's bytes, which can start and end in the middle of a batch.
     unaligned_records: Records = b""
 
 
 class LeaderIdAndEpoch(Struct):
-    # The ID of the current leader or -1 if the leader is unknown.
+    # A node that knows of no leader sends -1.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
 

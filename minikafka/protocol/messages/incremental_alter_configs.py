@@ -9,7 +9,6 @@ from minikafka.protocol.types import FRESH, Bool, Int8, Int16, Int32, Message, S
 
 class IncrementalAlterConfigsRequest(Message, api_key=44, versions=(0, 1), flexible=1):
     resources: list[AlterConfigsResource] = FRESH
-    # Whether to only validate the request, without changing anything.
     validate_only: Bool = False
 
 

@@ -16,20 +16,17 @@ from minikafka.protocol.types import Bool, Int16, Int32, Int64, Message, String,
 
 
 class InitProducerIdRequest(Message, api_key=22, versions=(0, 6), flexible=2):
-    # The transactional id, or null if the producer is not transactional.
+    # Only transactional producers set this.
     transactional_id: String | None = ""
-    # The time in ms to wait before aborting idle transactions sent by this producer. This is only
-    # relevant if a TransactionalId has been defined.
+    # The coordinator aborts a transaction that stays open for longer. `transaction.max.timeout.ms`
+    # is the upper limit.
     transaction_timeout_ms: Int32 = 0
-    # The producer id. This is used to disambiguate requests if a transactional id is reused
-    # following its expiration.
+    # A new producer sends -1 in these two fields. One that recovers from an error sends what it
+    # had, so that it cannot fence its own successor.
     producer_id: Annotated[Int64, since(3)] = -1
-    # The producer's current epoch. This will be checked against the producer epoch on the broker,
-    # and the request will return an error if they do not match.
     producer_epoch: Annotated[Int16, since(3)] = -1
-    # True if the client wants to enable two-phase commit (2PC) protocol for transactions.
+    # minikafka does not use these two fields, because it has no two-phase commit.
     enable2_pc: Annotated[Bool, since(6)] = False
-    # True if the client wants to keep the currently ongoing transaction instead of aborting it.
     keep_prepared_txn: Annotated[Bool, since(6)] = False
 
 
@@ -38,9 +35,6 @@ class InitProducerIdResponse(Message, api_key=22, versions=(0, 6), flexible=2):
     error_code: Int16 = 0
     producer_id: Int64 = -1
     producer_epoch: Int16 = 0
-    # The producer id for ongoing transaction when KeepPreparedTxn is used, -1 if there is no
-    # transaction ongoing.
+    # minikafka does not use these two fields, because it has no two-phase commit.
     ongoing_txn_producer_id: Annotated[Int64, since(6)] = -1
-    # The epoch associated with the producer id for ongoing transaction when KeepPreparedTxn is
-    # used, -1 if there is no transaction ongoing.
     ongoing_txn_producer_epoch: Annotated[Int16, since(6)] = -1

@@ -30,7 +30,7 @@ class InitializeStateData(Struct):
 class PartitionData(Struct):
     partition: Int32 = 0
     state_epoch: Int32 = 0
-    # The share-partition start offset, or -1 if the start offset is not being initialized.
+    # With -1, the partition's leader chooses the offset by `share.auto.offset.reset`.
     start_offset: Int64 = 0
 
 

@@ -32,14 +32,13 @@ from minikafka.protocol.types import (
 
 class JoinGroupRequest(Message, api_key=11, versions=(0, 9), flexible=6):
     group_id: String = ""
-    # The time in milliseconds without a heartbeat after which the coordinator removes the member.
+    # Each heartbeat restarts this timer. When it expires, the member is removed.
     session_timeout_ms: Int32 = 0
-    # The maximum time in milliseconds that the coordinator will wait for each member to rejoin when
-    # rebalancing the group.
+    # A rebalance waits for missing members for up to the largest such value in the group.
     rebalance_timeout_ms: Annotated[Int32, since(1), ignorable] = -1
     member_id: String = ""
     group_instance_id: Annotated[String | None, since(5)] = None
-    # The type of protocol that the group uses, such as "consumer".
+    # All members must send the same type. Consumers send "consumer".
     protocol_type: String = ""
     protocols: list[JoinGroupRequestProtocol] = FRESH
     reason: Annotated[String | None, since(8), ignorable] = None

@@ -22,7 +22,6 @@ from minikafka.protocol.types import (
 
 
 class ListConfigResourcesRequest(Message, api_key=74, versions=(0, 1), flexible=0):
-    # The resource types to list, or an empty array for all supported types.
     resource_types: Annotated[list[Int8], since(1)] = FRESH
 
 

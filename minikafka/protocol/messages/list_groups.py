@@ -13,9 +13,8 @@ from minikafka.protocol.types import FRESH, Int16, Int32, Message, String, Struc
 
 
 class ListGroupsRequest(Message, api_key=16, versions=(0, 5), flexible=3):
-    # The states of the groups to list, or an empty array for all groups.
+    # A group must pass both filters. An empty filter passes every group.
     states_filter: Annotated[list[String], since(4)] = FRESH
-    # The types of the groups to list, or an empty array for all groups.
     types_filter: Annotated[list[String], since(5)] = FRESH
 
 

@@ -38,13 +38,13 @@ from minikafka.protocol.types import (
 
 
 class ListOffsetsRequest(Message, api_key=2, versions=(1, 11), flexible=6):
-    # The broker ID of the requester, or -1 if this request is being made by a normal consumer.
+    # Followers send their node id. Consumers send -1.
     replica_id: Int32 = 0
-    # 0 for read_uncommitted, or 1 for read_committed.
+    # A consumer sees up to the high watermark with 0, and up to the last stable offset with 1
+    # (`read_committed`).
     isolation_level: Annotated[Int8, since(2)] = 0
     topics: list[ListOffsetsTopic] = FRESH
-    # The timeout to await a response in milliseconds for requests that require reading from remote
-    # storage for topics enabled with tiered storage.
+    # minikafka ignores this, because it has no tiered storage.
     timeout_ms: Annotated[Int32, since(10), ignorable] = 0
 
 

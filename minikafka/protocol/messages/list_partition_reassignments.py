@@ -9,7 +9,7 @@ from minikafka.protocol.types import FRESH, Int16, Int32, Message, String, Struc
 
 class ListPartitionReassignmentsRequest(Message, api_key=46, versions=(0, 0), flexible=0):
     timeout_ms: Int32 = 60000
-    # The topics to list partition reassignments for, or null to list everything.
+    # Null selects every reassignment in progress.
     topics: list[ListPartitionReassignmentsTopics] | None = None
 
 

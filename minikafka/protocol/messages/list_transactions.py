@@ -13,24 +13,19 @@ from minikafka.protocol.types import FRESH, Int16, Int32, Int64, Message, String
 
 
 class ListTransactionsRequest(Message, api_key=66, versions=(0, 2), flexible=0):
-    # The transaction states to select, or an empty array for all states.
+    # A transaction must pass all four filters. An empty or null filter passes every transaction.
     state_filters: list[String] = FRESH
-    # The producer ids to select, or an empty array for all producers.
     producer_id_filters: list[Int64] = FRESH
-    # Selects transactions that have run longer than this many milliseconds, or all if negative.
+    # The age in milliseconds that a transaction must exceed. A negative value turns the filter off.
     duration_filter: Annotated[Int64, since(1)] = -1
-    # A regular expression for the transactional ids to select. An empty or null pattern selects
-    # all.
     transactional_id_pattern: Annotated[String | None, since(2)] = None
 
 
 class ListTransactionsResponse(Message, api_key=66, versions=(0, 2), flexible=0):
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
-    # The set of state filters provided in the request which were unknown to the transaction
-    # coordinator.
+    # A misspelled state is returned here, and does not fail the request.
     unknown_state_filters: list[String] = FRESH
-    # The current state of the transaction for the transactional id.
     transaction_states: list[TransactionState] = FRESH
 
 

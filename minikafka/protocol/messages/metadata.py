@@ -37,7 +37,7 @@ from minikafka.protocol.types import (
 
 class MetadataRequest(Message, api_key=3, versions=(0, 13), flexible=9):
     topics: Annotated[list[MetadataRequestTopic] | None, null_since(1)] = FRESH
-    # Whether the broker may create missing topics, if automatic topic creation is enabled.
+    # This takes effect only with the broker's `auto.create.topics.enable`.
     allow_auto_topic_creation: Annotated[Bool, since(4)] = True
     include_cluster_authorized_operations: Annotated[Bool, since(8), until(10)] = False
     include_topic_authorized_operations: Annotated[Bool, since(8)] = False
@@ -54,7 +54,7 @@ class MetadataResponse(Message, api_key=3, versions=(0, 13), flexible=9):
     cluster_id: Annotated[String | None, since(2), ignorable] = None
     controller_id: Annotated[Int32, since(1), ignorable] = -1
     topics: list[MetadataResponseTopic] = FRESH
-    # A bit field of the operations that the client may perform on this cluster.
+    # Bit n is set if the caller is allowed `AclOperation` n. The default means "not computed".
     cluster_authorized_operations: Annotated[Int32, since(8), until(10)] = -0x80000000
     error_code: Annotated[Int16, since(13), ignorable] = 0
 
@@ -63,7 +63,7 @@ class MetadataResponseBroker(Struct):
     node_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # The rack of the broker, or null if it has not been assigned to a rack.
+    # The node's `broker.rack`, if it is set.
     rack: Annotated[String | None, since(1), ignorable] = None
 
 
@@ -73,7 +73,7 @@ class MetadataResponseTopic(Struct):
     topic_id: Annotated[Uuid, since(10), ignorable] = ZERO_UUID
     is_internal: Annotated[Bool, since(1), ignorable] = False
     partitions: list[MetadataResponsePartition] = FRESH
-    # A bit field of the operations that the client may perform on this topic.
+    # Bit n is set if the caller is allowed `AclOperation` n. The default means "not computed".
     topic_authorized_operations: Annotated[Int32, since(8)] = -0x80000000
 
 
@@ -83,6 +83,5 @@ class MetadataResponsePartition(Struct):
     leader_id: Int32 = 0
     leader_epoch: Annotated[Int32, since(7), ignorable] = -1
     replica_nodes: list[Int32] = FRESH
-    # The set of nodes that are in sync with the leader for this partition.
     isr_nodes: list[Int32] = FRESH
     offline_replicas: Annotated[list[Int32], since(5), ignorable] = FRESH

@@ -31,8 +31,7 @@ from minikafka.protocol.types import (
 
 class OffsetCommitRequest(Message, api_key=8, versions=(2, 10), flexible=8):
     group_id: String = ""
-    # The generation of the group if using the classic group protocol or the member epoch if using
-    # the consumer protocol.
+    # This fences a member that has missed a rebalance. A client that is not a member sends -1.
     generation_id_or_member_epoch: Annotated[Int32, ignorable] = -1
     member_id: Annotated[String, ignorable] = ""
     group_instance_id: Annotated[String | None, since(7)] = None

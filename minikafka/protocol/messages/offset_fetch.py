@@ -35,7 +35,6 @@ class OffsetFetchRequest(Message, api_key=9, versions=(1, 10), flexible=6):
     group_id: Annotated[String, until(7)] = ""
     topics: Annotated[list[OffsetFetchRequestTopic] | None, until(7), null_since(2)] = FRESH
     groups: Annotated[list[OffsetFetchRequestGroup], since(8)] = FRESH
-    # Whether to return a retriable error for partitions with pending transactional offsets.
     require_stable: Annotated[Bool, since(7)] = False
 
 
@@ -47,7 +46,7 @@ class OffsetFetchRequestTopic(Struct):
 class OffsetFetchRequestGroup(Struct):
     group_id: String = ""
     member_id: Annotated[String | None, since(9), ignorable] = None
-    # The member epoch if using the new consumer protocol (KIP-848).
+    # Members of classic groups and admin clients leave this at -1.
     member_epoch: Annotated[Int32, since(9), ignorable] = -1
     topics: list[OffsetFetchRequestTopics] | None = FRESH
 

@@ -24,7 +24,7 @@ from minikafka.protocol.types import (
 
 
 class OffsetForLeaderEpochRequest(Message, api_key=23, versions=(2, 4), flexible=4):
-    # The broker ID of the follower, or -1 if this request is from a consumer.
+    # Followers send their node id. Consumers send -1.
     replica_id: Annotated[Int32, since(3), ignorable] = -2
     topics: list[OffsetForLeaderTopic] = FRESH
 
@@ -36,9 +36,9 @@ class OffsetForLeaderTopic(Struct):
 
 class OffsetForLeaderPartition(Struct):
     partition: Int32 = 0
-    # An epoch used to fence consumers/replicas with old metadata.
+    # The broker returns FENCED_LEADER_EPOCH if its own epoch is newer, and UNKNOWN_LEADER_EPOCH if
+    # it is older. -1 skips the check.
     current_leader_epoch: Annotated[Int32, ignorable] = -1
-    # The epoch to look up an offset for.
     leader_epoch: Int32 = 0
 
 
@@ -53,7 +53,6 @@ class OffsetForLeaderTopicResult(Struct):
 
 
 class EpochEndOffset(Struct):
-    # The error code, or NONE on success.
     error_code: Int16 = 0
     partition: Int32 = 0
     leader_epoch: Annotated[Int32, ignorable] = -1

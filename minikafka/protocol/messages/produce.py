@@ -36,10 +36,10 @@ from minikafka.protocol.types import (
 
 
 class ProduceRequest(Message, api_key=0, versions=(3, 13), flexible=9):
-    # The transactional ID, or null if the producer is not transactional.
+    # Only transactional producers set this.
     transactional_id: String | None = None
-    # The number of acknowledgments the producer requires the leader to have received before
-    # considering a request complete.
+    # The leader responds after its own append with 1, after the whole ISR has the batch with -1,
+    # and not at all with 0.
     acks: Int16 = 0
     timeout_ms: Int32 = 0
     topic_data: list[TopicProduceData] = FRESH
@@ -59,7 +59,7 @@ class PartitionProduceData(Struct):
 class ProduceResponse(Message, api_key=0, versions=(3, 13), flexible=9):
     responses: list[TopicProduceResponse] = FRESH
     throttle_time_ms: Annotated[Int32, ignorable] = 0
-    # The endpoints of the current leaders that this response refers to.
+    # The addresses for each `current_leader`, which save the client a Metadata request.
     node_endpoints: Annotated[list[NodeEndpoint], tag(0, 10)] = FRESH
 
 
@@ -73,12 +73,12 @@ class PartitionProduceResponse(Struct):
     index: Int32 = 0
     error_code: Int16 = 0
     base_offset: Int64 = 0
-    # The broker's append time if the topic uses LogAppendTime, or else -1.
+    # This replaces the records' timestamps, unless it is -1, as for topics with CreateTime.
     log_append_time_ms: Annotated[Int64, ignorable] = -1
     log_start_offset: Annotated[Int64, since(5), ignorable] = -1
     record_errors: Annotated[list[BatchIndexAndErrorMessage], since(8), ignorable] = FRESH
     error_message: Annotated[String | None, since(8), ignorable] = None
-    # The leader broker that the producer should use for future requests.
+    # A broker that does not lead the partition redirects the producer with this.
     current_leader: Annotated[LeaderIdAndEpoch | None, tag(0, 10), never_null] = None
 
 
@@ -88,7 +88,7 @@ class BatchIndexAndErrorMessage(Struct):
 
 
 class LeaderIdAndEpoch(Struct):
-    # The ID of the current leader or -1 if the leader is unknown.
+    # A node that knows of no leader sends -1.
     leader_id: Int32 = -1
     leader_epoch: Int32 = -1
 
@@ -97,5 +97,5 @@ class NodeEndpoint(Struct):
     node_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # The rack of the node, or null if it has not been assigned to a rack.
+    # The node's `broker.rack`, if it is set.
     rack: String | None = None

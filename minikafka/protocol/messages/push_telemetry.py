@@ -9,7 +9,6 @@ from minikafka.protocol.types import ZERO_UUID, Bool, Bytes, Int8, Int16, Int32,
 
 class PushTelemetryRequest(Message, api_key=72, versions=(0, 0), flexible=0):
     client_instance_id: Uuid = ZERO_UUID
-    # The unique identifier for the current subscription.
     subscription_id: Int32 = 0
     terminating: Bool = False
     compression_type: Int8 = 0

@@ -47,7 +47,7 @@ class PartitionResult(Struct):
     error_code: Int16 = 0
     error_message: String | None = None
     state_epoch: Int32 = 0
-    # The share-partition start offset, which can be -1 if it is not yet initialized.
+    # With -1, the partition's leader chooses the offset by `share.auto.offset.reset`.
     start_offset: Int64 = 0
     state_batches: list[StateBatch] = FRESH
 
@@ -55,6 +55,6 @@ class PartitionResult(Struct):
 class StateBatch(Struct):
     first_offset: Int64 = 0
     last_offset: Int64 = 0
-    # The delivery state: 0 is available, 2 is acknowledged, and 4 is archived.
+    # A `RecordState`: AVAILABLE (0), ACKNOWLEDGED (2), ARCHIVING (3) or ARCHIVED (4).
     delivery_state: Int8 = 0
     delivery_count: Int16 = 0

@@ -54,6 +54,6 @@ class PartitionResult(Struct):
     state_epoch: Int32 = 0
     leader_epoch: Int32 = 0
     start_offset: Int64 = 0
-    # The number of offsets greater than or equal to share-partition start offset for which delivery
-    # has been completed.
+    # The group's lag leaves out this many records, which are finished although `start_offset` has
+    # not passed them. -1 means unknown.
     delivery_complete_count: Annotated[Int32, since(1), ignorable] = -1

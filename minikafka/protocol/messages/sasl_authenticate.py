@@ -19,5 +19,6 @@ class SaslAuthenticateResponse(Message, api_key=36, versions=(0, 2), flexible=2)
     error_code: Int16 = 0
     error_message: String | None = ""
     auth_bytes: Bytes = b""
-    # The time in milliseconds after which the client must reauthenticate on this connection.
+    # The session's remaining time, within which the client has to authenticate again. 0 means
+    # unlimited.
     session_lifetime_ms: Annotated[Int64, since(1), ignorable] = 0

@@ -28,8 +28,7 @@ from minikafka.protocol.types import (
 class ShareAcknowledgeRequest(Message, api_key=79, versions=(1, 2), flexible=0):
     group_id: String | None = None
     member_id: String | None = ""
-    # The current share session epoch: 0 to open a share session; -1 to close it; otherwise
-    # increments for consecutive requests.
+    # This continues the count of the session's ShareFetch requests. -1 ends the session.
     share_session_epoch: Int32 = 0
     is_renew_ack: Annotated[Bool, since(2)] = False
     topics: list[AcknowledgeTopic] = FRESH
@@ -47,9 +46,10 @@ class AcknowledgePartition(Struct):
 
 class AcknowledgementBatch(Struct):
     first_offset: Int64 = 0
-    # The last offset (inclusive) of the batch of records to acknowledge.
+    # The range includes this offset.
     last_offset: Int64 = 0
-    # The acknowledgement types: 0 is gap, 1 is accept, 2 is release, 3 is reject, and 4 is renew.
+    # One `AcknowledgeType` for the whole range, or one for each offset: GAP (0), ACCEPT (1),
+    # RELEASE (2), REJECT (3) or RENEW (4).
     acknowledge_types: list[Int8] = FRESH
 
 
@@ -57,10 +57,11 @@ class ShareAcknowledgeResponse(Message, api_key=79, versions=(1, 2), flexible=0)
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
     error_message: String | None = None
-    # The time in milliseconds for which the acquired records are locked.
+    # The group's `share.record.lock.duration.ms`, after which the broker takes unacknowledged
+    # records back.
     acquisition_lock_timeout_ms: Annotated[Int32, since(2), ignorable] = 0
     responses: list[ShareAcknowledgeTopicResponse] = FRESH
-    # The endpoints of the current leaders that this response refers to.
+    # The addresses for each `current_leader`, which save the client a Metadata request.
     node_endpoints: list[NodeEndpoint] = FRESH
 
 
@@ -77,7 +78,7 @@ class PartitionData(Struct):
 
 
 class LeaderIdAndEpoch(Struct):
-    # The ID of the current leader or -1 if the leader is unknown.
+    # A node that knows of no leader sends -1.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
 
@@ -86,5 +87,5 @@ class NodeEndpoint(Struct):
     node_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # The rack of the node, or null if it has not been assigned to a rack.
+    # The node's `broker.rack`, if it is set.
     rack: String | None = None

@@ -29,20 +29,18 @@ from minikafka.protocol.types import (
 class ShareFetchRequest(Message, api_key=78, versions=(1, 2), flexible=0):
     group_id: String | None = None
     member_id: String | None = ""
-    # The current share session epoch: 0 to open a share session; -1 to close it; otherwise
-    # increments for consecutive requests.
+    # The consumer numbers a session's requests from 0, and sends -1 in the last one.
     share_session_epoch: Int32 = 0
-    # The maximum time in milliseconds to wait for the response.
+    # The broker holds the request for up to this long while it has less than `min_bytes` to return.
     max_wait_ms: Int32 = 0
     min_bytes: Int32 = 0
-    # The maximum bytes to fetch. See KIP-74 for cases where this limit may not be honored.
+    # The first batch is returned even if it is larger, so that the reader always makes progress.
     max_bytes: Int32 = 0x7FFFFFFF
-    # The maximum number of records to fetch. This limit can be exceeded for alignment of batch
-    # boundaries.
     max_records: Int32 = 0
-    # The optimal number of records for batches of acquired records and acknowledgements.
+    # The broker starts a new range of acquired records at the first batch boundary after this many.
     batch_size: Int32 = 0
-    # The acquire mode: 0 is batch-optimized, and 1 is record-limit.
+    # With 0, the broker acquires whole batches, even beyond `max_records`. With 1, that limit is
+    # exact.
     share_acquire_mode: Annotated[Int8, since(2), ignorable] = 0
     is_renew_ack: Annotated[Bool, since(2)] = False
     topics: list[FetchTopic] = FRESH
@@ -61,9 +59,10 @@ class FetchPartition(Struct):
 
 class AcknowledgementBatch(Struct):
     first_offset: Int64 = 0
-    # The last offset (inclusive) of the batch of records to acknowledge.
+    # The range includes this offset.
     last_offset: Int64 = 0
-    # The acknowledgement types: 0 is gap, 1 is accept, 2 is release, 3 is reject, and 4 is renew.
+    # One `AcknowledgeType` for the whole range, or one for each offset: GAP (0), ACCEPT (1),
+    # RELEASE (2), REJECT (3) or RENEW (4).
     acknowledge_types: list[Int8] = FRESH
 
 
@@ -76,10 +75,11 @@ class ShareFetchResponse(Message, api_key=78, versions=(1, 2), flexible=0):
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
     error_message: String | None = None
-    # The time in milliseconds for which the acquired records are locked.
+    # The group's `share.record.lock.duration.ms`, after which the broker takes unacknowledged
+    # records back.
     acquisition_lock_timeout_ms: Int32 = 0
     responses: list[ShareFetchableTopicResponse] = FRESH
-    # The endpoints of the current leaders that this response refers to.
+    # The addresses for each `current_leader`, which save the client a Metadata request.
     node_endpoints: list[NodeEndpoint] = FRESH
 
 
@@ -100,7 +100,7 @@ class PartitionData(Struct):
 
 
 class LeaderIdAndEpoch(Struct):
-    # The ID of the current leader or -1 if the leader is unknown.
+    # A node that knows of no leader sends -1.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
 
@@ -115,5 +115,5 @@ class NodeEndpoint(Struct):
     node_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # The rack of the node, or null if it has not been assigned to a rack.
+    # The node's `broker.rack`, if it is set.
     rack: String | None = None

@@ -36,7 +36,7 @@ class DescribedGroup(Struct):
     assignment_epoch: Int32 = 0
     assignor_name: String = ""
     members: list[Member] = FRESH
-    # A bit field of the operations that the client may perform on this group.
+    # Bit n is set if the caller is allowed `AclOperation` n. The default means "not computed".
     authorized_operations: Int32 = -0x80000000
 
 

@@ -45,24 +45,20 @@ class DescribedGroup(Struct):
     group_state: String = ""
     group_epoch: Int32 = 0
     assignment_epoch: Int32 = 0
-    # The topology metadata currently initialized for the streams application. It can be null in
-    # case of a describe error.
     topology: Topology | None = None
     members: list[Member] = FRESH
-    # A bit field of the operations that the client may perform on this group.
+    # Bit n is set if the caller is allowed `AclOperation` n. The default means "not computed".
     authorized_operations: Int32 = -0x80000000
     topology_description: Annotated[TopologyDescription | None, since(1)] = None
-    # 0 if the description was not requested, 1 if none is stored, 2 if it could not be read, and 3
-    # if it is included.
+    # minikafka stores no descriptions, so it sends 1 (not stored) if the client asked for one, and
+    # otherwise 0. Kafka can also send 2 (failed) and 3 (included).
     topology_description_status: Annotated[Int8, since(1)] = 0
-    # The assignor that will compute the group's next assignment, or null after an error.
+    # minikafka's only assignor for streams groups is "sticky".
     assignor_name: Annotated[String | None, since(1), ignorable] = None
 
 
 class Topology(Struct):
-    # The epoch of the currently initialized topology for this group.
     epoch: Int32 = 0
-    # The subtopologies of the streams application.
     subtopologies: list[Subtopology] | None = None
 
 
@@ -76,11 +72,10 @@ class Subtopology(Struct):
 
 class TopicInfo(Struct):
     name: String = ""
-    # The number of partitions in the topic. It can be 0 if no specific number of partitions is
-    # enforced. It is always 0 for changelog topics.
+    # With 0, the coordinator derives the count from the topology. A member may not choose it for a
+    # changelog topic.
     partitions: Int32 = 0
-    # The replication factor of the topic. It can be 0 if the default replication factor should be
-    # used.
+    # 0 leaves the choice to the cluster when the topic is created.
     replication_factor: Int16 = 0
     topic_configs: list[KeyValue] = FRESH
 
@@ -93,24 +88,21 @@ class KeyValue(Struct):
 class Member(Struct):
     member_id: String = ""
     member_epoch: Int32 = 0
-    # The member instance ID for static membership.
     instance_id: String | None = None
     rack_id: String | None = None
     client_id: String = ""
     client_host: String = ""
     topology_epoch: Int32 = 0
     process_id: String = ""
-    # The user-defined endpoint for Interactive Queries. Null if not defined for this client.
+    # The application's `application.server`, which the coordinator passes on to the other members.
     user_endpoint: Endpoint | None = None
-    # The client tags for rack-aware assignment.
     client_tags: list[KeyValue] = FRESH
-    # The cumulative changelog offsets for tasks.
+    # These two lists repeat what the member last reported in a heartbeat.
     task_offsets: list[TaskOffset] = FRESH
-    # The cumulative changelog end offsets for tasks.
     task_end_offsets: list[TaskOffset] = FRESH
     assignment: Assignment = FRESH
     target_assignment: Assignment = FRESH
-    # True for classic members that have not been upgraded yet.
+    # minikafka never sets this.
     is_classic: Bool = False
 
 
@@ -128,7 +120,6 @@ class TaskOffset(Struct):
 class Assignment(Struct):
     active_tasks: list[TaskIds] = FRESH
     standby_tasks: list[TaskIds] = FRESH
-    # The warm-up tasks for this client.
     warmup_tasks: list[TaskIds] = FRESH
 
 

@@ -28,12 +28,11 @@ class TopologyDescriptionSubtopology(Struct):
 
 class TopologyDescriptionNode(Struct):
     name: String = ""
-    # 1 is a source, 2 is a processor, and 3 is a sink.
+    # Sources have type 1, processors 2, and sinks 3.
     node_type: Int8 = 0
     source_topics: list[String] = FRESH
     sink_topic: String | None = None
     stores: list[String] = FRESH
-    # The names of the nodes that receive this node's output.
     successors: list[String] = FRESH
 
 

@@ -48,7 +48,7 @@ class TxnOffsetCommitRequestTopic(Struct):
 class TxnOffsetCommitRequestPartition(Struct):
     partition_index: Int32 = 0
     committed_offset: Int64 = 0
-    # The leader epoch of the last consumed record.
+    # The partition's next consumer detects log truncation with this. -1 means unknown.
     committed_leader_epoch: Annotated[Int32, since(2), ignorable] = -1
     committed_metadata: String | None = ""
 

@@ -27,17 +27,16 @@ from minikafka.protocol.types import (
 class UpdateFeaturesRequest(Message, api_key=57, versions=(0, 2), flexible=0):
     timeout_ms: Int32 = 60000
     feature_updates: list[FeatureUpdateKey] = FRESH
-    # Whether to only validate the request, without changing anything.
     validate_only: Annotated[Bool, since(1)] = False
 
 
 class FeatureUpdateKey(Struct):
     feature: String = ""
-    # The new level of the feature. A value below 1 disables the feature.
+    # Level 0 turns the feature off.
     max_version_level: Int16 = 0
-    # Replaced by `upgrade_type` in version 1.
+    # The controller treats true as SAFE_DOWNGRADE, and false as UPGRADE.
     allow_downgrade: Annotated[Bool, until(0)] = False
-    # 1 allows only an upgrade (the default), 2 a lossless downgrade, and 3 a lossy downgrade.
+    # An `UpgradeType`: UPGRADE (1), SAFE_DOWNGRADE (2) or UNSAFE_DOWNGRADE (3).
     upgrade_type: Annotated[Int8, since(1)] = 1
 
 

@@ -49,7 +49,7 @@ class UpdateRaftVoterResponse(Message, api_key=82, versions=(0, 0), flexible=0):
 
 
 class CurrentLeader(Struct):
-    # The replica id of the current leader or -1 if the leader is unknown.
+    # A node that knows of no leader sends -1.
     leader_id: Int32 = -1
     leader_epoch: Int32 = -1
     host: String = ""

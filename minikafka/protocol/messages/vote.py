@@ -40,12 +40,13 @@ class VoteRequestTopicData(Struct):
 
 class VoteRequestPartitionData(Struct):
     partition_index: Int32 = 0
-    # The epoch of the voter sending the request.
+    # A voter that is already in a later epoch refuses its vote.
     replica_epoch: Int32 = 0
     replica_id: Int32 = 0
     replica_directory_id: Annotated[Uuid, since(1), ignorable] = ZERO_UUID
     voter_directory_id: Annotated[Uuid, since(1), ignorable] = ZERO_UUID
-    # The epoch of the last record written to the metadata log.
+    # A voter refuses a candidate whose log is behind its own, by this epoch and then by
+    # `last_offset`.
     last_offset_epoch: Int32 = 0
     last_offset: Int64 = 0
     pre_vote: Annotated[Bool, since(2)] = False
@@ -65,7 +66,7 @@ class VoteResponseTopicData(Struct):
 class VoteResponsePartitionData(Struct):
     partition_index: Int32 = 0
     error_code: Int16 = 0
-    # The ID of the current leader or -1 if the leader is unknown.
+    # A node that knows of no leader sends -1.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
     vote_granted: Bool = False

@@ -38,10 +38,10 @@ class PartitionData(Struct):
     partition: Int32 = 0
     state_epoch: Int32 = 0
     leader_epoch: Int32 = 0
-    # The share-partition start offset, or -1 if the start offset is not being written.
+    # -1 keeps the stored offset.
     start_offset: Int64 = 0
-    # The number of offsets greater than or equal to share-partition start offset for which delivery
-    # has been completed.
+    # The group's lag leaves out this many records, which are finished although `start_offset` has
+    # not passed them. -1 means unknown.
     delivery_complete_count: Annotated[Int32, since(1), ignorable] = -1
     state_batches: list[StateBatch] = FRESH
 
@@ -49,7 +49,7 @@ class PartitionData(Struct):
 class StateBatch(Struct):
     first_offset: Int64 = 0
     last_offset: Int64 = 0
-    # The delivery state: 0 is available, 2 is acknowledged, and 4 is archived.
+    # A `RecordState`: AVAILABLE (0), ACKNOWLEDGED (2), ARCHIVING (3) or ARCHIVED (4).
     delivery_state: Int8 = 0
     delivery_count: Int16 = 0
 

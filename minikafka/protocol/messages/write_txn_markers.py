@@ -30,18 +30,17 @@ class WriteTxnMarkersRequest(Message, api_key=27, versions=(1, 2), flexible=1):
 class WritableTxnMarker(Struct):
     producer_id: Int64 = 0
     producer_epoch: Int16 = 0
-    # True to write a commit marker, or false to write an abort marker.
+    # False means abort.
     transaction_result: Bool = False
     topics: list[WritableTxnMarkerTopic] = FRESH
-    # The epoch associated with the transaction state partition hosted by this transaction
-    # coordinator.
+    # The leader epoch of the coordinator's partition of `__transaction_state`. It fences the
+    # markers of a former coordinator.
     coordinator_epoch: Int32 = 0
     transaction_version: Annotated[Int8, since(2), ignorable] = 0
 
 
 class WritableTxnMarkerTopic(Struct):
     name: String = ""
-    # The indexes of the partitions to write transaction markers for.
     partition_indexes: list[Int32] = FRESH
 
 

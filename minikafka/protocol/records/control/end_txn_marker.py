@@ -6,5 +6,6 @@ from minikafka.protocol.types import Int32, Message
 
 
 class EndTxnMarker(Message, versions=(0, 0)):
-    # The coordinator epoch when appending the record.
+    # The leader epoch of the coordinator's partition of `__transaction_state`. It fences the
+    # markers of a former coordinator.
     coordinator_epoch: Int32 = 0

@@ -12,20 +12,20 @@ from minikafka.protocol.types import FRESH, ZERO_UUID, Int8, Int32, Message, Str
 
 
 class ConsumerGroupCurrentMemberAssignmentValue(Message, api_key=8, versions=(0, 0), flexible=0):
-    # The current member epoch that is expected from the member in the heartbeat request.
     member_epoch: Int32 = 0
-    # The previous epoch, with which the member retries if it missed the last epoch change.
+    # The coordinator can still accept this epoch, because the response with the new one may be
+    # lost.
     previous_member_epoch: Int32 = 0
-    # The member's reconciliation state.
+    # A value of the group coordinator's `MemberState`.
     state: Int8 = 0
     assigned_partitions: list[TopicPartitions] = FRESH
-    # The partitions that must be revoked by this member.
+    # No other member gets these partitions until this one confirms that it has released them.
     partitions_pending_revocation: list[TopicPartitions] = FRESH
 
 
 class TopicPartitions(Struct):
     topic_id: Uuid = ZERO_UUID
     partitions: list[Int32] = FRESH
-    # The epoch at which the partition was assigned to the member. It is used to fence stale offset
-    # commits. There is one entry per partition.
+    # For each entry of `partitions`, the oldest member epoch that may commit its offset. A missing
+    # list counts as zeros.
     assignment_epochs: Annotated[list[Int32] | None, tag(0, 0)] = FRESH

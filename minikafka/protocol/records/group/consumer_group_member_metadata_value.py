@@ -18,17 +18,14 @@ class ConsumerGroupMemberMetadataValue(Message, api_key=5, versions=(0, 0), flex
     subscribed_topic_names: list[String] = FRESH
     subscribed_topic_regex: String | None = ""
     rebalance_timeout_ms: Int32 = -1
-    # The server-side assignor, or null for the default.
+    # The member's vote among `group.consumer.assignors`.
     server_assignor: String | None = ""
-    # The classic member metadata which includes the supported protocols of the consumer if it uses
-    # the classic protocol. The metadata is null if the consumer uses the consumer protocol.
+    # Only a member that joined with JoinGroup has this.
     classic_member_metadata: Annotated[ClassicMemberMetadata | None, tag(0, 0)] = FRESH
 
 
 class ClassicMemberMetadata(Struct):
-    # The session timeout if the consumer uses the classic protocol.
     session_timeout_ms: Int32 = 0
-    # The list of protocols that the member supports if the consumer uses the classic protocol.
     supported_protocols: list[ClassicProtocol] = FRESH
 
 

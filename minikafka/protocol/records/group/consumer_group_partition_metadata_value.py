@@ -18,8 +18,7 @@ class TopicMetadata(Struct):
     topic_id: Uuid = ZERO_UUID
     topic_name: String = ""
     num_partitions: Int32 = 0
-    # Deprecated: this field is not used after 4.0. Partitions mapped to a set of racks. If the rack
-    # information is unavailable for all the partitions, an empty list is stored.
+    # minikafka does not use this list.
     partition_metadata: list[PartitionMetadata] = FRESH
 
 

@@ -9,7 +9,7 @@ from minikafka.protocol.types import Int64, Message, String
 
 
 class LegacyOffsetCommitValue(Message, api_key=0, versions=(0, 0)):
-    # The offset that the consumer wants to store (for this partition).
+    # The group resumes here, so this is one past the last processed record.
     offset: Int64 = 0
     metadata: String = ""
     commit_timestamp: Int64 = 0

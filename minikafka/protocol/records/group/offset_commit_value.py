@@ -22,12 +22,13 @@ from minikafka.protocol.types import (
 
 
 class OffsetCommitValue(Message, api_key=1, versions=(0, 4), flexible=4):
-    # The offset that the consumer wants to store (for this partition).
+    # The group resumes here, so this is one past the last processed record.
     offset: Int64 = 0
-    # The leader epoch of the last consumed record.
+    # The partition's next consumer detects log truncation with this. -1 means unknown.
     leader_epoch: Annotated[Int32, since(3), ignorable] = -1
     metadata: String = ""
     commit_timestamp: Int64 = 0
-    # The time at which the offset will expire.
+    # The Unix time in milliseconds that results from a commit's `retention_time_ms`. With -1,
+    # `offsets.retention.minutes` applies.
     expire_timestamp: Annotated[Int64, since(1), until(1), ignorable] = -1
     topic_id: Annotated[Uuid, tag(0, 4), ignorable] = ZERO_UUID

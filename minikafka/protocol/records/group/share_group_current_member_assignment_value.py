@@ -9,11 +9,11 @@ from minikafka.protocol.types import FRESH, ZERO_UUID, Int8, Int32, Message, Str
 
 
 class ShareGroupCurrentMemberAssignmentValue(Message, api_key=14, versions=(0, 0), flexible=0):
-    # The current member epoch that is expected from the member in the heartbeat request.
     member_epoch: Int32 = 0
-    # The previous epoch, with which the member retries if it missed the last epoch change.
+    # The coordinator can still accept this epoch, because the response with the new one may be
+    # lost.
     previous_member_epoch: Int32 = 0
-    # The member's reconciliation state.
+    # A value of the group coordinator's `MemberState`.
     state: Int8 = 0
     assigned_partitions: list[TopicPartitions] = FRESH
 

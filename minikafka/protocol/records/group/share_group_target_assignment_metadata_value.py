@@ -12,5 +12,5 @@ from minikafka.protocol.types import Int32, Int64, Message, ignorable, tag
 
 class ShareGroupTargetAssignmentMetadataValue(Message, api_key=12, versions=(0, 0), flexible=0):
     assignment_epoch: Int32 = 0
-    # The time at which the assignment calculation finished.
+    # The Unix time in milliseconds from which the interval until the next assignment counts.
     assignment_timestamp: Annotated[Int64, tag(0, 0), ignorable] = 0

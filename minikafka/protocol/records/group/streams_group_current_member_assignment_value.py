@@ -12,29 +12,25 @@ from minikafka.protocol.types import FRESH, Int8, Int32, Message, String, Struct
 
 
 class StreamsGroupCurrentMemberAssignmentValue(Message, api_key=22, versions=(0, 0), flexible=0):
-    # The current member epoch that is expected from the member in the heartbeat request.
     member_epoch: Int32 = 0
-    # The previous epoch, with which the member retries if it missed the last epoch change.
+    # The coordinator can still accept this epoch, because the response with the new one may be
+    # lost.
     previous_member_epoch: Int32 = 0
-    # The member's reconciliation state.
+    # A value of the group coordinator's `MemberState`, plus 1.
     state: Int8 = 0
-    # The currently assigned active tasks for this streams client.
     active_tasks: list[TaskIds] = FRESH
-    # The currently assigned standby tasks for this streams client.
     standby_tasks: list[TaskIds] = FRESH
-    # The currently assigned warm-up tasks for this streams client.
     warmup_tasks: list[TaskIds] = FRESH
-    # The active tasks that must be revoked by this member.
+    # The member still counts as the owner of the tasks in these three lists, until it releases
+    # them.
     active_tasks_pending_revocation: list[TaskIds] = FRESH
-    # The standby tasks that must be revoked by this member.
     standby_tasks_pending_revocation: list[TaskIds] = FRESH
-    # The warmup tasks that must be revoked by this member.
     warmup_tasks_pending_revocation: list[TaskIds] = FRESH
 
 
 class TaskIds(Struct):
     subtopology_id: String = ""
     partitions: list[Int32] = FRESH
-    # The epoch at which the partition was assigned to the member. It is used to fence stale offset
-    # commits. There is one entry per partition. Only defined for active tasks.
+    # For each active task in `partitions`, the oldest member epoch that may commit its offsets. A
+    # missing list counts as zeros.
     assignment_epochs: Annotated[list[Int32] | None, tag(0, 0)] = FRESH

@@ -9,7 +9,6 @@ from minikafka.protocol.types import FRESH, Int32, Message, String, Struct, Uint
 
 
 class StreamsGroupMemberMetadataValue(Message, api_key=19, versions=(0, 0), flexible=0):
-    # The (optional) instance ID for static membership.
     instance_id: String | None = ""
     rack_id: String | None = ""
     client_id: String = ""
@@ -17,9 +16,8 @@ class StreamsGroupMemberMetadataValue(Message, api_key=19, versions=(0, 0), flex
     rebalance_timeout_ms: Int32 = -1
     topology_epoch: Int32 = 0
     process_id: String = ""
-    # The user-defined endpoint for running interactive queries on this instance.
+    # The application's `application.server`, which the coordinator passes on to the other members.
     user_endpoint: Endpoint | None = None
-    # The client tags for rack-aware assignment.
     client_tags: list[KeyValue] = FRESH
 
 

@@ -9,11 +9,9 @@ from minikafka.protocol.types import FRESH, Int32, Message, String, Struct
 
 
 class StreamsGroupTargetAssignmentMemberValue(Message, api_key=21, versions=(0, 0), flexible=0):
-    # The currently assigned active tasks for this streams client.
     active_tasks: list[TaskIds] = FRESH
-    # The currently assigned standby tasks for this streams client.
     standby_tasks: list[TaskIds] = FRESH
-    # The currently assigned warm-up tasks for this streams client.
+    # minikafka assigns no warm-up tasks.
     warmup_tasks: list[TaskIds] = FRESH
 
 

@@ -20,17 +20,16 @@ class Subtopology(Struct):
     state_changelog_topics: list[TopicInfo] = FRESH
     repartition_sink_topics: list[String] = FRESH
     repartition_source_topics: list[TopicInfo] = FRESH
-    # A subset of source topics that must be copartitioned.
+    # The topics of each entry need equal partition counts, for example because they are joined.
     copartition_groups: list[CopartitionGroup] = FRESH
 
 
 class TopicInfo(Struct):
     name: String = ""
-    # The number of partitions in the topic. It can be 0 if no specific number of partitions is
-    # enforced. It is always 0 for changelog topics.
+    # With 0, the coordinator derives the count from the topology. A member may not choose it for a
+    # changelog topic.
     partitions: Int32 = 0
-    # The replication factor of the topic. It can be 0 if the default replication factor should be
-    # used.
+    # 0 leaves the choice to the cluster when the topic is created.
     replication_factor: Int16 = 0
     topic_configs: list[TopicConfig] = FRESH
 

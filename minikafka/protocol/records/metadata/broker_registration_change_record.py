@@ -11,13 +11,12 @@ from minikafka.protocol.types import FRESH, Int8, Int32, Int64, Message, Uuid, t
 
 class BrokerRegistrationChangeRecord(Message, api_key=17, versions=(0, 3), flexible=0):
     broker_id: Int32 = 0
-    # The broker epoch assigned by the controller.
     broker_epoch: Int64 = 0
-    # -1 if the broker has been unfenced, 0 if no change, 1 if the broker has been fenced.
+    # 1 fences the broker, and -1 unfences it. 0 keeps its state.
     fenced: Annotated[Int8, tag(0, 0)] = 0
-    # 0 if no change, 1 if the broker is in controlled shutdown.
+    # 1 starts a controlled shutdown. 0 keeps the broker's state.
     in_controlled_shutdown: Annotated[Int8, tag(1, 1)] = 0
-    # The log directories configured in this broker which are available.
+    # The directories that remain after one has failed. An empty list keeps the registered ones.
     log_dirs: Annotated[list[Uuid], tag(2, 2)] = FRESH
-    # The log directories that are cordoned or null if no change.
+    # These directories take no new replicas. Null keeps the registered list.
     cordoned_log_dirs: Annotated[list[Uuid] | None, tag(3, 3)] = None

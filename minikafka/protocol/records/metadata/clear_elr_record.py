@@ -8,5 +8,5 @@ from minikafka.protocol.types import Message, String
 
 
 class ClearElrRecord(Message, api_key=28, versions=(0, 0), flexible=0):
-    # The name of the topic to clear ELRs for, or empty if all ELRs should be cleared.
+    # An empty name stands for every topic.
     topic_name: String = ""

@@ -8,12 +8,12 @@ from minikafka.protocol.types import FRESH, Bool, Float64, Message, String, Stru
 class ClientQuotaRecord(Message, api_key=14, versions=(0, 0), flexible=0):
     entity: list[EntityData] = FRESH
     key: String = ""
-    # The value to set, which is ignored if the quota is removed.
+    # The unit depends on `key`. With `remove`, the value has no effect.
     value: Float64 = 0.0
     remove: Bool = False
 
 
 class EntityData(Struct):
     entity_type: String = ""
-    # The name of the entity, or null for the default entity.
+    # Null stands for the default, which covers the entities that have no quota of their own.
     entity_name: String | None = ""

@@ -9,5 +9,4 @@ class ConfigRecord(Message, api_key=4, versions=(0, 0), flexible=0):
     resource_type: Int8 = 0
     resource_name: String = ""
     name: String = ""
-    # The value of the configuration, or null if it should be deleted.
     value: String | None = ""

@@ -8,10 +8,10 @@ from minikafka.protocol.types import FRESH, Int64, Message, String
 class DelegationTokenRecord(Message, api_key=10, versions=(0, 0), flexible=0):
     owner: String = ""
     requester: String = ""
-    # The principals which can renew this token.
+    # Each entry has the form `User:name`. The owner can renew the token without being listed.
     renewers: list[String] = FRESH
     issue_timestamp: Int64 = 0
     max_timestamp: Int64 = 0
-    # The next time at which this token must be renewed.
+    # A Unix time in milliseconds, which renewals can move up to `max_timestamp`.
     expiration_timestamp: Int64 = 0
     token_id: String = ""

@@ -7,6 +7,5 @@ from minikafka.protocol.types import Int16, Message, String
 
 class FeatureLevelRecord(Message, api_key=12, versions=(0, 0), flexible=0):
     name: String = ""
-    # The current finalized feature level of this feature for the cluster, a value of 0 means
-    # feature not supported.
+    # Level 0 turns the feature off.
     feature_level: Int16 = 0

@@ -14,21 +14,16 @@ from minikafka.protocol.types import ZERO_UUID, Int8, Int32, Message, Uuid, tag
 class PartitionChangeRecord(Message, api_key=5, versions=(0, 2), flexible=0):
     partition_id: Int32 = -1
     topic_id: Uuid = ZERO_UUID
-    # The new in-sync replicas, or null if unchanged.
+    # Each field below keeps the partition's current value if it has its default.
     isr: Annotated[list[Int32] | None, tag(0, 0)] = None
-    # The new leader, -1 if there is no leader, or -2 if the leader is unchanged.
+    # The default is -2, because -1 takes the partition offline.
     leader: Annotated[Int32, tag(1, 0)] = -2
-    # The new replicas, or null if unchanged.
     replicas: Annotated[list[Int32] | None, tag(2, 0)] = None
-    # The new removing replicas, or null if unchanged.
     removing_replicas: Annotated[list[Int32] | None, tag(3, 0)] = None
-    # The new adding replicas, or null if unchanged.
     adding_replicas: Annotated[list[Int32] | None, tag(4, 0)] = None
-    # 1 while the leader recovers from an unclean election, 0 otherwise, or -1 if unchanged.
+    # An unclean election sets this to 1, until the new leader reports 0.
     leader_recovery_state: Annotated[Int8, tag(5, 0)] = -1
-    # The new log directory for each replica, or null if unchanged.
+    # The directory ids are in the order of the replicas.
     directories: Annotated[list[Uuid] | None, tag(8, 1)] = None
-    # The new eligible leader replicas, or null if unchanged.
     eligible_leader_replicas: Annotated[list[Int32] | None, tag(6, 2)] = None
-    # The last known eligible leader replicas, or null if unchanged.
     last_known_elr: Annotated[list[Int32] | None, tag(7, 2)] = None

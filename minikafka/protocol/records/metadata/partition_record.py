@@ -18,12 +18,13 @@ class PartitionRecord(Message, api_key=3, versions=(0, 2), flexible=0):
     isr: list[Int32] = FRESH
     removing_replicas: list[Int32] = FRESH
     adding_replicas: list[Int32] = FRESH
-    # The lead replica, or -1 if there is no leader.
+    # This is -1 while the partition is offline.
     leader: Int32 = -1
-    # 1 if the partition is recovering from an unclean leader election; 0 otherwise.
+    # An unclean election sets this to 1, until the new leader reports 0.
     leader_recovery_state: Annotated[Int8, tag(0, 0)] = 0
     leader_epoch: Int32 = -1
-    # An epoch that gets incremented with every change to the partition.
+    # Replaying a PartitionChangeRecord adds 1. The controller detects stale AlterPartition requests
+    # by it.
     partition_epoch: Int32 = -1
     directories: Annotated[list[Uuid], since(1)] = FRESH
     eligible_leader_replicas: Annotated[list[Int32] | None, tag(1, 2)] = None

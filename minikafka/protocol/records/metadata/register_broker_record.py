@@ -23,20 +23,20 @@ from minikafka.protocol.types import (
 
 class RegisterBrokerRecord(Message, api_key=0, versions=(0, 4), flexible=0):
     broker_id: Int32 = 0
-    # True if the broker is a ZK broker in migration mode.
+    # minikafka never sets this, because it cannot migrate from ZooKeeper.
     is_migrating_zk_broker: Annotated[Bool, since(2)] = False
     incarnation_id: Uuid = ZERO_UUID
-    # The broker epoch assigned by the controller.
+    # The controller uses this record's offset in the metadata log.
     broker_epoch: Int64 = 0
     end_points: list[BrokerEndpoint] = FRESH
     features: list[BrokerFeature] = FRESH
     rack: String | None = ""
     fenced: Bool = True
     in_controlled_shutdown: Annotated[Bool, since(1)] = False
-    # The log directories configured in this broker which are available.
+    # The `directory.id` of each log directory that has not failed.
     log_dirs: Annotated[list[Uuid], tag(0, 3)] = FRESH
-    # The log directories that are cordoned. This is initially null before the broker starts sending
-    # the value via its heartbeats.
+    # These directories take no new replicas. Null means that the broker has not reported any list
+    # yet.
     cordoned_log_dirs: Annotated[list[Uuid] | None, tag(1, 4)] = None
 
 

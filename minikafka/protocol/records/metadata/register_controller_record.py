@@ -19,7 +19,7 @@ from minikafka.protocol.types import (
 class RegisterControllerRecord(Message, api_key=27, versions=(0, 0), flexible=0):
     controller_id: Int32 = 0
     incarnation_id: Uuid = ZERO_UUID
-    # Whether the node is configured for a migration from ZooKeeper.
+    # minikafka stores this flag, but does not act on it.
     zk_migration_ready: Bool = False
     end_points: list[ControllerEndpoint] = FRESH
     features: list[ControllerFeature] = FRESH

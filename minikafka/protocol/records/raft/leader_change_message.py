@@ -14,7 +14,6 @@ class LeaderChangeMessage(Message, versions=(0, 1), flexible=0):
     version: Int16 = 0
     leader_id: Int32 = 0
     voters: list[Voter] = FRESH
-    # The voters who voted for the leader at the time of election.
     granting_voters: list[Voter] = FRESH
 
 

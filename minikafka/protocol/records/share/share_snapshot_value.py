@@ -15,12 +15,11 @@ class ShareSnapshotValue(Message, api_key=0, versions=(0, 0), flexible=0):
     state_epoch: Int32 = 0
     leader_epoch: Int32 = 0
     start_offset: Int64 = 0
-    # The number of offsets greater than or equal to share-partition start offset for which delivery
-    # has been completed.
+    # The group's lag leaves out this many records, which are finished although `start_offset` has
+    # not passed them. -1 means unknown.
     delivery_complete_count: Annotated[Int32, tag(0, 0)] = -1
-    # The time at which the state was created.
+    # Both timestamps are Unix times in milliseconds.
     create_timestamp: Int64 = 0
-    # The time at which the state was written or rewritten.
     write_timestamp: Int64 = 0
     state_batches: list[StateBatch] = FRESH
 
@@ -28,6 +27,6 @@ class ShareSnapshotValue(Message, api_key=0, versions=(0, 0), flexible=0):
 class StateBatch(Struct):
     first_offset: Int64 = 0
     last_offset: Int64 = 0
-    # The delivery state: 0 is available, 2 is acknowledged, and 4 is archived.
+    # A `RecordState`: AVAILABLE (0), ACKNOWLEDGED (2), ARCHIVING (3) or ARCHIVED (4).
     delivery_state: Int8 = 0
     delivery_count: Int16 = 0

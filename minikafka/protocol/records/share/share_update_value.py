@@ -13,10 +13,10 @@ from minikafka.protocol.types import FRESH, Int8, Int16, Int32, Int64, Message, 
 class ShareUpdateValue(Message, api_key=1, versions=(0, 0), flexible=0):
     snapshot_epoch: Int32 = 0
     leader_epoch: Int32 = 0
-    # The share-partition start offset, or -1 if the start offset is not being updated.
+    # -1 keeps the stored offset.
     start_offset: Int64 = 0
-    # The number of offsets greater than or equal to share-partition start offset for which delivery
-    # has been completed.
+    # The group's lag leaves out this many records, which are finished although `start_offset` has
+    # not passed them. -1 means unknown.
     delivery_complete_count: Annotated[Int32, tag(0, 0)] = -1
     state_batches: list[StateBatch] = FRESH
 
@@ -24,6 +24,6 @@ class ShareUpdateValue(Message, api_key=1, versions=(0, 0), flexible=0):
 class StateBatch(Struct):
     first_offset: Int64 = 0
     last_offset: Int64 = 0
-    # The delivery state: 0 is available, 2 is acknowledged, and 4 is archived.
+    # A `RecordState`: AVAILABLE (0), ACKNOWLEDGED (2), ARCHIVING (3) or ARCHIVED (4).
     delivery_state: Int8 = 0
     delivery_count: Int16 = 0

@@ -17,7 +17,8 @@ class ProducerEntry(Struct):
     last_offset: Int64 = 0
     offset_delta: Int32 = 0
     timestamp: Int64 = 0
-    # The epoch of the last transaction coordinator to send an end transaction marker.
+    # This comes from the producer's latest transaction marker, and is -1 before the first.
     coordinator_epoch: Int32 = 0
-    # The first offset of the on-going transaction (-1 if there is none).
+    # An open transaction holds the last stable offset at or below this one. -1 means that none is
+    # open.
     current_txn_first_offset: Int64 = 0

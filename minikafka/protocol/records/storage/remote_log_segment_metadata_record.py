@@ -26,18 +26,13 @@ class RemoteLogSegmentMetadataRecord(Message, api_key=0, versions=(0, 0), flexib
     remote_log_segment_id: RemoteLogSegmentIdEntry = FRESH
     start_offset: Int64 = 0
     end_offset: Int64 = 0
-    # The broker id from which this event is generated.
     broker_id: Int32 = 0
-    # The maximum timestamp in milliseconds within this segment.
     max_timestamp_ms: Int64 = 0
-    # The epoch time in milliseconds at which this event is generated.
     event_timestamp_ms: Int64 = 0
-    # The leader epoch to start-offset mappings for the records within this segment.
     segment_leader_epochs: list[SegmentLeaderEpochEntry] = FRESH
     segment_size_in_bytes: Int32 = 0
     custom_metadata: Bytes | None = None
     remote_log_segment_state: Int8 = 0
-    # Whether the transaction index is empty.
     txn_index_empty: Annotated[Bool, tag(0, 0)] = False
 
 
@@ -54,5 +49,4 @@ class TopicIdPartitionEntry(Struct):
 
 class SegmentLeaderEpochEntry(Struct):
     leader_epoch: Int32 = 0
-    # The start offset for the leader epoch.
     offset: Int64 = 0

@@ -25,7 +25,6 @@ class RemoteLogSegmentMetadataSnapshotRecord(Message, api_key=3, versions=(0, 0)
     segment_id: Uuid = ZERO_UUID
     start_offset: Int64 = 0
     end_offset: Int64 = 0
-    # The broker (controller or leader) id from which this event is created or updated.
     broker_id: Int32 = 0
     max_timestamp_ms: Int64 = 0
     event_timestamp_ms: Int64 = 0
@@ -33,11 +32,9 @@ class RemoteLogSegmentMetadataSnapshotRecord(Message, api_key=3, versions=(0, 0)
     segment_size_in_bytes: Int32 = 0
     custom_metadata: Bytes | None = None
     remote_log_segment_state: Int8 = 0
-    # Whether the transaction index is empty.
     txn_index_empty: Annotated[Bool, tag(0, 0)] = False
 
 
 class SegmentLeaderEpochEntry(Struct):
     leader_epoch: Int32 = 0
-    # The start offset for the leader epoch.
     offset: Int64 = 0

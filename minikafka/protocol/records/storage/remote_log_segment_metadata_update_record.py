@@ -20,9 +20,7 @@ from minikafka.protocol.types import (
 
 class RemoteLogSegmentMetadataUpdateRecord(Message, api_key=1, versions=(0, 0), flexible=0):
     remote_log_segment_id: RemoteLogSegmentIdEntry = FRESH
-    # The broker id from which this event is generated.
     broker_id: Int32 = 0
-    # The epoch time in milliseconds at which this event is generated.
     event_timestamp_ms: Int64 = 0
     custom_metadata: Bytes | None = None
     remote_log_segment_state: Int8 = 0

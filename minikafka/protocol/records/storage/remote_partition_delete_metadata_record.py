@@ -19,11 +19,8 @@ from minikafka.protocol.types import (
 
 class RemotePartitionDeleteMetadataRecord(Message, api_key=2, versions=(0, 0), flexible=0):
     topic_id_partition: TopicIdPartitionEntry = FRESH
-    # The broker (controller or leader) id from which this event is created.
     broker_id: Int32 = 0
-    # The epoch time in milliseconds at which this event is generated.
     event_timestamp_ms: Int64 = 0
-    # The state of the deletion, as the id of Kafka's RemotePartitionDeleteState.
     remote_partition_delete_state: Int8 = 0
 
 

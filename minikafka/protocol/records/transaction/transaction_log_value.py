@@ -13,10 +13,11 @@ from minikafka.protocol.types import FRESH, Int8, Int16, Int32, Int64, Message, 
 class TransactionLogValue(Message, api_key=0, versions=(0, 1), flexible=1):
     producer_id: Int64 = 0
     previous_producer_id: Annotated[Int64, tag(0, 1)] = -1
-    # The latest producer ID sent to the producer for the given transactional id.
+    # If `producer_id` has used up its epochs, this id replaces it when the transaction completes.
+    # Otherwise, it is -1.
     next_producer_id: Annotated[Int64, tag(1, 1)] = -1
     producer_epoch: Int16 = 0
-    # The producer epoch associated with the NextProducerId.
+    # minikafka does not use this, because the next id always starts at epoch 0.
     next_producer_epoch: Annotated[Int16, tag(3, 1)] = -1
     transaction_timeout_ms: Int32 = 0
     transaction_status: Int8 = 0
