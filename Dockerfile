@@ -4,7 +4,7 @@ ARG BASE=docker.io/library/python:3.13-slim-bookworm
 
 FROM ${BASE} AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends binutils
-COPY pyproject.toml README.md LICENSE /src/
+COPY pyproject.toml README.md LICENSE NOTICE /src/
 COPY clients /src/clients
 COPY minikafka /src/minikafka
 # The wheels of these four packages contain tens of megabytes of debugging symbols.

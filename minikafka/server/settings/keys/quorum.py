@@ -22,7 +22,7 @@ def parse_voters(text: str) -> tuple[Voter, ...]:
         voter_id, at, rest = word.partition("@")
         endpoint = parse_host_and_port(rest) if at else None
         if endpoint is None or not endpoint[0] or not voter_id.isdecimal():
-            raise ValueError("Each entry should be in the form `{id}@{host}:{port}`.")
+            raise ValueError("Write every voter as {id}@{host}:{port}, such as 1@node1:9093")
         if endpoint == ("0.0.0.0", 0):
             raise ValueError("Host string (0.0.0.0) is not routeable")
         voters.append(Voter(int(voter_id), *endpoint))
@@ -41,7 +41,7 @@ def _address_reason(addresses: tuple[str, ...]) -> str | None:
     endpoints = map(parse_host_and_port, addresses)
     if all(endpoint is not None and endpoint[0] for endpoint in endpoints):
         return None
-    return 'Each entry should be in the form "{host}:{port}"'
+    return "Every address needs a host and a port, such as node1:9093"
 
 
 class QuorumSettings(Declared):
