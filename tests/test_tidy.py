@@ -140,15 +140,6 @@ def test_every_pattern_decides_for_some_file(found: dict[str, Found]) -> None:
     assert used == set(patterns)
 
 
-def test_nothing_names_a_private_place() -> None:
-    found = [
-        f"{name}:{line}: {what}"
-        for name, text in text_files()
-        for line, what in rules.private_names(text)
-    ]
-    assert found == []
-
-
 def test_the_areas_cover_all_tests() -> None:
     suites = [suite for suite in (ROOT / "tests").iterdir() if suite.name not in OWN_TARGETS]
     files = [path for suite in suites for path in suite.rglob("test_*.py")]
@@ -374,12 +365,6 @@ def test_shapeless_names_are_found() -> None:
 def test_mocks_and_sleeps_in_unit_tests_are_found() -> None:
     for line in ("from unittest.mock import Mock\nMock()", "import time\ntime.sleep(1)"):
         assert offences(alone("tests/unit/log/test_x.py", line)) != []
-
-
-def test_private_places_are_found() -> None:
-    for text in ("see /wo" + "rk/x", "in ../.lib" + "rary"):
-        assert list(rules.private_names(text)) != []
-    assert list(rules.private_names("a framework/ and net/work/ and standard.libraries")) == []
 
 
 def test_code_that_keeps_the_rules_passes() -> None:

@@ -68,6 +68,7 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes kcat zsh fish
       - run: make interop browser
 
+  # The jobs for macOS and Windows have not run yet.
   macos:
     runs-on: macos-latest
     timeout-minutes: 90

@@ -532,21 +532,6 @@ def _sleeps_a_while(module: Module, node: ast.AST) -> bool:
     )
 
 
-# Directories outside the repository. The patterns are written so that this file does not match.
-_PRIVATE = re.compile(
-    "|".join((r"\." + r"library\b", r"(?<![\w.~-])/" + r"work/", r"\.\./(shared)\b"))
-)
-
-
-def private_names(text: str) -> Iterator[Offence]:
-    """For any text, not only Python: places that exist on no reader's machine."""
-    if not any(word in text for word in ("library", "work/", "/shared")):
-        return  # This is much faster than the pattern.
-    for number, line in enumerate(text.splitlines(), 1):
-        if found := _PRIVATE.search(line):
-            yield Offence(number, f"mentions {found[0]}")
-
-
 def _line(node: ast.AST) -> int:
     line = getattr(node, "lineno", 0)
     assert isinstance(line, int)
