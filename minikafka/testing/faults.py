@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Literal, TypedDict, Unpack
 
+from minikafka.protocol.apis import ApiKey
 from minikafka.testing.active_faults import ActiveFaults, Fault, Outage, Undo
 from minikafka.testing.awaitable import awaitable
 from minikafka.testing.inspection import Inspector
@@ -357,11 +358,15 @@ class Faults:
         """
         return self._on_requests("no response", "disconnect" if disconnect else "drop", api, which)
 
-    def observe(self, api: str | int, **which: Unpack[Requests]) -> Fault:
+    def observe(
+        self, api: str | int, *, keep_batches: bool = False, **which: Unpack[Requests]
+    ) -> Fault:
         """Count client requests without affecting them.
 
         Args:
             api: The name of the API, such as "Heartbeat", or its numeric key.
+            keep_batches: Whether to keep the first 8 MiB of batches with their responses in
+                `Fault.batches`. Requests with `acks=0` have no response, and are only counted.
             **which: Selects requests by `client`, `topic`, `partition`, `node`, `skip` and `count`,
                 as for `error`.
 
@@ -369,10 +374,15 @@ class Faults:
             A fault whose `hits` attribute is the count, and whose `wait` method waits for a count.
 
         Raises:
-            ValueError: The API or node does not exist, or a selector is invalid.
+            ValueError: The API or node does not exist, a selector is invalid, or `keep_batches` is
+                set for another API than Produce.
             TypeError: A selector is unknown or has the wrong type.
         """
-        return self._on_requests("a counter", "observe", api, which)
+        if keep_batches and api_named(api) is not ApiKey.PRODUCE:
+            raise ValueError(f"keep_batches needs the API Produce, not {api}")
+        return self._on_requests(
+            "a counter", "observe", api, which, keeps_batches=bool(keep_batches)
+        )
 
     def _on_requests(
         self, text: str, action: str, api: str | int, which: Requests, **effect: Any

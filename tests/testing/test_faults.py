@@ -9,6 +9,7 @@ from harness.waiting import wait_until
 from testing.foreign_clients import PATIENCE_S, next_message
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.records.record import decode_records
 from minikafka.testing import Cluster, connect
 from minikafka_client import Producer
 
@@ -323,3 +324,23 @@ def test_invalid_arguments_raise_helpful_errors(one, call, message):
     one.create_topic("t")
     with pytest.raises((ValueError, TypeError), match=message):
         call(one.faults)
+
+
+def test_observe_keeps_the_selected_batches_with_their_responses(one):
+    one.create_topic("t", partitions=2)
+    one.faults.drop_response("Produce", disconnect=True, partition=1, skip=1, count=1)
+    refusal = one.faults.error("Produce", "NOT_ENOUGH_REPLICAS", partition=1, count=1)
+    seen = one.faults.observe("Produce", keep_batches=True, partition=1)
+    with connect(Producer, one.bootstrap) as producer:
+        producer.post("t", b"other", partition=0)
+        producer.post("t", b"mine", partition=1)
+        producer.flush()
+    assert [(each.error_code, each.offset, each.is_response_dropped) for each in seen.batches] == [
+        (ErrorCode.NOT_ENOUGH_REPLICAS, -1, False),
+        (ErrorCode.NONE, 0, True),
+        (ErrorCode.NONE, 0, False),
+    ]
+    assert {decode_records(each.data)[0].value for each in seen.batches} == {b"mine"}
+    assert refusal.batches == []
+    with pytest.raises(ValueError, match="needs the API Produce"):
+        one.faults.observe("Fetch", keep_batches=True)

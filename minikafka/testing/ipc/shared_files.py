@@ -8,6 +8,7 @@ paused node cannot have it.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 from itertools import groupby
 from os import SEEK_SET
 from typing import Any, Final, NamedTuple
@@ -41,6 +42,17 @@ class Event(NamedTuple):
     def __str__(self) -> str:
         source = "test" if self.node is None else f"node {self.node}"
         return f"{self.time_s:8.3f}s  {source:<7} {self.kind:<9} {self.text}"
+
+
+class ProducedBatch(NamedTuple):
+    """A batch that a client has sent, with the response. `Fault.batches` describes the fields."""
+
+    topic: str
+    partition: int
+    data: bytes
+    error_code: int
+    offset: int
+    is_response_dropped: bool
 
 
 class _SharedFile:
@@ -240,3 +252,20 @@ def count_of(counter: str) -> int:
         return real_os.stat(counter).st_size
     except FileNotFoundError:
         return 0
+
+
+def keep_batch(counter: str, batch: ProducedBatch) -> None:
+    """Save a batch for the fault with this counter, unless its batches have reached 8 MiB."""
+    with closing(_batch_file(counter)) as file:
+        if file.size() < _LOG_MAX_BYTES:
+            file.append(batch)
+
+
+def kept_batches(counter: str) -> list[ProducedBatch]:
+    with closing(_batch_file(counter)) as file:
+        return list(map(ProducedBatch._make, file.values()))
+
+
+def _batch_file(counter: str) -> _SharedFile:
+    directory, _, name = counter.rpartition("/")
+    return _SharedFile(directory, f"{name}-batches")

@@ -70,7 +70,7 @@ class RequestFault(NamedTuple):
 
     `action` is "error", "delay", "drop", "disconnect" or "observe". The nodes count the matching
     requests in the file `counter`. They let the first `skip` requests through, and apply the action
-    to the next `limit` requests.
+    to the next `limit` requests. With `keeps_batches`, they also save the batches of those.
     """
 
     counter: str
@@ -84,6 +84,7 @@ class RequestFault(NamedTuple):
     skip: int = 0
     error_code: int = 0
     delay_s: float = 0.0
+    keeps_batches: bool = False
 
 
 class Rewind(NamedTuple):

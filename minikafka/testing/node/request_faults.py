@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
-from minikafka.testing.ipc.shared_files import count_of, increment
+from minikafka.testing.ipc.shared_files import ProducedBatch, count_of, increment, keep_batch
 from minikafka.testing.ipc.specs import RequestFault
 from minikafka.testing.node.call import Call
 
@@ -70,16 +70,24 @@ class RequestFaults:
             call.leave_fetch_session()
             if call.is_refused:
                 return
-        for fault in candidates:
+        applied: list[RequestFault] = []
+        # An injected error removes its partitions from the request, so batches are copied first.
+        for fault in sorted(candidates, key=lambda each: not each.keeps_batches):
             is_error = fault.action == "error"
             if (is_error and call.is_refused) or not (
                 self._matches(fault, call) and _count_match(fault)
             ):
                 continue
+            applied.append(fault)
             if is_error:
                 self._refuse(fault, call)
             elif fault.action != "observe":
                 call.send = partial(self._hold, fault, call, call.send)
+            elif fault.keeps_batches:
+                # The broker changes the records in place, and then reuses their buffer.
+                entries = _selected(fault, call).items()
+                sent = {key: bytes(entry.records or b"") for key, entry in entries}
+                call.observers.append(partial(_keep_batches, fault, call, sent, applied))
 
     def _matches(self, fault: RequestFault, call: Call) -> bool:
         if fault.topic is None and fault.partition is None:
@@ -121,6 +129,23 @@ class RequestFaults:
 def _finish(held: dict[Call, Callable[[], None]], call: Call) -> None:
     if call in held:
         held.pop(call)()
+
+
+def _keep_batches(
+    fault: RequestFault,
+    call: Call,
+    sent: dict[Any, bytes],
+    applied: list[RequestFault],
+    response: Any,
+) -> None:
+    is_dropped = any(each.action in ("drop", "disconnect") for each in applied)
+    for topic in response.responses:
+        for each in topic.partition_responses:
+            if (key := (call.topic_name(topic), each.index)) in sent:
+                batch = ProducedBatch(
+                    *key, sent[key], int(each.error_code), each.base_offset, is_dropped
+                )
+                keep_batch(fault.counter, batch)
 
 
 def _count_match(fault: RequestFault) -> bool:
