@@ -132,6 +132,32 @@ def test_retention_scene_shows_what_the_broker_removed(page, url):
     finish(page, "Use compaction")
 
 
+def test_lost_acknowledgement_scene_shows_the_numbers_of_the_retry(page, url):
+    start(page, url, "An acknowledgement is lost")
+    expect(row := page.locator(".sent tr").last).to_contain_text("stored at 1response lost")
+    advance(page, 2, 3, 4)
+    expect(row.locator("td:visible")).to_have_text(
+        ["Bretry", re.compile(r"^\d+$"), "1", "already stored at 1"]
+    )
+    advance(page, 5)
+    expect(page.locator(".track")).to_have_text(["ABB", "ABCC"])
+    finish(page, "a producer's own retries")
+
+
+def test_order_scene_shows_the_batches_and_leads_to_the_answers(page, url):
+    page.set_viewport_size(PHONE["viewport"])
+    start(page, url, "A retry changes the order")
+    advance(page, 2, 3, 4, 5)
+    expect(page.locator(".together")).to_have_text(["AB", *["CD", "EF", "GH"] * 2])
+    expect(page.locator(".track")).to_have_text(["ABEFGHCD", "ABCDEFGH"])
+    expect_picture_on_first_screen(page)
+    for link, title in (("cost throughput", "preserving order"), ("how large", "batch.size")):
+        page.get_by_role("link", name=link).click()
+        expect(page.locator(".story h2")).to_contain_text(title)
+        page.get_by_role("link", name="Back to the scene").click()
+    finish(page, "one partition")
+
+
 def test_commit_scene_runs_to_the_end(page, url, cluster):
     page.goto(f"{url}#/what-if")
     page.get_by_role("link", name="How a record is committed").click()

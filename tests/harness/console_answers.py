@@ -23,16 +23,17 @@ def _answer(result: Result) -> dict[str, object]:
         elif isinstance(block, str):
             blocks.append(block.replace("`", ""))
     origin = (
-        f"These messages were recorded in a simulation with minikafka {result.run.version}, and "
+        f"These results were recorded in an experiment with minikafka {result.run.version}, and "
         f"not in your cluster. To record them again, run: minikafka bench run {page.name}"
     )
-    return {"question": page.title, "summary": page.summary, "blocks": [*blocks, origin]}
+    question, summary = page.title.replace("`", ""), page.summary.replace("`", "")
+    return {"question": question, "summary": summary, "blocks": [*blocks, origin]}
 
 
 def generated() -> str:
     results = load_results(EXPERIMENTS, ROOT / "docs/answers/runs")
     stored = {each.experiment.name: each for each in results}
-    linked = {s.name: stored[s.answer] for s in SCENES.values() if s.answer and s.answer_link}
+    linked = {name: stored[name] for scene in SCENES.values() for name in scene.answer_links}
     return json.dumps({name: _answer(result) for name, result in linked.items()}) + "\n"
 
 

@@ -90,6 +90,7 @@ type Partition = {
   /** Replicas that a reassignment is adding do not count. */
   replicationFactor: number;
   replicas: Replica[];
+  caption?: string | null;
   /** The records in the leader's log. Only scenes provide them. */
   records?: Label[];
 };
@@ -324,6 +325,16 @@ type TrackedRecord = {
   offset: Long | null;
   isRead: boolean;
 };
+type SentBatch = {
+  partition: number;
+  records: string[];
+  producerId: Long | null;
+  sequence: number | null;
+  isRetry: boolean;
+  outcome: "stored" | "recognized" | "failed" | "out of order";
+  offset: Long | null;
+  isResponseLost: boolean;
+};
 type Handover = {
   assignor: string;
   leaver: string;
@@ -338,6 +349,7 @@ type Picture = {
   readers: Reader[];
   minInSync: number | null;
   letters: TrackedRecord[];
+  batches: SentBatch[];
   load: { acknowledged: number; waiting: number; failed: number; read: number } | null;
   hasReader: boolean;
   handovers: Handover[];
@@ -359,7 +371,7 @@ type Frame = {
 type Playing = Frame & {
   name: string;
   title: string;
-  answerLink: string | null;
+  answerLinks: Record<string, string>;
   explanation: string[];
   stepCount: number;
   earlier: Frame[];

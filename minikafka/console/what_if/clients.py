@@ -21,6 +21,12 @@ _READ_TIMEOUT_MS: Final = 60_000
 _LABEL_BYTES: Final = 12
 TOMBSTONE: Final = "∅"
 _QUICK: Final[dict[str, Any]] = {"retry_backoff_max_ms": 200, "close_timeout_ms": 2000}
+PATIENT: Final[dict[str, Any]] = {
+    "connect_timeout_ms": 60_000,
+    "request_timeout_ms": 3_600_000,
+    "delivery_timeout_ms": 86_400_000,
+}
+"""The options of a producer that must not give up because the user or the machine is slow."""
 
 
 @dataclass
@@ -117,6 +123,20 @@ class Clients:
             self.tracked_records[name] = TrackedRecord(name, acks, old_leader=old_leader)
             self._spawn(deliver(self.tracked_records[name]))
         return [self.tracked_records[name] for name in names]
+
+    def burst(
+        self, producer: Producer, partition: int, *names: str, **more: Any
+    ) -> asyncio.Task[None]:
+        """Queue one record per name at once, without tracking them, and return the task that
+        flushes them.
+        """
+
+        async def deliver() -> None:
+            for name in names:
+                producer.post(self._topic, name.encode(), partition=partition, **more)
+            await producer.flush()
+
+        return self._spawn(deliver())
 
     def probe(self, producer: Producer, topic_partition: TopicPartition) -> None:
         """Start sending a record to a partition, and note in `probes` whether it is accepted."""
@@ -227,7 +247,8 @@ class Clients:
                 if error.code is not ErrorCode.GROUP_ID_NOT_FOUND:
                     raise
 
-    def _spawn(self, work: Coroutine[None, None, None]) -> None:
+    def _spawn(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
         task = self._session.scope.spawn(work, "client of a scene")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+        return task

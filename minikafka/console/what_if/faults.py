@@ -13,6 +13,8 @@ from minikafka.testing.active_faults import Fault
 from minikafka.testing.awaitable import in_thread
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
+from minikafka.testing.faults import Faults
+from minikafka.testing.ipc.shared_files import ProducedBatch
 
 FAULT_KINDS: Final = {
     "stop": (
@@ -42,8 +44,11 @@ FAULT_KINDS: Final = {
 the user.
 """
 
-_Key = int | tuple[int | str, int]
-"""Identifies a fault by its node, or by the two ends of its link. A string is a client id."""
+_Key = int | str | tuple[int | str, int]
+"""Identifies a fault by its node, by a name, or by the two ends of its link, one of which may be a
+client id.
+"""
+_WATCH: Final = "watch"
 
 
 class FaultInjector:
@@ -92,8 +97,26 @@ class FaultInjector:
             (client_id, node), lambda: self._cluster.faults.cut(node, client=client_id)
         )
 
+    async def on_requests(self, name: str, begin: Callable[[Faults], Fault]) -> None:
+        """Inject the request fault that `begin` starts, until `heal(name)` is called. It replaces
+        an earlier fault with that name.
+        """
+        await self.heal(name)
+        await self._begin(name, lambda: begin(self._cluster.faults))
+
+    async def watch_batches(self, client_id: str) -> None:
+        """Empty `batches`, and collect there what the producers with an id send from now on."""
+        await self.on_requests(
+            _WATCH, lambda faults: faults.observe("Produce", keep_batches=True, client=client_id)
+        )
+
+    @property
+    def batches(self) -> list[ProducedBatch]:
+        watch = self._faults.get(_WATCH)
+        return watch.batches if watch else []
+
     async def heal(self, *keys: _Key) -> None:
-        """Remove the faults of the given nodes or links.
+        """Remove the faults of the given nodes, names or links.
 
         When the cluster's last fault is removed, this waits until all replicas are in sync.
         """

@@ -88,6 +88,30 @@ TERMS: Final = (
         "min.insync.replicas",
         "the minimum number of replicas that must be in the ISR for records to be committed.",
     ),
+    Term(
+        "Batch",
+        "records for one partition that travel together, and are stored or refused together.",
+        "batches",
+    ),
+    Term("In flight", "sent to the leader, but not answered yet."),
+    Term("Application", "your own code, which passes records to a producer."),
+    Term(
+        "Retry",
+        "a producer sends a batch again by itself, after a temporary error or when no "
+        "acknowledgement comes.",
+        "retrie[sd]",
+    ),
+    Term(
+        "Idempotence",
+        "a producer's setting that makes it number its records, so that the leader can check them.",
+    ),
+    Term(
+        "Producer id", "a number that the cluster gives a producer with idempotence when it starts."
+    ),
+    Term(
+        "Sequence number",
+        "a record's position among those that one producer sends to one partition, counted from 0.",
+    ),
     Term("Leader epoch", "a number that increases each time a partition gets a new leader."),
     Term(
         "Fenced",

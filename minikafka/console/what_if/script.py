@@ -48,9 +48,9 @@ class Scene(NamedTuple):
     `play` acts on the cluster and yields each step after observing its outcome. `step_count`
     returns how many steps `play` will yield for a given cluster. `explanation` holds the paragraphs
     that are shown with the last step. `answer` names the page in docs/answers that measures the
-    same behavior, if there is one. If `answer_link` is set, the steps link to the console's copy of
-    that page with this text. `brokers` is the number of brokers required. `check_racks` receives
-    the rack of each broker and the voters, and returns what else the scene needs.
+    same behavior, if there is one. The steps link to the console's copy of each page in
+    `answer_links`, with the given text. `brokers` is the number of brokers required. `check_racks`
+    receives the rack of each broker and the voters, and returns what else the scene needs.
 
     `prologue` lists the glossary terms that are explained before the first step. The scene's
     diagram uses any other glossary term only after a step has explained it.
@@ -65,7 +65,7 @@ class Scene(NamedTuple):
     explanation: tuple[str, ...]
     brokers: int = 3
     prologue: str = _DIAGRAM_TERMS
-    answer_link: str | None = None
+    answer_links: Mapping[str, str] = {}
     check_racks: Callable[[Mapping[int, str | None], Sequence[int]], Requirement | None] | None = (
         None
     )

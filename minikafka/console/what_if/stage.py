@@ -19,6 +19,7 @@ from minikafka.console.watching.history import TimelineEvent
 from minikafka.console.watching.logs import describe_partitions, replica_offsets
 from minikafka.console.watching.session import Session
 from minikafka.console.watching.topology import Topology
+from minikafka.console.what_if.batches import describe_batches
 from minikafka.console.what_if.clients import Clients, TrackedRecord
 from minikafka.console.what_if.cut_off import CutOffBrokers, OwnView
 from minikafka.console.what_if.faults import FAULT_KINDS, FaultInjector
@@ -68,6 +69,8 @@ class Stage:
         self.handovers: list[Json] = []
         self.shows_racks = False
         """Whether the diagram shows the rack of each replica instead of its log."""
+        self.captions: dict[int, str] = {}
+        """The words that the diagram shows beside the number of a partition."""
         self.readers: list[Json] = []
         """The committed offsets to show in the diagram, as last fetched by `show_offsets`."""
         self.seen = found
@@ -247,6 +250,7 @@ class Stage:
         cut_off = await self._cut_off.views(self.faults.labels, topology.down)
         for each, partition in zip(topic_partitions, partitions, strict=True):
             partition |= {"topic": each.topic, "probe": self.clients.probes.get(each)}
+            partition["caption"] = self.captions.get(each.partition)
             views = {n: own[each.partition] for n, own in cut_off.items() if each.partition in own}
             for replica in partition["replicas"]:
                 if view := views.get(replica["broker"]):
@@ -272,28 +276,32 @@ class Stage:
                 }
                 for each in self.clients.tracked_records.values()
             ],
+            "batches": describe_batches(self.faults.batches),
             "load": load and asdict(load),
             "hasReader": self.clients.has_reader,
             "handovers": list(self.handovers),
         }
 
-    async def still(self, *log_ends: int) -> Json:
+    async def still(self, *log_ends: int, showing: Callable[[Json], bool] = bool) -> Json:
         """Return a JSON snapshot of the brokers, partitions and clients, which the console can show
         later in place of the live diagram. Retry until every replica has reported its offsets,
-        and until the replicas have the given `log_ends`, if there are any.
+        until the replicas of all partitions have the given `log_ends`, if there are any, and until
+        `showing` accepts the snapshot.
         """
         taken: Json = {}
 
         async def check() -> bool:
             taken.update(await self.picture())
-            (partition,) = taken["partitions"]
-            ends = [each["logEnd"] for each in partition["replicas"]]
+            partitions = taken["partitions"]
+            ends = [replica["logEnd"] for each in partitions for replica in each["replicas"]]
             is_expected = not log_ends or ends == [long(each) for each in log_ends]
-            high = partition["highWatermark"]
-            is_known = None not in (high, *ends) and len(partition["records"]) >= int(high)
-            return is_expected and is_known
+            is_labelled = all(
+                (high := each["highWatermark"]) is not None and len(each["records"]) >= int(high)
+                for each in partitions
+            )
+            return is_expected and is_labelled and None not in ends and showing(taken)
 
-        await _wait("every replica reports its log", check)
+        await _wait("every replica reports the expected log", check)
         return taken
 
     def note(self, event: TimelineEvent) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 from harness.tools.console import ConsoleClient, Refused
+from harness.tools.scenes import OUTCOMES, outcome
 from playwright.sync_api import Browser, Page, expect
 
 from long_runs.console.chromium import (
@@ -171,6 +172,11 @@ def test_two_leaders(stage):
     assert [record_states(diverged)[name] for name in "CD"] == ["acknowledged", "waiting"]
     assert [record_states(last)[name] for name in "CD"] == ["lost", "acknowledged"]
     assert "first in the list of replicas" in split["step"]["text"]
+
+
+@pytest.mark.parametrize("name", OUTCOMES)
+def test_retries(stage, name):
+    assert list(map(outcome, play(*stage, name))) == OUTCOMES[name]
 
 
 def test_rack_fails(stage, cluster):

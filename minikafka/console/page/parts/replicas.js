@@ -179,7 +179,7 @@ export function partitionFigure(partition, minInSync, readers = [], longest = 0)
     h(
       "header",
       null,
-      h("h3", null, `Partition ${number}`),
+      h("h3", null, `Partition ${number}`, partition.caption && `: ${partition.caption}`),
       condition(partition, minInSync),
       h("span.muted", null, details.filter(Boolean).join(" · ")),
       h("small.muted.end", null, "log end"),

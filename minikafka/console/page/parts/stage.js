@@ -108,6 +108,42 @@ export function records({ letters, hasReader }) {
   return letters.length > 0 && card("Records", null, h("div.letters", null, sent));
 }
 
+/** Return the numbers of a batch's records. @param {SentBatch} batch @param {number} first */
+function numbers({ records: { length } }, first) {
+  return length > 1 ? `${first}–${first + length - 1}` : `${first}`;
+}
+
+/** @param {SentBatch} batch */
+function response(batch) {
+  if (batch.outcome === "failed") return badge("bad", "temporary error");
+  if (batch.outcome === "out of order") return badge("warn", "out of order");
+  const offsets = numbers(batch, Number(batch.offset));
+  if (batch.outcome === "recognized") return badge("info", `already stored at ${offsets}`);
+  return badge("good", `stored at ${offsets}`);
+}
+
+/** Show each batch that the leader has received, with its response. @param {Picture} picture */
+export function batches({ batches: all }) {
+  const line = (/** @type {string} */ tag, /** @type {Child[]} */ ...contents) => {
+    const cells = contents.map((each) => h(tag, null, each));
+    return h("tr", null, cells);
+  };
+  const rows = all.map((batch) => {
+    const names = batch.records.map((name) => h("b", null, name));
+    return line(
+      "td",
+      [h("span.together", null, names), batch.isRetry && h("small.muted", null, "retry")],
+      batch.producerId,
+      batch.sequence !== null && numbers(batch, batch.sequence),
+      [response(batch), batch.isResponseLost && badge("bad", "response lost")],
+    );
+  });
+  const titles = line("th", "Batch", "Producer id", "Sequence", "Leader's response");
+  const whole = h("table", null, h("thead", null, titles), h("tbody", null, rows));
+  const content = h("div.sent.scrolls", null, whole);
+  return all[0] && card(`Sent to partition ${all[0].partition}`, "oldest first", content);
+}
+
 /** @param {Picture} picture */
 export function workload({ load }) {
   return (

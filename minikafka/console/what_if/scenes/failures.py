@@ -165,7 +165,7 @@ CONTROLLER_DIES: Final = Scene(
         "Three voters tolerate one failure, and five tolerate two. Without a majority, no leader "
         "can be replaced and no topic can be changed.",
     ),
-    answer_link="See the votes of an election, message by message",
+    answer_links={"quorum": "See the votes of an election, message by message"},
 )
 FREE_PLAY: Final = Scene(
     "free-play",

@@ -2,27 +2,22 @@
 two leaders.
 """
 
-from typing import Any, Final
+from typing import Final
 
+from minikafka.console.what_if.clients import PATIENT
 from minikafka.console.what_if.script import Scene, Step, Steps, listed, why_elected
 from minikafka.console.what_if.stage import Stage
 
 _STRANDED: Final = "stranded-producer"
 """The client id of the producers that end up on the old leader's side of the split."""
-_PATIENT: Final[dict[str, Any]] = {
-    "client_id": _STRANDED,
-    "request_timeout_ms": 3_600_000,
-    "delivery_timeout_ms": 86_400_000,
-}
-"""The options of those producers, which must not give up while the user reads."""
 
 
 async def _play(stage: Stage) -> Steps:
     old, clients = stage.others[-1], stage.clients
     followers = [node for node in stage.nodes if node != old][:2]
     await stage.create_topic([[old, *followers]], min_in_sync=2)
-    acks_one = await clients.producer(1, **_PATIENT)
-    acks_all = await clients.producer("all", **_PATIENT)
+    acks_one = await clients.producer(1, client_id=_STRANDED, **PATIENT)
+    acks_all = await clients.producer("all", client_id=_STRANDED, **PATIENT)
     await stage.until_answered(clients.send(acks_one, 1, "A"))
     await stage.until_answered(clients.send(acks_all, "all", "B"))
     first = stage.partition().leader_epoch
