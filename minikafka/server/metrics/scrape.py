@@ -100,6 +100,7 @@ class _BrokerScraper:
         self._services = services
         self.traffic = BrokerTraffic(services.replicas)
         self._tails = LogTails(services.replicas)
+        services.scope.keep_running(self._tails.run, "log-tails")
         self._groups = GroupSeries(services.groups)
         self._starts = PartitionOffsets(services, EARLIEST)
         self._ends = PartitionOffsets(services, LATEST)

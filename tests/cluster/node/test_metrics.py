@@ -325,7 +325,7 @@ async def test_markers_and_aborted_records_do_not_count_as_the_last_records(clus
             await aborts.send("tail", b"committed")
         expect(7, [6])
     produce(cluster, "tail", batch_of(1))
-    expect(8, [])
+    expect(8, [8])
 
 
 async def test_tls_and_sasl_authentications_are_counted():
