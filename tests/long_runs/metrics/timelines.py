@@ -222,7 +222,15 @@ PROGRESS = [
     silent(30, "one commit a minute", *group("1x30", "0+6000x30", "5900x30"), lag_ms("59000x30")),
     silent(30, "a small, growing lag", *group("1x30", "0+500x30", "11+9x30"), lag_ms("900x30")),
     silent(40, "a rare burst", *group("1x40", "5x31 9x8", "0x29 4 4 0x8")),
-    silent(30, "one marker", *group("1x30", "5x30", "1x30")),
+    silent(30, "one marker", *group("1x30", "5x30", "1x30"), records_end("_x15 5x15")),
+    fires(
+        "KafkaGroupStuck",
+        (9, 15, 21),
+        "the last record, while the leader moves",
+        *group("1x25", "5x20 6x4", "1x20 0x4"),
+        records_end("6x7 stale"),
+        records_end("_x10 6x15", instance="n2"),
+    ),
     silent(
         30,
         "an aborted tail",
@@ -292,6 +300,36 @@ LOSSES = [
         lost("3x9"),
         *(commit("5x9", partition=index) for index in range(3)),
         *(start("6x9", partition=index) for index in range(3)),
+    ),
+    silent(
+        99,
+        "retention deletes an aborted tail, the leader restarts, and the groups resume",
+        members("0x90 1x9"),
+        commit("5x90 60x9"),
+        commit("5x90 60x9", consumergroup="other"),
+        finished("5x90 60x9"),
+        start("0x4 50x4 stale 50x90"),
+        end("50x9 stale 50x70 60x20"),
+        records_end("5x9 stale 50x70 60x20"),
+        lost("0x4 45x85 0x9"),
+        lost_jobs("0x4 45x85 0x9"),
+        overtaken("0x90 1x9"),
+    ),
+    *(
+        fires(
+            alert,
+            (9, 12, 80),
+            "retention deletes an aborted tail, and then newer records",
+            position("5x14 60x65"),
+            start("0x4 50x4 60x70"),
+            end("50x6 60x75"),
+            records_end("5x6 59x75"),
+            loss("0x4 45x4 55x4 0x65"),
+        )
+        for alert, position, loss in (
+            ("KafkaGroupLostRecords", commit, lost),
+            ("KafkaQueueLostRecords", finished, lost_jobs),
+        )
     ),
     fires("KafkaQueueLostRecords", (4, 60, 70), "a queue resumes", lost_jobs("1x4 80 0x65")),
     fires("KafkaGroupBeyondEnd", (4, 9, 12), "a restore", commit("90x10 0x4"), end("90x4 40x10")),
