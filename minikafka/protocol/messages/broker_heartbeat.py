@@ -46,7 +46,7 @@ class BrokerHeartbeatRequest(Message, api_key=63, versions=(0, 2), flexible=0):
 class BrokerHeartbeatResponse(Message, api_key=63, versions=(0, 2), flexible=0):
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
-    # True once the broker has replayed its own registration. Until then, it stays fenced.
+    # True once `current_metadata_offset` reaches the broker's epoch. Until then, it stays fenced.
     is_caught_up: Bool = False
     is_fenced: Bool = True
     should_shut_down: Bool = False

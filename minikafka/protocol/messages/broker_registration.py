@@ -29,6 +29,7 @@ class BrokerRegistrationRequest(Message, api_key=62, versions=(0, 4), flexible=0
     incarnation_id: Uuid = ZERO_UUID
     listeners: list[Listener] = FRESH
     # The controller refuses a broker whose ranges do not include the cluster's finalized levels.
+    # Kafka sends a range that starts at level 0 only from version 4 on.
     features: list[Feature] = FRESH
     rack: String | None = ""
     # minikafka's controller refuses a broker that sets this.

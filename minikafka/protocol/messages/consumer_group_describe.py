@@ -59,7 +59,7 @@ class Member(Struct):
     assignment: Assignment = FRESH
     target_assignment: Assignment = FRESH
     # The coordinator sends 0 if the member joined with JoinGroup, and 1 if it joined with a
-    # heartbeat.
+    # heartbeat. A reader of version 0 sees -1.
     member_type: Annotated[Int8, since(1), ignorable] = -1
 
 

@@ -41,7 +41,7 @@ class DescribedGroup(Struct):
     group_state: String = ""
     # This is empty for a group that only stores offsets.
     protocol_type: String = ""
-    # The name of the selected protocol. For consumers, that is the assignor, such as "range".
+    # The selected protocol, such as the assignor "range". It is empty unless the group is stable.
     protocol_data: String = ""
     members: list[DescribedGroupMember] = FRESH
     # Bit n is set if the caller is allowed `AclOperation` n. The default means "not computed".

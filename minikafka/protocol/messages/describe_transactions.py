@@ -24,6 +24,8 @@ class TransactionState(Struct):
     transaction_start_time_ms: Int64 = 0
     producer_id: Int64 = 0
     producer_epoch: Int16 = 0
+    # minikafka lists every partition until the transaction is complete, whereas Kafka drops each
+    # one as soon as it has its marker.
     topics: list[TopicData] = FRESH
 
 

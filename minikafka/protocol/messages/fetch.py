@@ -69,7 +69,7 @@ class FetchRequest(Message, api_key=1, versions=(4, 18), flexible=12):
 class ReplicaState(Struct):
     # Followers send their node id. Consumers send -1.
     replica_id: Int32 = -1
-    # The follower's broker epoch, which the leader needs to add it to the ISR. -1 means unknown.
+    # The leader adds a follower to the ISR only if this is its current broker epoch, or is -1.
     replica_epoch: Int64 = -1
 
 

@@ -18,6 +18,7 @@ from minikafka.protocol.types import (
 
 
 class GetTelemetrySubscriptionsRequest(Message, api_key=71, versions=(0, 0), flexible=0):
+    # A new client sends `ZERO_UUID`, and only then does the response contain an id for it.
     client_instance_id: Uuid = ZERO_UUID
 
 
@@ -30,4 +31,5 @@ class GetTelemetrySubscriptionsResponse(Message, api_key=71, versions=(0, 0), fl
     push_interval_ms: Int32 = 0
     telemetry_max_bytes: Int32 = 0
     delta_temporality: Bool = False
+    # A client pushes the metrics whose names start with any entry, so `[""]` selects all of them.
     requested_metrics: list[String] = FRESH

@@ -38,7 +38,8 @@ from minikafka.protocol.types import (
 
 
 class ListOffsetsRequest(Message, api_key=2, versions=(1, 11), flexible=6):
-    # Followers send their node id. Consumers send -1.
+    # Consumers send -1. With any other value, the whole log is visible. With -2, a follower
+    # responds too.
     replica_id: Int32 = 0
     # A consumer sees up to the high watermark with 0, and up to the last stable offset with 1
     # (`read_committed`).

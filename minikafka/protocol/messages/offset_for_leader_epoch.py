@@ -2,8 +2,7 @@
 so that clients can detect log truncation.
 
 - Version 2 adds `current_leader_epoch`, which fences clients with stale metadata (KIP-320).
-- Version 3 adds `replica_id`. Its default, -2, denotes a debugging consumer that may see offsets
-  beyond the high watermark.
+- Version 3 adds `replica_id`, whose default of -2 stands for a debugging tool.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from minikafka.protocol.types import (
 
 
 class OffsetForLeaderEpochRequest(Message, api_key=23, versions=(2, 4), flexible=4):
-    # Followers send their node id. Consumers send -1.
+    # Followers send their node id, and consumers send -1. minikafka treats all senders alike.
     replica_id: Annotated[Int32, since(3), ignorable] = -2
     topics: list[OffsetForLeaderTopic] = FRESH
 

@@ -51,6 +51,7 @@ class StreamsGroupHeartbeatRequest(Message, api_key=88, versions=(0, 1), flexibl
     # task.
     process_id: String | None = None
     # The application's `application.server`, which the coordinator passes on to the other members.
+    # When a member joins, null removes its endpoint.
     user_endpoint: Endpoint | None = None
     client_tags: list[KeyValue] | None = None
     # These two lists show how far the member has restored its state. The coordinator keeps them in

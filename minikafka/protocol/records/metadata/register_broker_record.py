@@ -26,7 +26,8 @@ class RegisterBrokerRecord(Message, api_key=0, versions=(0, 4), flexible=0):
     # minikafka never sets this, because it cannot migrate from ZooKeeper.
     is_migrating_zk_broker: Annotated[Bool, since(2)] = False
     incarnation_id: Uuid = ZERO_UUID
-    # The controller uses this record's offset in the metadata log.
+    # The controller uses the metadata log's next offset when a process first registers. A repeated
+    # registration keeps the epoch.
     broker_epoch: Int64 = 0
     end_points: list[BrokerEndpoint] = FRESH
     features: list[BrokerFeature] = FRESH
