@@ -1,7 +1,7 @@
 """Schemas of the ConsumerGroupHeartbeat API (key 68), which members of a consumer group use to
 join, stay alive, receive assignments and leave (KIP-848).
 
-Version 1 adds `subscribed_topic_regex`, and requires consumers to generate their own member id
+Version 1 adds `subscribed_topic_regex`. From that version on, the coordinator assigns no member ids
 (KIP-1082).
 """
 

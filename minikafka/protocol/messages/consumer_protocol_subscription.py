@@ -5,7 +5,7 @@ fields are read.
 
 - Version 1 adds `owned_partitions` for cooperative rebalancing (KIP-429).
 - Version 2 adds `generation_id`, which shows whether `owned_partitions` is stale.
-- Version 3 adds `rack_id` for rack-aware assignment (KIP-881).
+- Version 3 lets the assignor prefer partitions with a replica in the member's `rack_id` (KIP-881).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Schemas of the DeleteAcls API (key 31), which deletes the ACLs that match the given filters.
 
-- Version 1 adds the resource pattern type.
-- Version 3 adds the resource type USER.
+- Version 1 distinguishes literal resource names from prefixes.
+- Version 3 covers ACLs on users, which control access to their delegation tokens.
 """
 
 from __future__ import annotations

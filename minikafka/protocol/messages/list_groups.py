@@ -1,6 +1,6 @@
 """Schemas of the ListGroups API (key 16), which lists the groups that a broker coordinates.
 
-- Version 1 adds the throttle time.
+- Version 1 reports a quota's delay in `throttle_time_ms`.
 - Version 4 adds `states_filter` (KIP-518).
 - Version 5 adds `types_filter` (KIP-848).
 """

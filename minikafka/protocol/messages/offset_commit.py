@@ -2,7 +2,7 @@
 
 - Version 2 has one `retention_time_ms` for all offsets in the request.
 - Version 5 leaves the retention time to the broker's configuration (KIP-211).
-- Version 6 adds the leader epoch of the last consumed record (KIP-320).
+- Version 6 stores a leader epoch with each offset (KIP-320).
 - Version 7 adds `group_instance_id` (KIP-345).
 - Version 9 lets members of consumer groups commit, with their member epoch as the generation
   (KIP-848).

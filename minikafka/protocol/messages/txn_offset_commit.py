@@ -1,8 +1,8 @@
 """Schemas of the TxnOffsetCommit API (key 28), which commits a group's offsets as part of a
 transaction.
 
-- Version 2 adds the committed leader epoch.
-- Version 3 adds the member id, group instance id and generation.
+- Version 2 stores a leader epoch with each offset (KIP-320).
+- Version 3 identifies the consumer, so that one that has missed a rebalance is fenced (KIP-447).
 - Version 4 can return TRANSACTION_ABORTABLE (KIP-890).
 - Version 6 identifies topics by id, and can return GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH
   (KIP-1319).

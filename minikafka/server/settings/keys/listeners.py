@@ -110,7 +110,7 @@ def parse_overrides(text: str) -> Mapping[str, int]:
     for host, count in parse_map(text):
         if not host or not count.removeprefix("+").isdecimal():
             word = f"{host}:{count}" if host else count
-            raise ValueError(f"Each entry should be in the form `host:count`, not {word}")
+            raise ValueError(f"Write every limit as `host:count`, not {word}")
         overrides[host] = int(count)
     return overrides
 
