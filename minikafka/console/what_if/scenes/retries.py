@@ -124,8 +124,8 @@ async def _lost_acknowledgement(stage: Stage) -> Steps:
         "The leader recognizes the retry, and B is stored once",
         f"The retry has the same producer id, {retry['producerId']}, and the same sequence number, "
         f"{retry['sequence']}. The leader already has that batch, so it stored nothing, and "
-        f"returned the offset that B got the first time: {retry['offset']}. Next, the "
-        "acknowledgement of C will be lost, and the producer will stop before it can retry.",
+        f"returned the offset that B got the first time: {retry['offset']}. Next, the producer "
+        "will send C, get no acknowledgement, and restart before it can retry.",
         "Send C, then restart",
         after,
     )
@@ -235,8 +235,8 @@ LOST_ACKNOWLEDGEMENT: Final = Scene(
         "Idempotence prevents duplicates from a producer's own retries. The numbers are stored "
         "in the log, so this also works after a change of leader. Some clients enable it by "
         "default and others do not, so set enable.idempotence=true.",
-        "It does not recognize a record that the application sends again, with or without a "
-        "restart, because that record gets new numbers. Nor does it keep a consumer from "
+        "Idempotence does not recognize a record that the application sends again, with or without "
+        "a restart, because that record gets new numbers. Nor does it keep a consumer from "
         "processing a record twice. Where that matters, put a unique id into each record, and let "
         "consumers skip the ids that they have processed.",
     ),
@@ -253,14 +253,14 @@ FAILED_BATCH: Final = Scene(
     lambda _: 5,
     (
         "Idempotence keeps the order in which one producer sends records to one partition, with "
-        "up to five batches in flight. You need not lower max.in.flight.requests.per.connection "
-        "to 1, which is slower and prevents no duplicates.",
-        "It does not order the records of different partitions or different producers. Nor does "
-        "it prevent gaps: if a batch fails for good, the application gets an error, and later "
-        "batches can still be stored. If the application then sends the failed records again, "
-        "they come last.",
+        "up to five batches in flight. Without it, max.in.flight.requests.per.connection=1 also "
+        "keeps the order, but is slower, and a retry can still store a record twice.",
+        "Idempotence does not order the records of different partitions or different producers. "
+        "Nor does it prevent gaps: if a batch fails permanently, the application gets an error, "
+        "and the producer may renumber the later batches, so that the leader accepts them. If the "
+        "application then sends the failed records again, they come last.",
     ),
     brokers=1,
     prologue=_PROLOGUE,
-    answer_links=_LINKS | {"failed-batch": "Measured: what if a batch fails for good?"},
+    answer_links=_LINKS | {"failed-batch": "Measured: what if a batch fails permanently?"},
 )
