@@ -10,7 +10,7 @@ from testing.foreign_clients import PATIENCE_S, next_message
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records.record import decode_records
-from minikafka.testing import Cluster, connect
+from minikafka.testing import Cluster, ClusterError, connect
 from minikafka_client import Producer
 
 
@@ -344,3 +344,10 @@ def test_observe_keeps_the_selected_batches_with_their_responses(one):
     assert refusal.batches == []
     with pytest.raises(ValueError, match="needs the API Produce"):
         one.faults.observe("Fetch", keep_batches=True)
+
+
+def test_the_batches_of_a_closed_cluster_are_an_error():
+    with Cluster(1) as cluster:
+        seen = cluster.faults.observe("Produce", keep_batches=True)
+    with pytest.raises(ClusterError, match="the cluster is closed"):
+        _ = seen.batches

@@ -268,4 +268,7 @@ def kept_batches(counter: str) -> list[ProducedBatch]:
 
 def _batch_file(counter: str) -> _SharedFile:
     directory, _, name = counter.rpartition("/")
-    return _SharedFile(directory, f"{name}-batches")
+    try:
+        return _SharedFile(directory, f"{name}-batches")
+    except FileNotFoundError:
+        raise ClusterError("the cluster is closed, and its kept batches are deleted") from None
