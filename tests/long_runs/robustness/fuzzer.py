@@ -306,7 +306,7 @@ class Fuzzer:
             raise BadAnswerError(f"{error} in {answer.hex()} to {shot}") from error
         if end != len(answer):
             raise BadAnswerError(f"{len(answer) - end} extra bytes in the response to {shot}")
-        return list(_error_codes(response))
+        return list(_error_codes(response, version))
 
 
 def _is_costly(shot: FuzzRequest) -> bool:
@@ -337,11 +337,11 @@ def _receive(peer: Peer) -> bytes:
     return peer._receive(size)
 
 
-def _error_codes(value: Struct) -> Iterator[int]:
+def _error_codes(value: Struct, version: int) -> Iterator[int]:
     for field in fields_of(type(value)):
         inner: Any = getattr(value, field.name)
-        if field.name == "error_code":
+        if field.name == "error_code" and field.since <= version <= field.until:
             yield inner
         elif field.struct is not None and inner is not None:
             for element in inner if field.is_array else [inner]:
-                yield from _error_codes(element)
+                yield from _error_codes(element, version)
