@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from itertools import count
+from typing import Any
 
 from harness.tools.console import ConsoleClient
 
@@ -35,9 +36,10 @@ OUTCOMES = {
 """The `outcome` of each step."""
 
 
-def outcome(step: dict) -> tuple:
+def outcome(step: dict[str, Any]) -> tuple[object, ...]:
     """Return the logs and the batches of a step. Producer ids are numbered as they appear."""
-    picture, ids, rows = step["picture"], {}, []
+    picture, rows = step["picture"], []
+    ids: dict[str, int] = {}
     for each in picture["batches"]:
         producer = each["producerId"]
         words = (
@@ -52,12 +54,12 @@ def outcome(step: dict) -> tuple:
     return *("".join(r["label"] for r in each["records"]) for each in picture["partitions"]), rows
 
 
-def play(client: ConsoleClient, name: str) -> Iterator[dict]:
+def play(client: ConsoleClient, name: str) -> Iterator[dict[str, Any]]:
     """Start a scene, and yield its state at each step."""
 
-    def has_arrived(state: dict) -> bool:
+    def has_arrived(state: dict[str, Any]) -> bool:
         playing = state["playing"]
-        return playing["failure"] or (playing["step"] or {}).get("number") == number
+        return bool(playing["failure"]) or (playing["step"] or {}).get("number") == number
 
     client.post("what-if/begin", name=name)
     for number in count(1):

@@ -5,15 +5,19 @@ Each series has one value per minute: `5x9` is ten times 5, `0+2x9` counts up, a
 
 import json
 import subprocess
+from collections.abc import Callable
 from pathlib import Path
 
 import minikafka.server.metrics
 
 RULES = Path(minikafka.server.metrics.__file__).with_name("files") / "alerts.yml"
 
+Series = dict[str, str]
+Case = dict[str, object]
 
-def series(name, **usual):
-    def with_values(values, **own):
+
+def series(name: str, **usual: object) -> Callable[..., Series]:
+    def with_values(values: str, **own: object) -> Series:
         labels = {"kafka_cluster": "a", "instance": "n1"} | usual | own
         text = ",".join(f'{key}="{value}"' for key, value in labels.items())
         return {"series": f"{name}{{{text}}}", "values": values}
@@ -21,7 +25,7 @@ def series(name, **usual):
     return with_values
 
 
-def _case(name, inputs, queries):
+def _case(name: str, inputs: tuple[Series, ...], queries: list[tuple[int, str, list[str]]]) -> Case:
     tests = [
         {
             "expr": f"group by (alertname) ({query})",
@@ -37,14 +41,14 @@ _NOW = 'ALERTS{alertstate="firing"}'
 _EVER = f"count_over_time({_NOW}[1w])"
 
 
-def fires(alert, minutes, name, *inputs):
+def fires(alert: str, minutes: tuple[int, int, int], name: str, *inputs: Series) -> Case:
     """Expect only `alert`. At the three `minutes`, it is yet to fire, firing and resolved."""
     before, during, after = minutes
     queries = [(before, _EVER, []), (during, _NOW, [alert]), (after, _NOW, [])]
     return _case(name, inputs, [*queries, (after, _EVER, [alert])])
 
 
-def silent(minutes, name, *inputs):
+def silent(minutes: int, name: str, *inputs: Series) -> Case:
     return _case(name, inputs, [(minutes, _EVER, [])])
 
 
@@ -84,7 +88,7 @@ lost_jobs = series("minikafka_sharegroup_lost_records", **_QUEUE)
 finished = series("minikafka_sharegroup_finished_offsets", **_QUEUE)
 
 
-def group(counts, commits, lags, **own):
+def group(counts: str, commits: str, lags: str, **own: object) -> tuple[Series, ...]:
     """Return the series of a group that reads one partition."""
     return (
         members(counts, **own),
