@@ -16,7 +16,8 @@ from harness.security.logins import OAUTHBEARER, SHA_256, SHA_512, on_ports, pas
 
 from long_runs.robustness.fuzzer import BadAnswerError, Fuzzer, FuzzRequest
 from minikafka.channel.sasl_mechanisms import oauth_bearer
-from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.apis import ApiKey, response_class
+from minikafka.protocol.codec import encode
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 from minikafka.protocol.messages.metadata import MetadataRequest
@@ -105,10 +106,13 @@ class SaslFuzzer(Fuzzer):
             return True
         if not _needs_authentication(payload, answer):
             return False
-        # A refusal may repeat ids from the request, such as those of topics without partitions.
+        # A refusal may hold defaults and the ids of the request, as for a topic without partitions.
         number = int.from_bytes(answer[:4], signed=True)
-        codes = self._error_codes_in(FuzzRequest(payload, number, is_well_formed=False), answer)
-        return not codes and set(body) <= blank | set(payload)
+        request = FuzzRequest(payload, number, is_well_formed=False)
+        if self._error_codes_in(request, answer):
+            return False
+        key, version = request.api
+        return set(body) <= blank.union(payload, encode(response_class(key)(), version))
 
 
 def _needs_authentication(payload: bytes, answer: bytes) -> bool:
