@@ -50,7 +50,14 @@ class WindowsRules(Part):
         return [watch_log_messages(self._check_message)]
 
     async def finish(self) -> None:
-        await self._world.cluster.until(RECOVERY_TIMEOUT_S, self._describe_leftovers)
+        # Idle consumers renew their offsets, so compaction keeps deleting files of the same names.
+        deleted = self._deleted_files()
+
+        def describe_leftovers() -> str:
+            paths = sorted(path for _, _, path in deleted & self._deleted_files())
+            return f"these deleted files remain: {paths[:3]}" if paths else ""
+
+        await self._world.cluster.until(RECOVERY_TIMEOUT_S, describe_leftovers)
         if any(node.disk.refusals for node in self._nodes):
             self._world.findings.reach("disk refused to rename or delete an open file")
 
@@ -59,16 +66,16 @@ class WindowsRules(Part):
         if any(isinstance(cause, PermissionError) for cause in causes):
             self._world.findings.violate(NO_REFUSAL, record.getMessage())
 
-    def _describe_leftovers(self) -> str:
+    def _deleted_files(self) -> set[tuple[int, int, str]]:
+        """Return the node's index, the inode number and the path of each deleted file."""
         # A broker keeps a stray directory unchanged for the operator.
-        paths = [
-            path
-            for node in self._nodes
+        return {
+            (index, node.disk.names.file(path).number, path)
+            for index, node in enumerate(self._nodes)
             for directory in node.log_dirs
             for path in node.copy_files(directory)
             if "-stray/" not in path and (path.endswith(".deleted") or "-delete/" in path)
-        ]
-        return f"these deleted files remain: {paths[:3]}" if paths else ""
+        }
 
 
 async def use_reserved_name(world: World, random: Random) -> None:
