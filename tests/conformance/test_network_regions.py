@@ -421,3 +421,28 @@ def test_auto_chooses_by_size(
             assert sent
 
     run(loop_name, main())
+
+
+@pytest.mark.parametrize("loop_name", list(LOOPS))
+def test_an_exception_in_a_later_turn_closes_the_connection(
+    loop_name: str, file: LocalFile, caplog: pytest.LogCaptureFixture
+) -> None:
+    class FailingFile(OddFile):
+        def pread(self, size: int, position: int) -> bytes:
+            if position > SIZE // 2:
+                raise MemoryError
+            return super().pread(size, position)
+
+    failing = FailingFile(file, None)
+
+    async def main() -> None:
+        async with (
+            answering(lambda _: [FileRegion(failing, 0, SIZE, 0)], "write") as (_, port),
+            client(port) as peer,
+        ):
+            await peer.send(framed(OTHER))
+            assert len(await peer.read_to_the_end()) < SIZE
+
+    run(loop_name, main())
+    assert failing.released == 1
+    assert caplog.text.count("sending a response failed") == 1
