@@ -334,3 +334,88 @@ async def test_a_block_that_aborts_itself_neither_skips_nor_repeats_input(world,
                     producer.post("t", record.value)
         await copy_rest()
     assert await world.stored() == [b"input"]
+
+
+@pytest.mark.parametrize("ending", ["commit", "abort", "commit in the child"])
+@simulated(1)
+async def test_a_block_commits_the_transaction_that_its_child_has_begun(world, ending):
+    async def begin():
+        if ending == "commit in the child":
+            await producer.commit_transaction()
+        await producer.begin_transaction()
+
+    async with producing(world) as producer, producer.transaction():
+        for value in (b"1", b"2"):
+            producer.post("t", value)
+            if ending != "commit in the child":
+                await getattr(producer, f"{ending}_transaction")()
+            await asyncio.create_task(begin())
+        producer.post("t", b"3")
+    assert await world.stored() == ([b"3"] if ending == "abort" else [b"1", b"2", b"3"])
+
+
+@simulated(1)
+async def test_a_committed_block_can_send_in_the_block_of_its_child(world):
+    async def hold_open():
+        async with producer.transaction():
+            await asyncio.sleep(2)
+
+    async with producing(world) as producer, producer.transaction():
+        await producer.commit_transaction()
+        child = asyncio.create_task(hold_open())
+        await asyncio.sleep(1)
+        producer.post("t", b"joined")
+        await child
+    assert await world.stored() == [b"joined"]
+
+
+@simulated(1)
+async def test_a_committed_block_spares_a_task_that_was_started_before_it(world):
+    async with producing(world) as producer:
+        other = asyncio.create_task(transfer(producer))
+        async with producer.transaction():
+            await producer.commit_transaction()
+            await asyncio.sleep(1)
+        await other
+    assert await world.stored() == TRANSFER
+
+
+@simulated(1)
+async def test_an_aborted_block_still_cannot_send_after_a_nested_block(world):
+    async def abort():
+        await producer.abort_transaction()
+
+    async with producing(world) as producer:
+        with suppress(TransactionAborted):
+            async with producer.transaction():
+                await asyncio.create_task(abort())
+                async with producer.transaction():
+                    producer.post("t", b"nested")
+                other = asyncio.create_task(transfer(producer))
+                await asyncio.sleep(1)
+                producer.post("t", b"half")
+        await other
+    assert await world.stored() == [b"nested", *TRANSFER]
+
+
+@pytest.mark.parametrize("begins_again", [False, True])
+@simulated(1)
+async def test_a_block_that_aborts_itself_can_continue_with_a_nested_block(world, begins_again):
+    async with producing(world) as producer, producer.transaction():
+        await producer.abort_transaction()
+        async with producer.transaction():
+            producer.post("t", b"nested")
+        if begins_again:
+            await producer.begin_transaction()
+            producer.post("t", b"last")
+    assert await world.stored() == [b"nested", *[b"last"] * begins_again]
+
+
+@simulated(1)
+async def test_the_failed_commit_of_a_nested_block_is_the_one_that_is_repeated(world):
+    async with producing(world) as producer, producer.transaction():
+        await producer.commit_transaction()
+        await fail_to_commit(producer)
+        with pytest.raises(TransactionAborted):
+            await producer.commit_transaction()
+        await producer.begin_transaction()
