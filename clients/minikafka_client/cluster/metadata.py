@@ -27,6 +27,8 @@ from minikafka.protocol.messages.metadata import (
     MetadataResponseTopic,
 )
 
+UNKNOWN_TOPIC_ERRORS: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
+"""The errors of a broker that does not know a topic's name or id."""
 PROPAGATION_S: Final = 1.0
 """The time within which a metadata change reaches all brokers that are online."""
 _ABSENT_REPLICA_S: Final = 30.0

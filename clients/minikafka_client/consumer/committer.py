@@ -12,6 +12,7 @@ from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.metadata import UNKNOWN_TOPIC_ERRORS
 from minikafka_client.consumer.callers import Task
 from minikafka_client.consumer.commit_deadline import CommitDeadline
 from minikafka_client.consumer.error_queue import ErrorQueue
@@ -26,7 +27,6 @@ from minikafka_client.offsets import LATEST, raise_worst
 
 logger = logging.getLogger(__name__)
 
-_TOPIC_IS_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 _REBALANCING: Final = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.STALE_MEMBER_EPOCH)
 _NO_MEMBER: Final = (ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID)
 _COMMITS_PER_RENEWAL: Final = 4
@@ -417,7 +417,7 @@ class OffsetCommitter:
             has_moved_on = not coordinator.is_in_generation(generation)
             may_join = has_moved_on or (self._is_member and generation < 0)
             for topic_partition, error in failures.items():
-                if _code(error) in _TOPIC_IS_GONE:
+                if _code(error) in UNKNOWN_TOPIC_ERRORS:
                     unknown_topic_attempts[topic_partition] += 1
                     if unknown_topic_attempts[topic_partition] >= _UNKNOWN_TOPIC_ATTEMPTS:
                         refusals += self._drop_deleted(pending.pop(topic_partition), error)

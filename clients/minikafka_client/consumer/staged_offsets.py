@@ -11,6 +11,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.runtime.tasks import call_in_loop
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.metadata import UNKNOWN_TOPIC_ERRORS
 from minikafka_client.consumer.deletions import TopicDeleted
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.fetched import TopicPartition
@@ -64,7 +65,7 @@ class StagedOffsets:
 def is_deleted(cluster: Cluster, topic: str, topic_id: UUID | None) -> bool:
     """Return whether the cached metadata lacks a topic, or has another one with its name."""
     info = cluster.topics.get(topic)
-    if info is None or info.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+    if info is None or info.error_code in UNKNOWN_TOPIC_ERRORS:
         return True
     return topic_id is not None and info.topic_id not in (ZERO_UUID, topic_id)
 

@@ -35,6 +35,7 @@ from minikafka.protocol.messages.txn_offset_commit import (
 )
 from minikafka.protocol.types import ZERO_UUID
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.metadata import UNKNOWN_TOPIC_ERRORS
 from minikafka_client.coordinator import Coordinator, CoordinatorType
 from minikafka_client.errors import BrokerError, ProducerFenced, Timeout
 from minikafka_client.fetched import by_topic
@@ -61,8 +62,7 @@ _FIRST_BACKOFF_MS: Final = 5
 """
 _TOPIC_IDS_SINCE: Final = 6
 """The version of TxnOffsetCommit with topic ids (KIP-1319). It implies transaction version 2."""
-_UNKNOWN_TOPIC: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
-_TOPIC_ERRORS: Final = (*_UNKNOWN_TOPIC, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+_TOPIC_ERRORS: Final = (*UNKNOWN_TOPIC_ERRORS, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 _NO_MEMBER: Final = (ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
 """The errors of TxnOffsetCommit that versions before 6 report as `ILLEGAL_GENERATION`."""
 
@@ -207,7 +207,7 @@ class TransactionRequests:
         for topic in response.topics:
             name = topic.name or names[topic.topic_id]
             for each in topic.partitions:
-                if (code := each.error_code) in _UNKNOWN_TOPIC:
+                if (code := each.error_code) in UNKNOWN_TOPIC_ERRORS:
                     staged.check_exists(name)  # Otherwise the coordinator may only be lagging.
                 elif code in _NO_MEMBER:
                     code = ErrorCode.ILLEGAL_GENERATION

@@ -11,6 +11,7 @@ from math import inf
 from typing import Final, TypeAlias
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka_client.cluster.metadata import UNKNOWN_TOPIC_ERRORS
 from minikafka_client.errors import BrokerError, ClientError, is_transient
 from minikafka_client.share.batches import AcknowledgeType
 from minikafka_client.share.record import SharePartition
@@ -24,7 +25,6 @@ _NOT_HELD: Final = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
 """The errors with which a leader rejects all acknowledgements of a partition if the member does not
 hold one of the records.
 """
-_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
 @dataclass(slots=True, eq=False)
@@ -133,7 +133,9 @@ class Outbox:
             for lock in sent:
                 lock.is_doubtful = True
             self._repeat(partition, sent, now)
-        elif sent and error is not None and is_transient(error) and code not in _GONE:
+        elif (
+            sent and error is not None and is_transient(error) and code not in UNKNOWN_TOPIC_ERRORS
+        ):
             self._repeat(partition, sent, now + _RETRY_S)
         else:
             for lock in sent:
