@@ -93,7 +93,7 @@ class PartitionQueue:
             unsent.popleft()
         return unsent[0] if unsent else None
 
-    def may_pipeline(self, leader: int, now: float = 0.0) -> bool:
+    def may_pipeline(self, leader: int, now: float) -> bool:
         """Return whether another batch may be sent while earlier batches are in flight.
 
         This is allowed only shortly after a batch has succeeded. A broker that has no state for a
@@ -117,7 +117,7 @@ class PartitionQueue:
         self.in_flight.append(batch)
         return batch
 
-    def acknowledged(self, batch: ProducerBatch, now: float = 0.0) -> None:
+    def acknowledged(self, batch: ProducerBatch, now: float) -> None:
         """Remove a batch that the broker has written, and allow several batches in flight again."""
         self.in_flight.remove(batch)
         self.backoff = None
