@@ -1,5 +1,6 @@
 """The identity of the user who sent a request, equivalent to Kafka's KafkaPrincipal."""
 
+from string import whitespace
 from typing import Final, NamedTuple
 
 
@@ -18,3 +19,8 @@ class KafkaPrincipal(NamedTuple):
 
 
 ANONYMOUS: Final = KafkaPrincipal("User", "ANONYMOUS")
+
+
+def trimmed(name: str) -> str:
+    """Remove only ASCII white space, because a Unicode space distinguishes two names."""
+    return name.strip(whitespace)

@@ -5,12 +5,12 @@ from __future__ import annotations
 from argparse import Namespace
 from collections.abc import Mapping
 from itertools import product
-from string import whitespace
 from typing import Final
 
 from minikafka.cli.commands.acls.arguments import RESOURCE_OPTIONS
 from minikafka.cli.exits import UsageError
 from minikafka.protocol.acls import CLUSTER_NAME, WILDCARD
+from minikafka.protocol.principal import trimmed as trimmed
 from minikafka_client import (
     Acl,
     AclFilter,
@@ -118,11 +118,6 @@ def checked_principal(word: str) -> str:
     if ":" not in word:
         raise UsageError(f"a principal must start with its type, as in User:{word}")
     return trimmed(word)
-
-
-def trimmed(name: str) -> str:
-    """Remove only ASCII white space, because a Unicode space distinguishes two names."""
-    return name.strip(whitespace)
 
 
 def removal_filters(options: Namespace) -> list[AclFilter]:

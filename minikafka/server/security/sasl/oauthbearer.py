@@ -9,10 +9,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping
-from string import whitespace
 from typing import Any, Final
 
-from minikafka.protocol.principal import KafkaPrincipal
+from minikafka.protocol.principal import KafkaPrincipal, trimmed
 from minikafka.server.security.sasl.mechanism import (
     Authenticated,
     ErrorChallenge,
@@ -97,8 +96,7 @@ def authenticate_claims(
     valid at the time `wall_ms`.
     """
     name = claims.get(name_claim)
-    # A name that lost a Unicode space would become another user's name.
-    name = name.strip(whitespace) if isinstance(name, str) else ""
+    name = trimmed(name) if isinstance(name, str) else ""
     if not name or _CONTROL_OR_SURROGATE.search(name) or len(name.encode()) > _NAME_MAX_BYTES:
         raise InvalidToken(f"the claim {name_claim} contains no valid name")
     expires_ms = time_claim_ms(claims, "exp")

@@ -1,14 +1,14 @@
 """The settings that enable ACL authorization and define the super users (KIP-801)."""
 
-from string import whitespace
 from typing import Final
 
+from minikafka.protocol.principal import trimmed
 from minikafka.server.settings.declare import Declared, SettingError, setting
 from minikafka.server.settings.kinds import BOOLEAN, STRING, Kind
 
 STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-_NAMES: Final = Kind[str](STRING.name, STRING.config_type, lambda text: text.strip(whitespace), str)
+_NAMES: Final = Kind[str](STRING.name, STRING.config_type, trimmed, str)
 """A string that keeps its Unicode spaces, because they distinguish two names."""
 
 
