@@ -208,6 +208,55 @@ async def test_start_outside_the_log_only_warns(world, reader, capfd):
     assert "offsets 0 to 29 were already deleted" in capfd.readouterr().err
 
 
+@pytest.mark.parametrize(
+    ("line", "numbers", "after_reset"),
+    [
+        ("-o 2", [0, 1], None),
+        ("-o 2", [0, 1, 3], None),
+        ("-o 2", [1], None),
+        ("-o stored -X group.id=g -p 0", [0], None),
+        ("-o 2", [0, 1, 3, 5], [0, 5]),
+        ("-o 2", [1, 3, 5], [5]),
+        ("-g g", [0], [0]),
+        ("-g g", [], []),
+    ],
+)
+@on_one_broker
+async def test_reset_policy_beyond_the_end(world, reader, line, numbers, after_reset):
+    """`after_reset` is what `earliest` prints, or None if the policy does not apply."""
+    await fill(world, 2, numbers)
+    line = f"-e {line} -X auto.offset.reset="
+    async with Admin(world.bootstrap) as admin:
+        await admin.alter_group_offsets("g", {FIRST: 2})
+        if after_reset is None:
+            assert await consume(world, line + "error") == 0
+        else:
+            with pytest.raises(ClientError, match="OFFSET_OUT_OF_RANGE"):
+                await consume(world, line + "error")
+            reader.numbers.clear()
+        assert (await admin.list_group_offsets("g"))[FIRST] == 2
+    assert await consume(world, line + "earliest") == 0
+    assert sorted(reader.numbers) == (after_reset or [])
+
+
+@pytest.mark.parametrize("line", [EXPORT, GROUP])
+@on_one_broker
+async def test_topic_recreated_after_the_lookup_fails_the_export(world, reader, monkeypatch, line):
+    look_up = command.Export.look_up
+
+    async def look_up_and_recreate(survey, *rest, **options):
+        export = await look_up(survey, *rest, **options)
+        await survey.admin.delete_topic("t")
+        await fill(world, numbers=[1, 2])
+        return export
+
+    await fill(world, numbers=[0])
+    monkeypatch.setattr(command.Export, "look_up", look_up_and_recreate)
+    with pytest.raises(ToolError, match="t: the topic was deleted and recreated"):
+        await consume(world, line)
+    assert reader.numbers == []
+
+
 @on_one_broker
 async def test_recreated_topic_fails_the_export(world, reader):
     await fill(world)

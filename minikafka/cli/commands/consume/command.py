@@ -12,9 +12,10 @@ import sys
 from argparse import Namespace
 from contextlib import suppress
 from typing import Any, Final
+from uuid import UUID
 
 from minikafka.cli.commands.consume.commits import Commits
-from minikafka.cli.commands.consume.export import Export
+from minikafka.cli.commands.consume.export import Export, require_same_topics
 from minikafka.cli.commands.consume.last_records import has_stalled, last_records_start
 from minikafka.cli.commands.consume.missing_topics import topics_to_await
 from minikafka.cli.commands.consume.offsets import (
@@ -94,6 +95,7 @@ class _Consumption:
         self._left: int | None = options.count
         self._printer = Printer(options, pop_registry_arguments(self._arguments))
         self._export: Export | None = None
+        self._topic_ids: dict[str, UUID] = {}
         self._awaited: list[str] = []
         self._missing: set[TopicPartition] = set()
         self._formatting: TopicPartition | None = None
@@ -161,6 +163,8 @@ class _Consumption:
         async with connected(consumer, bootstrap):
             if self._group is None:
                 await self._assign([topic for topic in topics if topic not in self._awaited])
+            if self._export is not None:
+                await require_same_topics(self._survey, consumer, self._topic_ids)
             try:
                 async with self._writer:
                     await self._pump(progress, interval_ms / 1000)
@@ -174,6 +178,8 @@ class _Consumption:
                 progress.end()
             await self._commits.commit()
             if self._export is not None and self._left != 0:
+                if self._reset == "error":
+                    await self._export.check_unfetched(self._survey, consumer)
                 self._export.mention_transactions(set(consumer.assignment) - self._missing)
                 self._export.mention_other_members({*consumer.assignment, *self._missing})
 
@@ -213,6 +219,7 @@ class _Consumption:
         for topic in topics:
             if isinstance(description := found[topic], BrokerError):
                 raise description
+            self._topic_ids[topic] = description.topic_id
             there = description.partitions
             for partition in self._options.partitions or there:
                 if partition not in there:
@@ -253,6 +260,8 @@ class _Consumption:
                 found = await last_records_start(survey, tail_reader, logs, -wanted.offset)
         else:
             found = await starts(survey, consumer, logs, wanted, self._start)
+        if self._export is not None and self._reset is not None:
+            found = self._export.without_needless_resets(found)
         consumer.assign([*consumer.assignment, *found])
         for topic_partition, offset in found.items():
             consumer.seek(topic_partition, offset)

@@ -5,15 +5,34 @@ The SDK's option `until` ends the read. It also fails it if a topic is deleted o
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Self
+from uuid import UUID
 
 from minikafka.cli.commands.consume.offsets import Logs, Range, stops
+from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal.output import print_message
-from minikafka.operations import Survey, offsets_at
+from minikafka.operations import Survey, describe_topics, offsets_at
 from minikafka.operations.topics import log_ranges, partition_name
+from minikafka.protocol.types import ZERO_UUID
 from minikafka.text.wording import some_of
-from minikafka_client import LATEST, TopicPartition
+from minikafka_client import LATEST, Consumer, ErrorCode, OffsetOutOfRange, TopicPartition
+
+
+async def require_same_topics(survey: Survey, consumer: Consumer, ids: Mapping[str, UUID]) -> None:
+    """Raise ToolError if a topic no longer has the id that it had before the offset lookup.
+
+    The consumer notices a new id only after it has loaded the topic's metadata.
+    """
+    for name in ids:
+        await consumer.partitions(name)
+    for name, topic in (await describe_topics(survey.for_optional_data(), ids)).items():
+        if topic.topic_id != ids[name] and ZERO_UUID not in (topic.topic_id, ids[name]):
+            raise ToolError(
+                f"{name}: the topic was deleted and recreated before it had been read; run the "
+                "command again to read the new topic"
+            )
 
 
 @dataclass
@@ -39,6 +58,28 @@ class Export:
         found = await stops(survey, logs, wanted)
         blocked = {p for p in found if p in ends and found[p] == logs[p].stop < ends[p].offset}
         return cls({each: logs[each] for each in found}, found, blocked)
+
+    def without_needless_resets(
+        self, starts: dict[TopicPartition, int]
+    ) -> dict[TopicPartition, int]:
+        """Move each start beyond a log's end to that end, if no partition has records to print.
+
+        Such a read is already complete, so the reset policy must not restart it or fail it.
+        """
+        if any(offset < self.stops[each] for each, offset in starts.items()):
+            return starts
+        return {each: min(offset, self.logs[each].stop) for each, offset in starts.items()}
+
+    async def check_unfetched(self, survey: Survey, consumer: Consumer) -> None:
+        """Raise OffsetOutOfRange for a position beyond the log of a partition that stops at 0.
+
+        The consumer never fetches such a partition, so it cannot report the error itself.
+        """
+        unfetched = [each for each in consumer.assignment if self.stops.get(each) == 0]
+        for each, end in (await offsets_at(survey.for_optional_data(), unfetched, LATEST)).items():
+            if each in consumer.assignment and (at := await consumer.position(each)) > end.offset:
+                problem = f"offset {at} is beyond the end of the log; start at another offset"
+                raise OffsetOutOfRange(ErrorCode.OFFSET_OUT_OF_RANGE, partition_name(each), problem)
 
     def reposition(
         self, partition: TopicPartition, position: int, log: range, start: str, *, has_group: bool
