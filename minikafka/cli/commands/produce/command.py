@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from minikafka.cli.commands.produce.deliveries import Deliveries
+from minikafka.cli.commands.produce.deliveries import Deliveries, fewer_collections
 from minikafka.cli.commands.produce.retention import Retention, topic_configs
 from minikafka.cli.connecting.client_configs import (
     PRODUCER,
@@ -63,7 +63,8 @@ def run(options: Namespace) -> int:
             "a FILE is sent as one value, so --json, -f and -K do not apply; to read records "
             "from a file, redirect it to stdin with < FILE"
         )
-    return run_async(_Production(options).run())
+    with fewer_collections():
+        return run_async(_Production(options).run())
 
 
 class _Production:
