@@ -17,3 +17,7 @@ def test_dropped_overrides_are_named(tmp_path, capsys):
     file.write_text(file.read_text().partition("\n")[2])
     assert "missing: log.retention.ms. " in start({})
     assert start({}) == ""
+    file.write_text("# a=b\nlog.retention.ms : 5\n")
+    assert "missing: log.retention.ms. " in start({})
+    file.write_text("a=\\u1")
+    assert "replacing the malformed file" in start({})

@@ -6,6 +6,7 @@ released on exit, so that the broker delivers them to another member.
 
 from __future__ import annotations
 
+import asyncio
 import math
 import sys
 from argparse import Namespace
@@ -28,7 +29,7 @@ from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.record_writer import RecordWriter
-from minikafka_client import Admin, ShareConsumer
+from minikafka_client import Admin, ShareConsumer, ShareRecord
 
 _MAX_RECORDS: Final = 500
 _IDLE_MS: Final = 1000
@@ -82,23 +83,32 @@ async def consume_share_group(options: Namespace) -> int:
 async def _pump(
     worker: ShareConsumer[bytes, bytes], printer: Printer, options: Namespace, progress: Progress
 ) -> None:
-    left = options.count
-    while left != 0:
-        async with stop_on_broken_pipe(sys.stdout.fileno()):
-            records = await worker.next_batch(_IDLE_MS, max_records=left)
-        printed = await printer.format(records)
-        (writer := RecordWriter()).add(printed)
-        try:
-            async with writer:
-                await writer.flush()
-        finally:  # The write may have been completed after a signal.
-            for record in records if writer.is_flushed else ():
+    left, writer = options.count, RecordWriter()
+    unaccepted: list[ShareRecord[bytes, bytes]] = []
+
+    def accept_written() -> None:
+        if writer.is_flushed:
+            for record in unaccepted:
                 worker.accept(record)
-        progress.add(len(records), len(printed))
-        if left is not None:
-            left -= len(records)
-        if options.exit and not records and await _is_done(worker):
-            return
+            unaccepted.clear()
+
+    try:
+        async with writer:
+            while left != 0:
+                async with stop_on_broken_pipe(sys.stdout.fileno()):
+                    records = await worker.next_batch(_IDLE_MS, max_records=left)
+                writer.add(printed := await printer.format(records))
+                unaccepted.extend(records)
+                await writer.flush()
+                accept_written()
+                progress.add(len(records), len(printed))
+                if left is not None:
+                    left -= len(records)
+                if options.exit and not records and await _is_done(worker):
+                    return
+    except asyncio.CancelledError:  # The write may have been completed after the signal.
+        accept_written()
+        raise
 
 
 async def _is_done(worker: ShareConsumer[bytes, bytes]) -> bool:

@@ -8,9 +8,10 @@ from typing import Final
 
 import minikafka_client
 from minikafka.cli.connecting.client_configs import Arguments, admin_arguments
+from minikafka.server.settings.kinds import LONG, parse_list
 from minikafka_client import ClientError
 
-_DEFAULT_RETENTION_MS: Final = 7 * 86_400_000
+_DEFAULT_RETENTION_MS: Final = str(7 * 86_400_000)
 _TIMEOUT_MS: Final = 5_000
 
 
@@ -36,11 +37,11 @@ class Retention:
     ) -> None:
         self._topic, self._configs = topic, configs
         self._oldest_ms, self._free_bytes = -math.inf, math.inf
-        if "delete" in (configs.get("cleanup.policy", "delete") or ""):
-            limit_ms = int(configs.get("retention.ms") or _DEFAULT_RETENTION_MS)
+        if "delete" in parse_list(configs.get("cleanup.policy", "delete") or ""):
+            limit_ms = LONG.parse(configs.get("retention.ms") or _DEFAULT_RETENTION_MS)
             if limit_ms >= 0 and configs.get("message.timestamp.type") != "LogAppendTime":
                 self._oldest_ms = now_ms - limit_ms
-            if (limit_bytes := int(configs.get("retention.bytes") or -1)) >= 0:
+            if (limit_bytes := LONG.parse(configs.get("retention.bytes") or "-1")) >= 0:
                 self._free_bytes = limit_bytes * partition_count
 
     def add(self, timestamp_ms: int, size_bytes: int) -> str | None:
