@@ -15,13 +15,13 @@ from minikafka.cli.commands.acls.selection import (
     removal_filters,
     resource_filters,
     selected_acls,
-    trimmed,
 )
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.standard_input import split_input
 from minikafka.operations.access import matching_acls
 from minikafka.operations.changes import apply_steps
+from minikafka.protocol.principal import trimmed
 from minikafka.scripts.admin import ScriptAdmin, connected_admin
 from minikafka.scripts.java import exception_text
 from minikafka.scripts.options import CONNECTION, CONTROLLER, Options, Syntax

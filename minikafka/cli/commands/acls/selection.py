@@ -10,7 +10,7 @@ from typing import Final
 from minikafka.cli.commands.acls.arguments import RESOURCE_OPTIONS
 from minikafka.cli.exits import UsageError
 from minikafka.protocol.acls import CLUSTER_NAME, WILDCARD
-from minikafka.protocol.principal import trimmed as trimmed
+from minikafka.protocol.principal import trimmed
 from minikafka_client import (
     Acl,
     AclFilter,
