@@ -75,6 +75,8 @@ class Transaction:
             self._manager.leave(block)
 
     async def _commit(self, caller: Caller, block: Block, deadline: float) -> None:
+        if self._consumer is None:  # Otherwise the child's records need this block's offsets.
+            self._manager.spare_child(block)
         own = block.transaction
         try:
             if self._consumer is not None:
@@ -85,6 +87,7 @@ class Transaction:
             self._manager.note_doubt(caller, own)
             raise
         try:
+            await self._manager.wait_for_child(block, deadline)
             await self._manager.commit(caller, own, self._pipeline.flush, deadline)
         except BaseException:
             # Rewinding is safe even if the outcome is unknown, because the coordinator withholds

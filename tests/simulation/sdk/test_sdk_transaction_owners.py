@@ -419,3 +419,57 @@ async def test_the_failed_commit_of_a_nested_block_is_the_one_that_is_repeated(w
         with pytest.raises(TransactionAborted):
             await producer.commit_transaction()
         await producer.begin_transaction()
+
+
+@pytest.mark.parametrize("has_block", [False, True])
+@simulated(1)
+async def test_leaving_a_block_does_not_commit_half_of_its_childs_work(world, has_block):
+    async def transfer_in_block():
+        async with producer.transaction():
+            producer.post("t", b"debit")
+            await asyncio.sleep(10)
+            producer.post("t", b"credit")
+
+    async with producing(world) as producer:
+        async with producer.transaction():
+            child = asyncio.create_task(transfer_in_block() if has_block else transfer(producer))
+            await producer.commit_transaction()
+            await asyncio.sleep(1)
+            if has_block:
+                producer.post("t", b"joined")
+        await asyncio.gather(child, return_exceptions=True)
+    assert await world.stored() == [b"debit", *[b"joined"] * has_block, b"credit"]
+
+
+@simulated(1)
+async def test_a_block_commits_its_records_although_its_child_still_runs(world):
+    async with producing(world) as producer:
+        async with producer.transaction():
+            await producer.commit_transaction()
+            child = asyncio.create_task(transfer(producer))
+            await asyncio.sleep(1)
+            producer.post("t", b"credit")
+        child.cancel()
+    assert await world.stored() == TRANSFER
+
+
+@pytest.mark.parametrize("stays_s", [0, 5])
+@simulated(1)
+async def test_a_block_reports_that_its_childs_block_lost_its_record(world, stays_s):
+    async def abort_later():
+        with suppress(KeyError):
+            async with producer.transaction():
+                await asyncio.sleep(2)
+                raise KeyError
+
+    async def join(tasks):
+        async with producer.transaction():
+            await producer.commit_transaction()
+            tasks.create_task(abort_later())
+            await asyncio.sleep(1)
+            producer.post("t", b"lost")
+            await asyncio.sleep(stays_s)
+
+    async with producing(world) as producer, asyncio.TaskGroup() as tasks:
+        with pytest.raises(TransactionAborted):
+            await join(tasks)
