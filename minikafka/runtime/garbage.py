@@ -2,7 +2,8 @@
 
 import gc
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from typing import Final
 
 from minikafka.runtime.pypy import IS_PYPY
@@ -21,13 +22,21 @@ def pause_collector() -> None:
         gc.disable()
 
 
+@contextmanager
+def fewer_collections() -> Iterator[None]:
+    """Collect garbage rarely during work that keeps many objects alive."""
+    with ExitStack() as stack:
+        if not IS_PYPY:
+            stack.callback(gc.set_threshold, *gc.get_threshold())
+            gc.set_threshold(100_000)
+        yield
+
+
 def run_short_command(main: Callable[[], int]) -> int:
     """Run a command that mostly imports modules and then exits, with few garbage collections."""
-    if IS_PYPY:
-        return main()
-    gc.set_threshold(100_000)
-    status = main()
-    skip_final_collection()
+    with fewer_collections():
+        status = main()
+        skip_final_collection()
     return status
 
 

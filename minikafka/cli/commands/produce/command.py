@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from minikafka.cli.commands.produce.deliveries import Deliveries, fewer_collections
+from minikafka.cli.commands.produce.deliveries import Deliveries
 from minikafka.cli.commands.produce.retention import Retention, topic_configs
 from minikafka.cli.connecting.client_configs import (
     PRODUCER,
@@ -36,6 +36,7 @@ from minikafka.cli.terminal.standard_input import split_input
 from minikafka.protocol.topic_names import SCHEMAS_TOPIC
 from minikafka.records.json_records import Line, parse_record
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.garbage import fewer_collections
 from minikafka.text.wording import counted
 from minikafka_client import BufferFull, ClientError, ConfigError, Producer
 
@@ -63,7 +64,7 @@ def run(options: Namespace) -> int:
             "a FILE is sent as one value, so --json, -f and -K do not apply; to read records "
             "from a file, redirect it to stdin with < FILE"
         )
-    with fewer_collections():
+    with fewer_collections():  # The handles in `Deliveries` trigger collections that free nothing.
         return run_async(_Production(options).run())
 
 

@@ -2,28 +2,14 @@
 
 from __future__ import annotations
 
-import gc
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
 from typing import Final
 
-from minikafka.runtime.pypy import IS_PYPY
 from minikafka_client import ClientError, Delivery, Producer
 
 _RECORDS_MAX: Final = 50_000
 _BYTES_MAX: Final = 32 << 20
 _READS_MAX: Final = 2_000
 """This limits a slow input, in which each record keeps a batch of its own in memory."""
-
-
-@contextmanager
-def fewer_collections() -> Iterator[None]:
-    """Keep the handles in `Deliveries` from triggering garbage collections that free nothing."""
-    with ExitStack() as stack:
-        if not IS_PYPY:
-            stack.callback(gc.set_threshold, *gc.get_threshold())
-            gc.set_threshold(2 * _RECORDS_MAX)
-        yield
 
 
 class Deliveries:
