@@ -97,6 +97,9 @@ class Scenario:
             return found is not None and list(found.replica_nodes) == replicas
 
         self._cluster.until(f"{topic} at {replicas}", there)
+        # A move that only adds replicas lists them at once, but ends when they are in sync.
+        self._cluster.wait_in_sync(topic, count=len(replicas))
+        self._wait_for_metadata_to_propagate()
 
     def _commit(self, group: str) -> None:
         """Commit offsets without joining the group, as a consumer with manual assignment does."""
