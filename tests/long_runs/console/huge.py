@@ -107,7 +107,9 @@ def first_view_s(browser: Browser, node: RunningBroker) -> float:
     """Return the median time in which five new consoles show the cluster's page."""
     times = []
     for _ in range(5):
-        with console_process(node.bootstrap) as (url, _), window(browser) as page:
+        # The window opens first, because Chromium keeps two cores busy for a second even if it
+        # stays empty. The console's start covers that time.
+        with window(browser) as page, console_process(node.bootstrap) as (url, _):
             times.append(open_page(page, url, "cluster"))
     return median(times)
 
