@@ -11,7 +11,7 @@ from simulation.sdk_world import intercept, simulated
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.end_txn import EndTxnResponse
 from minikafka.protocol.messages.txn_offset_commit import TxnOffsetCommitResponse
-from minikafka_client import Admin, Consumer, Producer, TransactionAborted
+from minikafka_client import Admin, ClientError, Consumer, Producer, TransactionAborted
 from minikafka_client.consumer.topics import TopicTracker
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -424,15 +424,9 @@ async def test_the_failed_commit_of_a_nested_block_is_the_one_that_is_repeated(w
 @pytest.mark.parametrize("has_block", [False, True])
 @simulated(1)
 async def test_leaving_a_block_does_not_commit_half_of_its_childs_work(world, has_block):
-    async def transfer_in_block():
-        async with producer.transaction():
-            producer.post("t", b"debit")
-            await asyncio.sleep(10)
-            producer.post("t", b"credit")
-
     async with producing(world) as producer:
         async with producer.transaction():
-            child = asyncio.create_task(transfer_in_block() if has_block else transfer(producer))
+            child = asyncio.create_task((transfer_in_a_block if has_block else transfer)(producer))
             await producer.commit_transaction()
             await asyncio.sleep(1)
             if has_block:
@@ -461,6 +455,8 @@ async def test_a_block_reports_that_its_childs_block_lost_its_record(world, stay
             async with producer.transaction():
                 await asyncio.sleep(2)
                 raise KeyError
+        await producer.begin_transaction()
+        await producer.commit_transaction()
 
     async def join(tasks):
         async with producer.transaction():
@@ -473,3 +469,44 @@ async def test_a_block_reports_that_its_childs_block_lost_its_record(world, stay
     async with producing(world) as producer, asyncio.TaskGroup() as tasks:
         with pytest.raises(TransactionAborted):
             await join(tasks)
+
+
+async def transfer_in_a_block(producer):
+    async with producer.transaction():
+        producer.post("t", b"debit")
+        await asyncio.sleep(10)
+        producer.post("t", b"credit")
+
+
+@pytest.mark.parametrize(("timeout_ms", "limit_s"), [(2000, None), (None, 3)])
+@simulated(1)
+async def test_a_block_that_stops_waiting_for_its_child_aborts(world, timeout_ms, limit_s):
+    async with producing(world) as producer:
+        with suppress(ClientError, TimeoutError):
+            async with asyncio.timeout(limit_s), producer.transaction(timeout_ms=timeout_ms):
+                await producer.commit_transaction()
+                child = asyncio.create_task(transfer_in_a_block(producer))
+                await asyncio.sleep(1)
+                producer.post("t", b"joined")
+        with pytest.raises(TransactionAborted):
+            await producer.commit_transaction()
+        with pytest.raises(ClientError):
+            await child
+    assert await world.stored() == []
+
+
+@simulated(1)
+async def test_the_block_of_a_child_commits_no_output_without_its_input(world):
+    await write(world, b"input")
+    async with producing(world) as producer, member(world) as consumer:
+        with suppress(ClientError):
+            async with producer.transaction(consumer):
+                await producer.commit_transaction()
+                (record,) = await consumer.poll(timeout_ms=10_000)
+                child = asyncio.create_task(transfer_in_a_block(producer))
+                await asyncio.sleep(1)
+                producer.post("t", record.value)
+                await child
+        await child
+        await copy_all(consumer, producer)
+    assert await world.stored() == [*TRANSFER, b"input"]
