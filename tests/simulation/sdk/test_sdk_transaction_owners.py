@@ -34,6 +34,14 @@ async def transfer(producer):
     await producer.commit_transaction()
 
 
+async def post(producer, value):
+    producer.post("t", value)
+
+
+async def post_in_a_helper(producer, value):
+    await asyncio.create_task(post(producer, value))
+
+
 async def fail_to_commit(producer):
     with pytest.raises(TransactionAborted):
         async with producer.transaction():
@@ -448,8 +456,9 @@ async def test_a_block_commits_its_records_although_its_child_still_runs(world):
 
 
 @pytest.mark.parametrize("stays_s", [0, 5])
+@pytest.mark.parametrize("send", [post, post_in_a_helper])
 @simulated(1)
-async def test_a_block_reports_that_its_childs_block_lost_its_record(world, stays_s):
+async def test_a_block_reports_that_its_childs_block_lost_its_record(world, stays_s, send):
     async def abort_later():
         with suppress(KeyError):
             async with producer.transaction():
@@ -463,7 +472,7 @@ async def test_a_block_reports_that_its_childs_block_lost_its_record(world, stay
             await producer.commit_transaction()
             tasks.create_task(abort_later())
             await asyncio.sleep(1)
-            producer.post("t", b"lost")
+            await send(producer, b"lost")
             await asyncio.sleep(stays_s)
 
     async with producing(world) as producer, asyncio.TaskGroup() as tasks:
@@ -495,8 +504,9 @@ async def test_a_block_that_stops_waiting_for_its_child_aborts(world, timeout_ms
     assert await world.stored() == []
 
 
+@pytest.mark.parametrize("send", [post, post_in_a_helper])
 @simulated(1)
-async def test_the_block_of_a_child_commits_no_output_without_its_input(world):
+async def test_the_block_of_a_child_commits_no_output_without_its_input(world, send):
     await write(world, b"input")
     async with producing(world) as producer, member(world) as consumer:
         with suppress(ClientError):
@@ -505,8 +515,25 @@ async def test_the_block_of_a_child_commits_no_output_without_its_input(world):
                 (record,) = await consumer.poll(timeout_ms=10_000)
                 child = asyncio.create_task(transfer_in_a_block(producer))
                 await asyncio.sleep(1)
-                producer.post("t", record.value)
+                await send(producer, record.value)
                 await child
         await child
         await copy_all(consumer, producer)
     assert await world.stored() == [*TRANSFER, b"input"]
+
+
+@simulated(1)
+async def test_a_block_can_continue_after_aborting_the_transaction_of_its_child(world):
+    async def begin():
+        await producer.begin_transaction()
+
+    async with producing(world) as producer, producer.transaction():
+        await producer.commit_transaction()
+        child = asyncio.create_task(transfer_in_a_block(producer))
+        await asyncio.sleep(1)
+        producer.post("t", b"joined")
+        await producer.abort_transaction()
+        await asyncio.gather(child, return_exceptions=True)
+        await asyncio.create_task(begin())
+        producer.post("t", b"again")
+    assert await world.stored() == [b"again"]
