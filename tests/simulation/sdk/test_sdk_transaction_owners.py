@@ -537,3 +537,17 @@ async def test_a_block_can_continue_after_aborting_the_transaction_of_its_child(
         await asyncio.create_task(begin())
         producer.post("t", b"again")
     assert await world.stored() == [b"again"]
+
+
+@simulated(1)
+async def test_a_block_can_continue_after_cleaning_up_a_nested_block(world):
+    async def begin():
+        await producer.begin_transaction()
+
+    async with producing(world) as producer, producer.transaction():
+        await producer.abort_transaction()
+        await fail_to_commit(producer)
+        await producer.abort_transaction()
+        await asyncio.create_task(begin())
+        producer.post("t", b"again")
+    assert await world.stored() == [b"again"]
