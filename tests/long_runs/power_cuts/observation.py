@@ -217,7 +217,9 @@ def findings_of_doctor(node: PoweredNode) -> list[str]:
 
     def examine() -> list[str]:
         report = asyncio.run(examine_at_home(node))
-        return [f"The doctor reports {each.code}: {each.problem}" for each in report.findings]
+        # The workload commits serial numbers as offsets, and the ledger checks those.
+        findings = [each for each in report.findings if each.code != "commit-beyond-end"]
+        return [f"The doctor reports {each.code}: {each.problem}" for each in findings]
 
     try:
         return wait_until(examine, lambda found: not found, timeout_s=_SETTLING_S, interval_s=1)
