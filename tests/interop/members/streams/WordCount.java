@@ -25,6 +25,9 @@ final class WordCount {
         settings.put("group.protocol", given.get("protocol"));
         settings.put("num.stream.threads", given.get("threads"));
         settings.put("processing.guarantee", "exactly_once_v2");
+        // A failover on a busy machine can outlast the default of 10 s. As on Apache Kafka 4.4, the
+        // late commit then gets INVALID_TXN_STATE, which ends the application (KAFKA-20785).
+        settings.put("producer.transaction.timeout.ms", 60_000);
         settings.put("default.key.serde", Serdes.StringSerde.class);
         settings.put("default.value.serde", Serdes.StringSerde.class);
         // Without the cache every count is emitted, so a duplicated word cannot hide a lost one.
