@@ -22,11 +22,8 @@ from minikafka_client.fetched import TopicPartition
 from minikafka_client.producer import Producer
 from minikafka_client.producer.callers import Caller
 from minikafka_client.producer.transaction import Transaction
-from minikafka_client.producer.transaction_manager import (
-    Block,
-    TransactionManager,
-    TransactionState,
-)
+from minikafka_client.producer.transaction_manager import TransactionManager
+from minikafka_client.producer.transaction_state import Block, TransactionState
 
 
 class ThreadTransactions:
@@ -119,12 +116,12 @@ class ThreadTransactions:
         return self.driver.client._open().require_transactions()
 
     def meant(self) -> TransactionState | None:
-        return self.manager.meant_by(asyncio.current_task())
+        return self.manager.owners.meant_by(asyncio.current_task())
 
     async def note_unseen_commit(self, transaction: TransactionState | None) -> None:
         """Treat a commit as cancelled, because an interrupt has hidden its success."""
         if transaction is not None and not self.driver.is_closed:
-            self.manager.note_doubt(asyncio.current_task(), transaction)
+            self.manager.owners.note_doubt(asyncio.current_task(), transaction)
 
     async def _commit(self, timeout_ms: float | None) -> None:
         self._was_commit_interrupted = False
@@ -248,7 +245,7 @@ class TransactionBlock(ContextDecorator):
         self._has_tried = True
         reader = None if self._consumer is None else self._consumer.client
         transaction = self._producer.client.transaction(reader, timeout_ms=self._timeout_ms)
-        self._calls.manager.sending_task = self._calls.sending_task
+        self._calls.manager.owners.sending_task = self._calls.sending_task
         self._synchronize()
         await transaction.__aenter__()
         self._open, self._block = transaction, transaction._entered[0]

@@ -446,7 +446,7 @@ class Producer(AsyncContext, Generic[K, V]):
         pipeline = self._open()
         manager, caller = pipeline.require_transactions(), CALLER.get()
         deadline = pipeline.deadline(timeout_ms)
-        await manager.commit(caller, manager.meant_by(caller), pipeline.flush, deadline)
+        await manager.commit(caller, manager.owners.meant_by(caller), pipeline.flush, deadline)
 
     @sets_caller
     async def abort_transaction(self, timeout_ms: float | None = None) -> None:
@@ -465,4 +465,4 @@ class Producer(AsyncContext, Generic[K, V]):
         """
         pipeline = self._open()
         manager, caller = pipeline.require_transactions(), CALLER.get()
-        await manager.abort(caller, manager.meant_by(caller), pipeline.deadline(timeout_ms))
+        await manager.abort(caller, manager.owners.meant_by(caller), pipeline.deadline(timeout_ms))

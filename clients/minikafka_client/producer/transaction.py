@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from minikafka_client.errors import ClientError, Closed, TransactionStateError
 from minikafka_client.producer.callers import Caller, note_caller
 from minikafka_client.producer.pipeline import Pipeline
-from minikafka_client.producer.transaction_manager import Block
+from minikafka_client.producer.transaction_state import Block
 
 if TYPE_CHECKING:  # A program that only produces should not load the consumer.
     from minikafka_client.consumer import Consumer
@@ -72,11 +72,11 @@ class Transaction:
             else:
                 await self._abort(caller, block, error, deadline)
         finally:
-            self._manager.leave(block)
+            self._manager.owners.leave(block)
 
     async def _commit(self, caller: Caller, block: Block, deadline: float) -> None:
         if self._consumer is None:  # Otherwise the child's records need this block's offsets.
-            self._manager.spare_child(block)
+            self._manager.owners.spare_child(block)
         own = block.transaction
         try:
             if self._consumer is not None:
@@ -84,7 +84,7 @@ class Transaction:
                 await self._pipeline.send_offsets(caller, self._consumer, None, deadline)
         except BaseException as failure:
             await self._abort(caller, block, failure, deadline)
-            self._manager.note_doubt(caller, own)
+            self._manager.owners.note_doubt(caller, own)
             raise
         try:
             await self._manager.wait_for_child(block, deadline)

@@ -96,7 +96,7 @@ async def test_a_task_can_begin_again_in_a_helper_and_ended_tasks_are_forgotten(
         await asyncio.create_task(begin())
         producer.post("t", b"next")
         await producer.commit_transaction()
-        assert not producer._open().require_transactions()._in_doubt
+        assert not producer._open().require_transactions().owners._in_doubt
     assert await world.stored() == [b"next"]
 
 

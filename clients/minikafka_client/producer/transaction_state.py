@@ -1,0 +1,107 @@
+"""The state of one transaction, and of the `transaction()` block that it may belong to.
+
+`TransactionManager` moves a transaction through its phases, and `TransactionOwners` decides which
+block and which task it belongs to.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import TYPE_CHECKING, Final
+from weakref import WeakSet, ref
+
+from minikafka_client.errors import ClientError
+from minikafka_client.fetched import TopicPartition
+from minikafka_client.producer.callers import CALLERS_IN_CONTEXT, Caller
+from minikafka_client.producer.partition_queue import PartitionQueue
+
+if TYPE_CHECKING:  # A program that only produces should not load the consumer.
+    from minikafka_client.consumer.staged_offsets import StagedOffsets
+
+
+class Phase(Enum):
+    OPEN = auto()
+    FLUSHING = auto()
+    COMMITTING = auto()
+    ABORTING = auto()
+
+
+@dataclass(eq=False)
+class Block:
+    """One run of a `transaction()` block."""
+
+    task: Caller
+    consumer: object
+    """The consumer whose offsets the block commits, or None."""
+    rewind: Callable[[], None] | None
+    """Rewinds `consumer` if another task takes the producer over before the block ends."""
+    transaction: TransactionState = field(init=False)
+    """The latest transaction that `task` has begun or sent in, or that a child has begun for it."""
+    before_child: TransactionState | None = None
+    """The previous transaction, if a child began `transaction` and nobody else has sent in it."""
+    aborted: TransactionState | None = None
+    """The latest transaction that `task` itself aborted before the next one began."""
+    outer: Block | None = None
+    """The block of the same task in which this one is nested."""
+    has_ended: bool = False
+
+    @property
+    def may_continue(self) -> bool:
+        """Whether the block can join a later transaction without losing part of its work.
+
+        After an abort, a block with a consumer cannot, because that consumer may be rewound.
+        """
+        own = self.transaction
+        return own.committed or (own is self.aborted and self.consumer is None)
+
+
+BLOCKS_IN_CONTEXT: Final[ContextVar[tuple[ref[Block], ...]]] = ContextVar("blocks", default=())
+"""The blocks that the running task has entered or was started in, with the innermost first."""
+
+
+@dataclass(eq=False)
+class TransactionState:
+    """One transaction. A call that outlasts it must not act on the producer's next one."""
+
+    owner: Caller
+    """The task in which the transaction began."""
+    caller: Caller
+    """The task that asked for the transaction. It differs from `owner` if that is a helper task."""
+    block: Block | None
+    """The transaction's block, for as long as that runs."""
+    ancestors: frozenset[ref[Caller]] = field(default_factory=CALLERS_IN_CONTEXT.get)
+    """The tasks for which `caller` may be a helper."""
+    begun_inside: tuple[ref[Block], ...] = field(default_factory=BLOCKS_IN_CONTEXT.get)
+    inputs: dict[tuple[str, TopicPartition], StagedOffsets] = field(default_factory=dict)
+    """The latest offsets that were added for each group and partition."""
+    phase: Phase = Phase.OPEN
+    started: bool = False
+    """Whether a broker may have received a request of this transaction."""
+    failure: ClientError | None = None
+    """The first error that occurred in the transaction. Once it is set, the transaction can only be
+    aborted.
+    """
+    errors: WeakSet[ClientError] = field(default_factory=WeakSet)
+    """Every error of the transaction that the application may still raise. Several requests can
+    fail at once, and the application does not always receive the first failure.
+    """
+    partitions: dict[PartitionQueue, bool] = field(default_factory=dict)
+    """For each partition, whether the AddPartitionsToTxn request has succeeded. Only version 1 of
+    the transaction protocol uses this request.
+    """
+    adding: asyncio.Task[None] | None = None
+    offsets_in_flight: int = 0
+    ended: asyncio.Event = field(default_factory=asyncio.Event)
+    clean: bool = True
+    """Whether the transaction ended without a failed or outstanding request."""
+    committed: bool = False
+    is_settled: bool = False
+    """Whether a commit or abort of the transaction has returned normally."""
+    is_used_by_child: bool = False
+    """Whether a child task has begun the transaction for a block, and has sent in it."""
+    is_rewound: bool = False
+    """Whether another task has rewound the consumer of the transaction's block."""
