@@ -1,15 +1,16 @@
 """Decides which transaction a call means when several tasks or threads share a producer.
 
 Most calls mean the latest transaction. Two kinds of caller must not reach it by accident, because
-they would commit half of another task's work, or of their own:
+they could then commit only a part of some task's work:
 
-- A task is *in doubt* if its commit has raised or was cancelled. Its next commit or abort still
-  means that transaction.
+- A task is *in doubt* if its commit has raised or was cancelled. Its commits and aborts still mean
+  that transaction, until one of them succeeds or the task begins again.
 - A block is *overtaken* if it is still running although a later transaction has begun. Its task
   still means the block's transaction, unless the block continues in the later one.
 
-docs/reference/api/transactions.md#open-transactions has the resulting rules. A thread is
-represented by a task, and nothing in this module waits or sends a request.
+docs/reference/api/transactions.md#open-transactions has the resulting rules. Nothing in this module
+waits or sends a request. Each thread of a blocking producer is represented by a task in the loop
+thread. Only the methods for sending also run in the application's threads, without a lock.
 """
 
 from __future__ import annotations
@@ -45,7 +46,8 @@ class TransactionOwners:
         """Make a new transaction the latest. The previous one must have ended.
 
         The transaction belongs to `block`. Without one, it belongs to the caller's running block,
-        or to the block that started the caller if that block may continue.
+        or to the block that started the caller if that block may continue. This ends the caller's
+        doubt, and rewinds the consumer of another task's block if its transaction was aborted.
         """
         self._in_doubt = {
             task: each
@@ -89,7 +91,10 @@ class TransactionOwners:
                 outer.transaction = block.transaction
 
     def _overtaken_parent(self, inside: Block | None = None) -> Block | None:
-        """Return the innermost overtaken block around the running task, stopping at `inside`."""
+        """Return the innermost overtaken block in which the running task was started.
+
+        If `inside` is given, search only the blocks that are nested in it.
+        """
         for block in _surrounding_blocks():
             if block is inside:
                 break
@@ -103,7 +108,7 @@ class TransactionOwners:
         """Return the overtaken block for which a task is sending, if any.
 
         That is the task's own block, or a committed block that has started both the task and the
-        block of the latest transaction. `caller` defaults to the task that is sending.
+        block of the latest transaction. If `caller` is None, `sending_task` identifies the task.
         """
         if not self._overtaken:
             return None
@@ -123,7 +128,7 @@ class TransactionOwners:
 
     def note_send(self, transaction: TransactionState, overtaken: Block | None) -> None:
         """Note whose work the open transaction contains, which decides who may end it."""
-        if overtaken is not None:  # From now on, its outcome is that of the child's transaction.
+        if overtaken is not None:  # That block now shares this transaction's outcome.
             overtaken.transaction, overtaken.before_child = transaction, None
         if (parent := transaction.block) is not None and parent.before_child is not None:
             if any(each() is transaction.caller for each in CALLERS_IN_CONTEXT.get()):
@@ -150,15 +155,17 @@ class TransactionOwners:
         """Make a task's commits and aborts refer to `transaction` until one of them succeeds."""
         self._in_doubt[caller] = transaction
 
-    def end_doubt(self, caller: Caller, transaction: TransactionState | None) -> None:
+    def end_doubt(self, caller: Caller, transaction: TransactionState) -> None:
         """Note that a task's commit or abort is about to return normally."""
-        if transaction is not None:
-            transaction.is_settled = True
+        transaction.is_settled = True
         if self._in_doubt.get(caller) is transaction:
-            self._in_doubt.pop(caller, None)
+            del self._in_doubt[caller]
 
     def note_abort(self, caller: Caller, transaction: TransactionState) -> None:
-        """Note that a task aborts a transaction, and rewind the input of another task's block."""
+        """Note that a task aborts a transaction.
+
+        If the transaction is open and is that of another task's block, rewind the block's consumer.
+        """
         block = self._overtaken.get(caller, transaction.block)
         if block and block.task is caller and block.transaction is transaction is self.latest:
             block.aborted = transaction
