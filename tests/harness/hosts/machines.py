@@ -110,12 +110,15 @@ class Machine:
 
 
 def _unprivileged_user() -> str:
-    """Return `nobody` if this process can switch to that user and it can read this checkout.
+    """Return `nobody` if this process can switch to that user, and otherwise the current user.
 
-    Otherwise return the current user.
+    `nobody` must be able to read this checkout, and to run both this Python and the `python3` in
+    PATH, with which the page installs the software.
     """
     if os.geteuid() == 0:
-        reading = ["test", "-r", __file__, "-a", "-x", os.path.realpath(sys.executable)]
+        reading = ["test", "-r", __file__]
+        for python in (sys.executable, shutil.which("python3") or sys.executable):
+            reading += ["-a", "-x", os.path.realpath(python)]
         if subprocess.run(reading, user="nobody", check=False).returncode == 0:
             return "nobody"
     return pwd.getpwuid(os.geteuid()).pw_name
