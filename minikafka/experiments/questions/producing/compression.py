@@ -1,6 +1,7 @@
 """Measures the compression ratio and CPU cost of each codec on three kinds of data."""
 
 from collections.abc import AsyncIterator, Callable, Mapping
+from statistics import fmean
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
@@ -11,7 +12,7 @@ from minikafka.experiments.lab.loads import (
     produce_bulk,
 )
 from minikafka.experiments.lab.payloads import json_events, log_lines, random_values
-from minikafka.experiments.lab.target import open_target
+from minikafka.experiments.lab.target import Target, open_target
 from minikafka.experiments.table import Row, Table, ratio
 
 _DATA: Final[Mapping[str, Callable[[int], list[bytes]]]] = {
@@ -43,27 +44,36 @@ async def codecs(options: Options) -> AsyncIterator[Row]:
     Synthetic records of about 200 bytes are written in 64 KiB batches and read back. The
     compression ratio is the size of the uncompressed log divided by the size of the compressed log.
     MB and GB refer to the uncompressed values. In the rows "zstd at broker", the producer does not
-    compress and the topic has `compression.type=zstd`.
+    compress and the topic has `compression.type=zstd`. The codecs take turns with 6 MB each. A
+    round of a full run is the mean of four such turns, so that a change in the machine's speed
+    affects the codecs more evenly.
     """
     async with open_target(options) as target:
         for data, make in _DATA.items():
-            values, sizes = make(5_000), {}
-            for codec in (*_CODECS, _AT_BROKER):
-                sent, kept = ("none", "zstd") if codec == _AT_BROKER else (codec, "producer")
-                async with target.topic(configs={"compression.type": kept}) as topic:
-                    written = await produce_bulk(
-                        target, topic, values, 6 * options.scale, compression=sent
-                    )
-                    read = await consume_bulk(target, topic, written["record_count"])
-                    sizes[codec] = await target.stored_bytes(topic)
-                yield {
-                    "data": data,
-                    "codec": codec,
-                    "ratio": ratio(sizes["none"], sizes[codec]),
-                    **written,
-                    "read_mb_s": read["mb_s"],
-                    "read_cpu": read["client_cpu"],
-                }
+            values = make(5_000)
+            turns: dict[str, list[dict[str, float]]] = {
+                codec: [] for codec in (*_CODECS, _AT_BROKER)
+            }
+            for _ in range(options.scale):
+                for codec, results in turns.items():
+                    results.append(await _write_and_read(target, values, codec))
+            for codec, results in turns.items():
+                means = {key: fmean(each[key] for each in results) for key in results[0]}
+                factor = ratio(turns["none"][0]["stored_bytes"], means["stored_bytes"])
+                yield {"data": data, "codec": codec, "ratio": factor, **means}
+
+
+async def _write_and_read(target: Target, values: list[bytes], codec: str) -> dict[str, float]:
+    sent, kept = ("none", "zstd") if codec == _AT_BROKER else (codec, "producer")
+    async with target.topic(configs={"compression.type": kept}) as topic:
+        written = await produce_bulk(target, topic, values, 6, compression=sent)
+        read = await consume_bulk(target, topic, written["record_count"])
+        return {
+            **written,
+            "read_mb_s": read["mb_s"],
+            "read_cpu": read["client_cpu"],
+            "stored_bytes": await target.stored_bytes(topic),
+        }
 
 
 def explain(codecs: Table) -> Answer:
@@ -139,5 +149,5 @@ EXPERIMENT: Final = Experiment(
     measurements=(codecs,),
     explain=explain,
     quick_s=10,
-    full_s=45,
+    full_s=60,
 )
