@@ -4,7 +4,7 @@ Most calls mean the latest transaction. Two kinds of caller must not reach it by
 they could then commit only a part of some task's work:
 
 - A task is *in doubt* if its commit has raised or was cancelled. Its commits and aborts still mean
-  that transaction, until one of them succeeds or the task begins again.
+  that transaction, until one of them succeeds or the task or its helper begins again.
 - A block is *overtaken* if it is still running although a later transaction has begun. Its task
   still means the block's transaction, unless the block continues in the later one.
 
