@@ -184,12 +184,10 @@ def _charts(cost: Table, failover: Table, consumers: Table) -> list[Bars | Lines
     ]
 
 
-_CONTROLLER_CEILING: Final = """The controller sets the ceiling for a whole cluster. In the recorded
-    run of `minikafka bench run controller --full`, 100,000 partitions cost a controller 198 MB of
-    memory, 11.3 s of CPU time to create and 3.94 s to restart. A million cost 1,557 MB, 97.8 s and
-    23.5 s. While it collects a snapshot or fences a broker, a controller answers nothing. That
-    pause reached 0.36 s and 2.42 s. After two seconds, the other voters replace the controller, so
-    that machine's ceiling was about 830,000 partitions."""
+_CONTROLLER_CEILING: Final = """The controller sets the ceiling for a whole cluster. While it
+    collects a snapshot or fences a broker, a controller answers nothing, and after two seconds the
+    other voters replace it. The `controller` experiment measures at how many partitions that
+    happens."""
 
 
 def explain(cost: Table, failover: Table, consumers: Table) -> Answer:

@@ -169,8 +169,8 @@ def explain(calls: Table, broker: Table) -> Answer:
     encrypting = broker.row(1_024, "TLS").broker_cpu
     return Answer(
         summary="""Zero copy saves CPU on large responses that come from the page cache. It does not
-            help with small responses, where system calls dominate, or with cold data, where disk
-            reads dominate. It cannot be used with TLS.""",
+            help with small responses, where system calls dominate. With cold data it saves CPU too,
+            but disk reads limit the throughput. It cannot be used with TLS.""",
         finding=f"""For 1 MiB responses from the page cache, the sender spends {copied.client_cpu}
             CPU-seconds per GB with read and write, {mapped.client_cpu} with mmap, and
             {direct.client_cpu} with sendfile. For 4 KiB responses, it spends
