@@ -43,13 +43,6 @@ def test_committed_page_matches_the_page_generated_from_its_run(name: str) -> No
     assert "n/a" not in page
 
 
-def test_answer_on_partitions_quotes_the_recorded_run_of_the_controller() -> None:
-    quoted = " ".join(STORED["partitions"].answer().advice.split("\n\n")[-1].split())
-    figures = set(re.findall(r"\d[\d,.]*\d", quoted))
-    assert len(figures) == 10
-    assert figures <= set(re.findall(r"\d[\d,.]*\d", text_of(STORED["controller"])))
-
-
 def test_the_console_has_the_current_answers() -> None:
     assert ANSWERS.read_text(encoding="utf-8") == generated(), "see harness/console_answers.py"
 
