@@ -26,6 +26,7 @@ RELEASES = (
     "152faf0a",
     "58778690",
     "26ff640d",
+    "b063b34c",
 )
 """The commits of the releases, oldest first. `test_docs.py` compares them with the changelog."""
 
