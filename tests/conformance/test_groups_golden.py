@@ -10,7 +10,9 @@ from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.coordinators.group import descriptions
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.group.offsets import fetches
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.server.log.formats.checkpoints import decode_partition_metadata
 from minikafka.server.log.partition_log import PartitionLog
@@ -75,7 +77,7 @@ def offsets(
     machine: GroupCoordinatorShard, group_id: str
 ) -> dict[tuple[str, int], tuple[int, str]]:
     wanted = OffsetFetchRequestGroup(group_id=group_id, topics=None)
-    found = machine.fetch_offsets(wanted, require_stable=True)
+    found = fetches.fetch(machine.state, wanted, require_stable=True)
     return {
         (topic.name, partition.partition_index): (partition.committed_offset, partition.metadata)
         for topic in found.topics
@@ -97,9 +99,9 @@ def test_offsets_of_a_transaction_count_after_its_marker(loaded: GroupCoordinato
 
 
 def test_groups_and_their_members(loaded: GroupCoordinatorShard) -> None:
-    empty = loaded.describe("golden-classic", 6)
+    empty = descriptions.describe(loaded.state, "golden-classic", 6)
     assert (empty.group_state, empty.protocol_type, empty.members) == ("Empty", "consumer", [])
-    static = loaded.describe("golden-static", 6)
+    static = descriptions.describe(loaded.state, "golden-static", 6)
     assert static.group_state == "Stable"
     assert static.protocol_data == "cooperative-sticky"
     assert [member.group_instance_id for member in static.members] == ["inst-1"]
@@ -107,4 +109,6 @@ def test_groups_and_their_members(loaded: GroupCoordinatorShard) -> None:
 
 def test_a_deleted_group_is_gone(loaded: GroupCoordinatorShard) -> None:
     assert offsets(loaded, "golden-simple") == {}
-    assert "golden-simple" not in {group.group_id for group in loaded.list_groups([], [])}
+    assert "golden-simple" not in {
+        group.group_id for group in descriptions.list_groups(loaded.state, [], [])
+    }

@@ -82,8 +82,10 @@ class TransactionVerification:
             partition = self._replicas.find(requested.topic, requested.topic_id, requested.index)
             if partition is None or not partition.is_leader:
                 continue  # `append` reports the error.
-            state = partition.log.producers.begin_verification(
-                header,
+            state = partition.log.producers.verification_guard(
+                header.producer_id,
+                header.producer_epoch,
+                header.base_sequence,
                 supports_epoch_bump=operation is TransactionSupportedOperation.ADD_PARTITION,
                 wall_ms=self._wall_clock.now_ms(),
             )

@@ -5,8 +5,8 @@ from typing import Final
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.recovery.flushed_damage import FlushedDamage
 from minikafka.server.log.recovery.loaded_log import LoadedLog
-from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.network.request_receiver import RequestReceiver
 from minikafka.server.replication.fetch.implicit_session import ImplicitSession
@@ -17,7 +17,7 @@ from minikafka.sim.combined.world import World
 from minikafka.sim.runner import Part, Patches
 
 _PROBES: Final = (
-    Probe("recovery continued after damage", SegmentRecovery, "_skip"),
+    Probe("recovery continued after damage", FlushedDamage, "_skip"),
     Probe("offsets of a lost tail kept", LoadedLog, "continue_at"),
     Probe(
         "damaged replica redirected a client",

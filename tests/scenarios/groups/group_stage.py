@@ -57,8 +57,10 @@ from minikafka.protocol.records.group.group_metadata_value import GroupMetadataV
 from minikafka.protocol.records.group.offset_commit_key import OffsetCommitKey
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 from minikafka.server.coordinators.decision import CoordinatorRecord, CurrentTime, Decision
+from minikafka.server.coordinators.group.classic import joining, membership, syncing
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.group.offsets import commits, fetches
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.settings.broker import BrokerSettings
 
@@ -162,7 +164,10 @@ class Stage:
         client = Client(consumer.name, "/127.0.0.1", int(options.get("version", 9)))
         call = Call(self, consumer)
         self.decide(
-            call, lambda decision, now: self.machine.join(request, client, call, decision, now)
+            call,
+            lambda decision, now: joining.join(
+                self.machine.state, request, client, call, decision, now
+            ),
         )
 
     def _sync(self, plain: list[str], options: dict[str, str]) -> None:
@@ -179,7 +184,10 @@ class Stage:
             ],
         )
         call = Call(self, consumer)
-        self.decide(call, lambda decision, now: self.machine.sync(request, 4, call, decision, now))
+        self.decide(
+            call,
+            lambda decision, now: syncing.sync(self.machine.state, request, 4, call, decision, now),
+        )
 
     def _heartbeat(self, plain: list[str], options: dict[str, str]) -> None:
         consumer = self.consumer(plain[0])
@@ -191,7 +199,10 @@ class Stage:
         )
         call = Call(self, consumer)
         self.decide(
-            call, lambda decision, now: self.machine.heartbeat(request, call, decision, now)
+            call,
+            lambda decision, now: membership.heartbeat(
+                self.machine.state, request, call, decision, now
+            ),
         )
 
     def _leave(self, plain: list[str], options: dict[str, str]) -> None:
@@ -201,7 +212,12 @@ class Stage:
             identity = MemberIdentity(group_instance_id=options["instance"])
         request = LeaveGroupRequest(group_id=GROUP_ID, members=[identity])
         call = Call(self, consumer)
-        self.decide(call, lambda decision, now: self.machine.leave(request, 5, call, decision, now))
+        self.decide(
+            call,
+            lambda decision, now: membership.leave(
+                self.machine.state, request, 5, call, decision, now
+            ),
+        )
 
     def _commit(self, plain: list[str], options: dict[str, str]) -> None:
         consumer = self.consumer(plain[0])
@@ -224,12 +240,15 @@ class Stage:
         )
         call = Call(self, consumer)
         self.decide(
-            call, lambda decision, now: self.machine.commit(request, 9, call, decision, now)
+            call,
+            lambda decision, now: commits.commit(
+                self.machine.state, request, 9, call, decision, now
+            ),
         )
 
     def _fetch(self, plain: list[str], options: dict[str, str]) -> None:
         wanted = OffsetFetchRequestGroup(group_id=GROUP_ID, topics=None)
-        found = self.machine.fetch_offsets(wanted, require_stable=True)
+        found = fetches.fetch(self.machine.state, wanted, require_stable=True)
         text = [
             f"{topic.name}-{partition.partition_index} {partition.committed_offset}"
             for topic in found.topics

@@ -19,8 +19,10 @@ from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.coordinators.group.classic import joining
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.group.offsets import commits, fetches
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
 from minikafka.server.log.partition_log import PartitionLog
@@ -148,7 +150,10 @@ def commit(
     )
     waiter = RecordingWaiter()
     shard.write(
-        waiter, lambda groups, decision, now: groups.commit(request, 9, waiter, decision, now)
+        waiter,
+        lambda groups, decision, now: commits.commit(
+            groups.state, request, 9, waiter, decision, now
+        ),
     )
     return waiter
 
@@ -163,7 +168,10 @@ def join(shard: CoordinatorContext[GroupCoordinatorShard], group_id: str) -> Rec
     )
     waiter, client = RecordingWaiter(), Client("c", "/127.0.0.1", 3)
     shard.write(
-        waiter, lambda groups, decision, now: groups.join(request, client, waiter, decision, now)
+        waiter,
+        lambda groups, decision, now: joining.join(
+            groups.state, request, client, waiter, decision, now
+        ),
     )
     return waiter
 
@@ -171,7 +179,7 @@ def join(shard: CoordinatorContext[GroupCoordinatorShard], group_id: str) -> Rec
 def fetch(shard: CoordinatorContext[GroupCoordinatorShard]) -> RecordingWaiter:
     waiter = RecordingWaiter()
     wanted = OffsetFetchRequestGroup(group_id="g", topics=None)
-    shard.read(waiter, lambda groups: groups.fetch_offsets(wanted, require_stable=False))
+    shard.read(waiter, lambda groups: fetches.fetch(groups.state, wanted, require_stable=False))
     return waiter
 
 

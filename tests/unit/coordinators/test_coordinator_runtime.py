@@ -24,6 +24,7 @@ from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicR
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.runtime.clock import AgeClock
 from minikafka.runtime.slices import slices_of
+from minikafka.server.coordinators.group import descriptions
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.server.coordinators.runtime.coordinator_runtime import (
     CoordinatorRuntime,
@@ -127,7 +128,9 @@ class Broker:
         answers = []
         for coordinator in self.runtime.contexts():
             waiter = RecordingWaiter()
-            coordinator.read(waiter, lambda groups: list(groups.list_groups((), ())))
+            coordinator.read(
+                waiter, lambda groups: list(descriptions.list_groups(groups.state, (), ()))
+            )
             answers.append(waiter.response if waiter.error is None else waiter.error)
         return answers
 

@@ -29,9 +29,12 @@ from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
 from minikafka.protocol.records.share.share_snapshot_key import ShareSnapshotKey
 from minikafka.protocol.records.transaction.transaction_log_key import TransactionLogKey
 from minikafka.server.coordinators.decision import CoordinatorRecord
+from minikafka.server.coordinators.group import descriptions
+from minikafka.server.coordinators.group.classic import joining
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.coordinators.group.consumer.heartbeat import heartbeat
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.group.offsets import commits
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.server.coordinators.runtime.partition_writer import build_batches
 
@@ -80,7 +83,7 @@ def beat(shard: Shard, member_id: str, epoch: int, group_id: str = "new") -> Rec
 
 def groups(shard: Shard) -> list[tuple[str, str, str]]:
     waiter = RecordingWaiter()
-    shard.read(waiter, lambda each: list(each.list_groups((), ())))
+    shard.read(waiter, lambda each: list(descriptions.list_groups(each.state, (), ())))
     return [(each.group_id, each.group_type, each.group_state) for each in waiter.response]
 
 
@@ -105,7 +108,10 @@ async def test_unencodable_record_fails_only_its_own_request(environment: ShardE
         topics=[OffsetCommitRequestTopic(name="t", partitions=[partition])],
     )
     waiter = RecordingWaiter()
-    shard.write(waiter, lambda each, decision, now: each.commit(request, 9, waiter, decision, now))
+    shard.write(
+        waiter,
+        lambda each, decision, now: commits.commit(each.state, request, 9, waiter, decision, now),
+    )
     assert waiter.error is ErrorCode.UNKNOWN_SERVER_ERROR
     assert commit(shard, 5).response is not None
     assert not neighbour.answered.is_set()
@@ -134,7 +140,10 @@ async def test_oversized_record_prevents_the_whole_append(
             )
         ],
     )
-    shard.write(waiter, lambda each, decision, now: each.commit(request, 9, waiter, decision, now))
+    shard.write(
+        waiter,
+        lambda each, decision, now: commits.commit(each.state, request, 9, waiter, decision, now),
+    )
     assert waiter.error is ErrorCode.UNKNOWN_SERVER_ERROR
     assert environment.log.log_end_offset == end_offset
     assert committed(fetch(shard)) == [5] * 3
@@ -180,7 +189,10 @@ async def test_classic_group_survives_a_failed_upgrade(environment: ShardEnviron
     )
     waiting, client = RecordingWaiter(), Client("c", "/127.0.0.1", 3)
     shard.write(
-        waiting, lambda each, decision, now: each.join(request, client, waiting, decision, now)
+        waiting,
+        lambda each, decision, now: joining.join(
+            each.state, request, client, waiting, decision, now
+        ),
     )
     with refusing_writes(environment):
         assert beat(shard, "m", 0, "g").error is ErrorCode.COORDINATOR_NOT_AVAILABLE

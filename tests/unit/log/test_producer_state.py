@@ -45,7 +45,13 @@ class Feed:
         return self.put(made) if known is None else known
 
     def verify(self, made: BatchHeader, *, version: int = 1) -> VerificationState | None:
-        return self.states.begin_verification(made, supports_epoch_bump=version == 2, wall_ms=0)
+        return self.states.verification_guard(
+            made.producer_id,
+            made.producer_epoch,
+            made.base_sequence,
+            supports_epoch_bump=version == 2,
+            wall_ms=0,
+        )
 
     def put(self, made: BatchHeader, marker: EndTransactionMarker | None = None) -> int:
         offset = self.offset

@@ -30,6 +30,8 @@ from minikafka.protocol.messages.list_groups import (
 )
 from minikafka.runtime.slices import Steps
 from minikafka.server.api.coordinator_listing import respond_with_listing
+from minikafka.server.coordinators.group import descriptions
+from minikafka.server.coordinators.group.offsets import expiry
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.dispatch.handlers import handles
@@ -57,7 +59,9 @@ def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[No
     sees_all = caller.may(Permission.DESCRIBE_CLUSTER)
 
     def list_shard(shard: GroupCoordinatorShard) -> Iterator[ListedGroup | None]:
-        for group in shard.list_groups(request.states_filter, request.types_filter):
+        for group in descriptions.list_groups(
+            shard.state, request.states_filter, request.types_filter
+        ):
             yield (
                 group if sees_all or caller.may(Permission.DESCRIBE_GROUP, group.group_id) else None
             )
@@ -96,7 +100,7 @@ def describe_groups(context: RequestContext, request: DescribeGroupsRequest) -> 
     caller = context.caller
 
     def describe(group_id: str, shard: GroupCoordinatorShard) -> DescribedGroup:
-        group = shard.describe(group_id, context.version)
+        group = descriptions.describe(shard.state, group_id, context.version)
         if request.include_authorized_operations and not group.error_code:
             group.authorized_operations = caller.authorized_operations(ResourceType.GROUP, group_id)
         return group
@@ -161,7 +165,8 @@ def _delete(
 ) -> None:
     group = shard.state.modern_groups.get(group_id)
     if group is None or group.kind.commits_offsets:
-        shard.delete_group(group_id, waiter, decision)
+        expiry.delete_group(shard.state, group_id, decision)
+        decision.answer(waiter, DeletableGroupResult(group_id=group_id))
         decision.log(_DELETED, group_id, context.client_description)
     else:
         context.services.scope.spawn(

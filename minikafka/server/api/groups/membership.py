@@ -16,6 +16,7 @@ from minikafka.protocol.messages.leave_group import LeaveGroupRequest
 from minikafka.protocol.messages.sync_group import SyncGroupRequest
 from minikafka.protocol.types import Message, Struct
 from minikafka.server.api.groups.group_ids import require_group_id
+from minikafka.server.coordinators.group.classic import joining, membership, syncing
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import PendingResponse
@@ -77,7 +78,9 @@ def join_group(context: RequestContext, request: JoinGroupRequest) -> None:
     context.services.groups.write(
         request.group_id,
         pending,
-        lambda groups, decision, now: groups.join(request, client, pending, decision, now),
+        lambda groups, decision, now: joining.join(
+            groups.state, request, client, pending, decision, now
+        ),
     )
 
 
@@ -92,7 +95,9 @@ def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
     context.services.groups.write(
         request.group_id,
         pending,
-        lambda groups, decision, now: groups.sync(request, version, pending, decision, now),
+        lambda groups, decision, now: syncing.sync(
+            groups.state, request, version, pending, decision, now
+        ),
     )
 
 
@@ -106,7 +111,9 @@ def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
     context.services.groups.write(
         request.group_id,
         pending,
-        lambda groups, decision, now: groups.heartbeat(request, pending, decision, now),
+        lambda groups, decision, now: membership.heartbeat(
+            groups.state, request, pending, decision, now
+        ),
     )
 
 
@@ -119,5 +126,7 @@ def leave_group(context: RequestContext, request: LeaveGroupRequest) -> None:
     context.services.groups.write(
         request.group_id,
         pending,
-        lambda groups, decision, now: groups.leave(request, version, pending, decision, now),
+        lambda groups, decision, now: membership.leave(
+            groups.state, request, version, pending, decision, now
+        ),
     )

@@ -28,6 +28,7 @@ from minikafka.server.api.groups.refused_partitions import (
     take_refused_partitions,
     take_unknown_topic_ids,
 )
+from minikafka.server.coordinators.group.offsets import commits
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
 from minikafka.server.security.authorizer.permissions import Permission
@@ -78,7 +79,9 @@ def offset_commit(
     context.services.groups.write(
         request.group_id,
         pending,
-        lambda groups, decision, now: groups.commit(request, version, pending, decision, now),
+        lambda groups, decision, now: commits.commit(
+            groups.state, request, version, pending, decision, now
+        ),
     )
     return None
 
@@ -92,7 +95,7 @@ def offset_delete(context: RequestContext, request: OffsetDeleteRequest) -> None
     context.services.groups.write(
         request.group_id,
         pending,
-        lambda groups, decision, now: groups.delete_offsets(request, pending, decision),
+        lambda groups, decision, now: commits.delete(groups.state, request, pending, decision),
     )
 
 

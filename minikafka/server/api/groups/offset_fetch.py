@@ -24,6 +24,7 @@ from minikafka.protocol.messages.offset_fetch import (
 )
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.runtime.slices import Steps
+from minikafka.server.coordinators.group.offsets import fetches
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.dispatch.handlers import handles
@@ -75,7 +76,7 @@ def _fetch(
     refused: list[OffsetFetchResponseTopics],
     coordinator: GroupCoordinatorShard,
 ) -> OffsetFetchResponseGroup:
-    found = coordinator.fetch_offsets(group, require_stable=require_stable)
+    found = fetches.fetch(coordinator.state, group, require_stable=require_stable)
     if group.topics is None:
         caller = context.caller
         found.topics = [t for t in found.topics if caller.may(Permission.DESCRIBE_TOPIC, t.name)]

@@ -25,6 +25,7 @@ from minikafka.server.api.groups.refused_partitions import (
     take_refused_partitions,
     take_unknown_topic_ids,
 )
+from minikafka.server.coordinators.group.offsets import transactional_commits
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.replication.transaction_verifier import TransactionSupportedOperation
@@ -123,7 +124,7 @@ def _verify_and_stage(
         # Offsets written after the transaction's marker would start a hanging transaction.
         partition.log.producers.check_guard(*producer, guard)
         partition.log.producers.check_unbroken(*producer)
-        groups.commit_in_transaction(request, context.version, pending, decision, now)
+        transactional_commits.commit(groups.state, request, context.version, pending, decision, now)
 
     def on_verified(errors: dict[TopicPartition, KafkaError]) -> None:
         if errors:

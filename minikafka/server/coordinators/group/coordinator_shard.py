@@ -1,9 +1,9 @@
 """The group coordinator for one partition of `__consumer_offsets`.
 
 Each request or expired timer collects its log records and responses in a `Decision` object.
-`replay` applies records while loading and after each append. The request handlers for consumer,
-share and streams groups call the `consumer`, `share` and `streams` packages directly with the
-coordinator's `state`, so that those packages are imported only on first use.
+`replay` applies records while loading and after each append. The request handlers call the
+`classic`, `offsets`, `consumer`, `share` and `streams` packages with the coordinator's `state`. A
+function there that raises `KafkaError` fails the whole request and leaves the state unchanged.
 """
 
 from __future__ import annotations
@@ -11,16 +11,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.coordinator_records import GROUP
-from minikafka.protocol.messages.delete_groups import DeletableGroupResult
 from minikafka.server.coordinators.decision import CoordinatorRecord, CurrentTime, Decision, Waiter
-from minikafka.server.coordinators.group import descriptions, kinds, refusals, replay
-from minikafka.server.coordinators.group.classic import joining, membership, rebalance, syncing
+from minikafka.server.coordinators.group import kinds, refusals, replay
+from minikafka.server.coordinators.group.classic import membership, rebalance
 from minikafka.server.coordinators.group.consumer import topic_patterns
 from minikafka.server.coordinators.group.modern import target_assignment
 from minikafka.server.coordinators.group.modern import timers as modern_timers
 from minikafka.server.coordinators.group.offsets import commits as offset_commits
-from minikafka.server.coordinators.group.offsets import expiry, transactional_commits
-from minikafka.server.coordinators.group.offsets import fetches as offset_fetches
+from minikafka.server.coordinators.group.offsets import expiry
 from minikafka.server.coordinators.group.state import (
     ASSIGNMENT,
     JOIN,
@@ -34,30 +32,13 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
     from random import Random
 
-    from minikafka.protocol.messages.describe_groups import DescribedGroup
-    from minikafka.protocol.messages.heartbeat import HeartbeatRequest
-    from minikafka.protocol.messages.join_group import JoinGroupRequest
-    from minikafka.protocol.messages.leave_group import LeaveGroupRequest
-    from minikafka.protocol.messages.list_groups import ListedGroup
-    from minikafka.protocol.messages.offset_commit import OffsetCommitRequest
-    from minikafka.protocol.messages.offset_delete import OffsetDeleteRequest
-    from minikafka.protocol.messages.offset_fetch import (
-        OffsetFetchRequestGroup,
-        OffsetFetchResponseGroup,
-    )
-    from minikafka.protocol.messages.sync_group import SyncGroupRequest
-    from minikafka.protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
     from minikafka.regex.pattern import Pattern
-    from minikafka.server.coordinators.group.classic.member import Client
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.settings.broker import BrokerSettings
 
 
 class GroupCoordinatorShard:
-    """Handles the group and offset requests for one partition of `__consumer_offsets`.
-
-    A method that raises `KafkaError` fails the whole request and leaves the state unchanged.
-    """
+    """Holds the groups of one partition of `__consumer_offsets`, and runs their timers."""
 
     __slots__ = ("state",)
 
@@ -179,87 +160,3 @@ class GroupCoordinatorShard:
             del self.state.topic_ids[topic_id]
         for group in self.state.modern_groups.values():
             decision.records.extend(group.forget_deleted_topics(self.state.topics))
-
-    # -- membership -------------------------------------------------------------------------------
-
-    def join(
-        self,
-        request: JoinGroupRequest,
-        client: Client,
-        waiter: Waiter,
-        decision: Decision,
-        now: CurrentTime,
-    ) -> None:
-        joining.join(self.state, request, client, waiter, decision, now)
-
-    def sync(
-        self,
-        request: SyncGroupRequest,
-        version: int,
-        waiter: Waiter,
-        decision: Decision,
-        now: CurrentTime,
-    ) -> None:
-        syncing.sync(self.state, request, version, waiter, decision, now)
-
-    def heartbeat(
-        self, request: HeartbeatRequest, waiter: Waiter, decision: Decision, now: CurrentTime
-    ) -> None:
-        membership.heartbeat(self.state, request, waiter, decision, now)
-
-    def leave(
-        self,
-        request: LeaveGroupRequest,
-        version: int,
-        waiter: Waiter,
-        decision: Decision,
-        now: CurrentTime,
-    ) -> None:
-        membership.leave(self.state, request, version, waiter, decision, now)
-
-    # -- offsets ----------------------------------------------------------------------------------
-
-    def commit(
-        self,
-        request: OffsetCommitRequest,
-        version: int,
-        waiter: Waiter,
-        decision: Decision,
-        now: CurrentTime,
-    ) -> None:
-        """Handle an OffsetCommit request from which unknown topics have been removed."""
-        offset_commits.commit(self.state, request, version, waiter, decision, now)
-
-    def commit_in_transaction(
-        self,
-        request: TxnOffsetCommitRequest,
-        version: int,
-        waiter: Waiter,
-        decision: Decision,
-        now: CurrentTime,
-    ) -> None:
-        """Handle a TxnOffsetCommit request from which unknown topics have been removed."""
-        transactional_commits.commit(self.state, request, version, waiter, decision, now)
-
-    def delete_offsets(
-        self, request: OffsetDeleteRequest, waiter: Waiter, decision: Decision
-    ) -> None:
-        """Handle an OffsetDelete request from which unknown partitions have been removed."""
-        offset_commits.delete(self.state, request, waiter, decision)
-
-    def fetch_offsets(
-        self, request: OffsetFetchRequestGroup, *, require_stable: bool
-    ) -> OffsetFetchResponseGroup:
-        return offset_fetches.fetch(self.state, request, require_stable=require_stable)
-
-    # -- groups -----------------------------------------------------------------------------------
-
-    def describe(self, group_id: str, version: int) -> DescribedGroup:
-        return descriptions.describe(self.state, group_id, version)
-
-    def list_groups(self, states: Collection[str], types: Collection[str]) -> Iterator[ListedGroup]:
-        return descriptions.list_groups(self.state, states, types)
-
-    def delete_group(self, group_id: str, waiter: Waiter, decision: Decision) -> None:
-        expiry.delete_group(self.state, group_id, decision)
-        decision.answer(waiter, DeletableGroupResult(group_id=group_id))

@@ -59,7 +59,7 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
                 yield from _drop_from(cut_files, segments, at, reason)
                 break
             yield from seal(loaded, segments[at - 1], segment.base_offset)
-            yield from recovery.read_flushed_aborts(segment)
+            yield from recovery.damage.read_aborts(segment)
             _reset(segment)
         next_base, following = None, None
         if at + 1 < len(segments):
@@ -82,9 +82,9 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
             break
     loaded.log_end_offset = end
     loaded.has_lost_end = loaded.gaps.is_loss(end, options.flushed_end)
-    if recovery.has_lost_tail or loaded.has_lost_end:
+    if recovery.damage.has_lost_tail or loaded.has_lost_end:
         yield from seal(loaded, segments[-1], end)
-    if recovery.has_lost_tail:
+    if recovery.damage.has_lost_tail:
         loaded.continue_at(end, options.wall_ms)
 
 

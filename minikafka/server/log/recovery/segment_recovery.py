@@ -1,23 +1,21 @@
 """Verifies the batches of one segment during recovery, and derives the log's state from them."""
 
 import logging
+from functools import partial
 
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError, scan_batches
 from minikafka.server.log.formats.markers import read_marker
-from minikafka.server.log.formats.segment_files import LOG_SUFFIX, TRANSACTION_INDEX_SUFFIX
-from minikafka.server.log.formats.transaction_index import AbortedEntries
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.producers.snapshots import is_resumable
+from minikafka.server.log.recovery.flushed_damage import FlushedDamage
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
-from minikafka.server.log.recovery.loss_detection import is_cut_short, next_intact_batch
 from minikafka.server.log.recovery.resumption import restore_indexes, restore_transaction_index
 from minikafka.server.log.segments.empty_markers import note_empty_markers
-from minikafka.server.log.segments.gaps import mark_offsets_lost
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
-from minikafka.server.log.segments.transaction_index import Trust
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -34,7 +32,7 @@ class SegmentRecovery:
     found to be consistent with it, because either of two conflicting batches could be the wrong
     one.
 
-    `has_lost_tail` becomes true if the last segment ends before the offset that was flushed.
+    `damage` takes over at a fault in flushed data, which a crash cannot cause.
     """
 
     def __init__(self, loaded: LoadedLog, options: LoadOptions) -> None:
@@ -43,12 +41,7 @@ class SegmentRecovery:
         self._known_epoch = loaded.leader_epochs.latest
         self._index_interval_bytes = options.settings.index_interval_bytes
         self._expects_gaps = loaded.gaps.are_expected(options.settings)
-        self._expected, self._flushed_end = options.expected, options.flushed_end
-        # If flushed batches turn out to be damaged, only these still describe them.
-        self._flushed_epochs = loaded.leader_epochs.entries()
-        self._flushed_aborts = AbortedEntries()  # The earlier ones stay in the segment's index.
-        self._flushed_aborts_from = 0
-        self.has_lost_tail = False
+        self.damage = FlushedDamage(loaded, options)
         self._end_offset = 0
         self._epoch = NO_EPOCH
 
@@ -60,7 +53,7 @@ class SegmentRecovery:
         """
         offset = yield from self._resume(segment, recovery_point, wall_ms)
         if offset == segment.base_offset:
-            yield from self.read_flushed_aborts(segment)
+            yield from self.damage.read_aborts(segment)
         return offset
 
     def _resume(self, segment: Segment, recovery_point: int, wall_ms: int) -> Steps[int]:
@@ -82,17 +75,9 @@ class SegmentRecovery:
             epochs.assign(epoch, last.base_offset)  # The checkpoint omits deleted records.
         if epoch != epochs.at(last.last_offset):
             return base_offset  # Either the batch or the leader epoch checkpoint is damaged.
-        yield from restore_transaction_index(segment, offset, producers, self._flushed_aborts)
-        self._epoch, self._flushed_aborts_from = epoch, offset
+        yield from restore_transaction_index(segment, offset, producers, self.damage.aborts)
+        self._epoch, self.damage.aborts_from = epoch, offset
         return offset
-
-    def read_flushed_aborts(self, segment: Segment) -> Steps[None]:
-        """Keep the transaction index of a segment that is about to be recovered from its start."""
-        if segment.base_offset < self._flushed_end:
-            self._flushed_aborts, self._flushed_aborts_from = AbortedEntries(), 0
-            if segment.transaction_index.exists:
-                yield segment.files.prefetch(TRANSACTION_INDEX_SUFFIX)
-                self._flushed_aborts.extend(segment.files.read(TRANSACTION_INDEX_SUFFIX))
 
     def run(
         self, segment: Segment, end: int, next_base: int | None, following: BatchHeader | None
@@ -104,8 +89,9 @@ class SegmentRecovery:
         the next segment, if there is one, and `following` is that segment's first batch.
         """
         limit = _LAST_OFFSET_LIMIT if next_base is None else next_base
-        end, fault = yield from self._accept_until_fault(segment, end, limit, following)
-        return (yield from self._mark_and_skip_damage(segment, end, fault, next_base, following))
+        accept = partial(self._accept_until_fault, segment, next_base=limit, following=following)
+        end, fault = yield from accept(end)
+        return (yield from self.damage.skip(segment, range(end, limit), fault, next_base, accept))
 
     def _accept_until_fault(
         self, segment: Segment, end_offset: int, next_base: int, following: BatchHeader | None
@@ -153,75 +139,6 @@ class SegmentRecovery:
                 self._warn_of_unconfirmed_epoch(segment, previous[0])
             self._accept(segment, *previous)
         return self._end_offset, fault
-
-    def _mark_and_skip_damage(
-        self,
-        segment: Segment,
-        end: int,
-        fault: str | None,
-        next_base: int | None,
-        following: BatchHeader | None,
-    ) -> Steps[tuple[int, str | None]]:
-        """Continue `run` if the intact batches stop before the offset that was flushed.
-
-        A crash cannot tear flushed data, so the segment is marked as damaged instead of truncated.
-        """
-        limit = _LAST_OFFSET_LIMIT if next_base is None else next_base
-        while (yield from self._is_damage(segment, end, fault, next_base)):
-            lost_end = self._flushed_end if next_base is None else next_base
-            if fault is None:
-                mark_offsets_lost(segment, end, lost_end)
-            else:
-                segment.mark_damaged(NoBatchError(segment.size, fault))
-            if not segment.size:  # The first batch would have allocated these.
-                segment.indexes.start_empty()
-            found = yield from next_intact_batch(segment, range(end, limit))
-            if found is None:
-                segment.size = segment.verified.preexisting_bytes = segment.open_file().size
-                self.has_lost_tail = next_base is None
-                end, fault = self._skip(end, lost_end), None
-            else:
-                segment.size, end = found.position, self._skip(end, found.header.base_offset)
-                end, fault = yield from self._accept_until_fault(segment, end, limit, following)
-        if segment.damage and segment.base_offset < self._flushed_end:
-            yield from self._keep_flushed_aborts(segment)
-        return end, fault
-
-    def _is_damage(
-        self, segment: Segment, end: int, fault: str | None, next_base: int | None
-    ) -> Steps[bool]:
-        """Return whether the segment must be marked because its valid batches stop at `end`."""
-        if next_base is not None and next_base < self._flushed_end:  # See `restored_files`.
-            return fault is not None or self._loaded.gaps.is_loss(end, next_base)
-        if self._expected is None or not self._loaded.gaps.is_loss(end, self._flushed_end):
-            return False
-        if next_base is None and self._expected.may_end_early and not segment.damage:
-            return not (yield from is_cut_short(segment, range(end, self._flushed_end)))
-        return True
-
-    def _skip(self, start: int, end: int) -> int:
-        """Pass over the lost offsets [start, end), and return `end`.
-
-        Their leader epochs are kept, or followers would take the same records for a divergence.
-        """
-        epochs = self._loaded.leader_epochs
-        for epoch, start_offset in self._flushed_epochs:
-            if epoch > epochs.latest and start_offset < end:
-                epochs.assign(epoch, max(start, start_offset))
-        return end
-
-    def _keep_flushed_aborts(self, segment: Segment) -> Steps[None]:
-        """Restore the flushed part of a transaction index, because markers may be unreadable."""
-        index = segment.transaction_index
-        recovered = yield from index.load()
-        entries = AbortedEntries(recovered.data)
-        entries.truncate(self._flushed_aborts_from)
-        entries.extend(self._flushed_aborts.data)
-        entries.truncate(self._flushed_end)
-        for entry in recovered.from_offset(self._flushed_end):
-            entries.append(entry)
-        index.replace(entries, Trust.SALVAGED)
-        index.write_missing()
 
     def _warn_of_unconfirmed_epoch(self, segment: Segment, last: BatchHeader) -> None:
         """Log a warning if the last batch starts a new leader epoch that is not in the epoch

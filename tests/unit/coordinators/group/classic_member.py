@@ -14,6 +14,7 @@ from minikafka.protocol.messages.heartbeat import HeartbeatRequest
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from minikafka.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from minikafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
+from minikafka.server.coordinators.group.classic import joining, membership, syncing
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.coordinators.group.classic.subscriptions import (
     read_assignment,
@@ -82,7 +83,9 @@ class ClassicMember:
             ],
         )
         error = self._decide(
-            lambda decision, now: self.bench.shard.join(request, CLIENT, self, decision, now)
+            lambda decision, now: joining.join(
+                self.bench.shard.state, request, CLIENT, self, decision, now
+            )
         )
         joined = self.joined
         if getattr(joined, "error_code", 0) == ErrorCode.MEMBER_ID_REQUIRED:
@@ -108,7 +111,9 @@ class ClassicMember:
             ],
         )
         error = self._decide(
-            lambda decision, now: self.bench.shard.sync(request, 5, self, decision, now)
+            lambda decision, now: syncing.sync(
+                self.bench.shard.state, request, 5, self, decision, now
+            )
         )
         return error or self.synced
 
@@ -125,7 +130,9 @@ class ClassicMember:
             group_instance_id=self.instance_id,
         )
         response = self.bench.ask(
-            lambda waiter, decision, now: self.bench.shard.heartbeat(request, waiter, decision, now)
+            lambda waiter, decision, now: membership.heartbeat(
+                self.bench.shard.state, request, waiter, decision, now
+            )
         )
         return int(response.code if isinstance(response, KafkaError) else response.error_code)
 
@@ -146,6 +153,8 @@ def leave(bench: Bench, *identities: tuple[str, str | None]) -> list[tuple[str, 
     members = [MemberIdentity(member_id=m, group_instance_id=i) for m, i in identities]
     request = LeaveGroupRequest(group_id="g", members=members)
     response = bench.ask(
-        lambda waiter, decision, now: bench.shard.leave(request, 5, waiter, decision, now)
+        lambda waiter, decision, now: membership.leave(
+            bench.shard.state, request, 5, waiter, decision, now
+        )
     )
     return [(r.member_id, r.group_instance_id, r.error_code) for r in response.members]

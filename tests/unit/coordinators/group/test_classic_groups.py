@@ -14,6 +14,8 @@ from minikafka.protocol.messages.heartbeat import HeartbeatRequest
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from minikafka.protocol.messages.leave_group import LeaveGroupRequest
 from minikafka.protocol.messages.sync_group import SyncGroupRequest
+from minikafka.server.coordinators.group import descriptions
+from minikafka.server.coordinators.group.classic import joining, membership, syncing
 from minikafka.server.coordinators.group.classic.joining import NEW_MEMBER_JOIN_TIMEOUT_MS
 from minikafka.server.coordinators.group.classic.member import Client
 
@@ -41,7 +43,9 @@ class Group(Bench):
 
     def send(self, handler: Any, *arguments: Any) -> Call:
         call = Call()
-        if error := self.decide(lambda decision, now: handler(*arguments, call, decision, now)):
+        if error := self.decide(
+            lambda decision, now: handler(self.shard.state, *arguments, call, decision, now)
+        ):
             call.answer(error)
         return call
 
@@ -60,17 +64,17 @@ class Group(Bench):
             "protocols": [JoinGroupRequestProtocol(name=n, metadata=SUBSCRIPTION) for n in names],
         }
         request = JoinGroupRequest(group_id="g", member_id=member_id, **defaults | fields)
-        return self.send(self.shard.join, request, Client("c", "/192.0.2.1", version))
+        return self.send(joining.join, request, Client("c", "/192.0.2.1", version))
 
     def sync(self, member_id: str, generation: int, **fields: Any) -> Call:
         request = SyncGroupRequest(
             group_id="g", member_id=member_id, generation_id=generation, **fields
         )
-        return self.send(self.shard.sync, request, 4)
+        return self.send(syncing.sync, request, 4)
 
     def beat(self, member_id: str, generation: int) -> int | None:
         request = HeartbeatRequest(group_id="g", member_id=member_id, generation_id=generation)
-        return self.send(self.shard.heartbeat, request).code
+        return self.send(membership.heartbeat, request).code
 
     def wait_beating(self, ms: int, generation: int, *member_ids: str) -> None:
         for _ in range(ms // 5000):
@@ -93,7 +97,7 @@ class Group(Bench):
     @property
     def shown(self) -> tuple[str, list[str]]:
         """The state and the member ids in DescribeGroups."""
-        described = self.shard.describe("g", 5)
+        described = descriptions.describe(self.shard.state, "g", 5)
         return described.group_state, [member.member_id for member in described.members]
 
 
@@ -290,9 +294,9 @@ def test_leader_that_sends_no_assignment_is_removed(group: Group) -> None:
 
 def test_protocol_is_described_only_for_a_stable_group(group: Group) -> None:
     leader = group.join().response.member_id
-    assert group.shard.describe("g", 5).protocol_data == ""
+    assert descriptions.describe(group.shard.state, "g", 5).protocol_data == ""
     group.sync(leader, 1)
-    assert group.shard.describe("g", 5).protocol_data == "range"
+    assert descriptions.describe(group.shard.state, "g", 5).protocol_data == "range"
 
 
 # -- leaving and timeouts -------------------------------------------------------------------------
@@ -309,7 +313,7 @@ def test_rejected_leave_starts_no_rebalance(group: Group) -> None:
 def test_old_versions_leave_with_one_member_id(group: Group) -> None:
     leader, follower = group.two_stable()
     request = LeaveGroupRequest(group_id="g", member_id=follower)
-    assert [group.send(group.shard.leave, request, 2).code for _ in range(2)] == [OK, UNKNOWN]
+    assert [group.send(membership.leave, request, 2).code for _ in range(2)] == [OK, UNKNOWN]
     assert group.shown[1] == [leader]
 
 
@@ -341,7 +345,7 @@ def test_new_member_does_not_wait_forever(group: Group) -> None:
 def test_empty_group_keeps_its_protocol_type_after_a_failover(group: Group) -> None:
     leave(group, *((member_id, None) for member_id in group.two_stable()))
     group.restart(compacted=True)
-    described = group.shard.describe("g", 5)
+    described = descriptions.describe(group.shard.state, "g", 5)
     assert (described.group_state, described.protocol_type) == ("Empty", "consumer")
 
 
@@ -373,7 +377,9 @@ def test_static_classic_member_restarts_without_a_downgrade(group: Group) -> Non
     ConsumerMember(group, "new", instance_id="i").beat()
     ConsumerMember(group, "other").beat()
     assert group.join(version=9, group_instance_id="i").code == OK
-    assert [each.group_type for each in group.shard.list_groups((), ())] == ["consumer"]
+    assert [each.group_type for each in descriptions.list_groups(group.shard.state, (), ())] == [
+        "consumer"
+    ]
 
 
 def test_rejected_leave_starts_no_epoch_of_a_consumer_group(group: Group) -> None:

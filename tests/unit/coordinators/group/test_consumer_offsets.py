@@ -22,6 +22,13 @@ from minikafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
+from minikafka.server.coordinators.group import descriptions
+from minikafka.server.coordinators.group.offsets import (
+    commits,
+    expiry,
+    fetches,
+    transactional_commits,
+)
 
 UNKNOWN, STALE = ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.STALE_MEMBER_EPOCH
 MINUTE_MS = 60_000
@@ -62,7 +69,9 @@ def commit(
         ],
     )
     response = bench.ask(
-        lambda waiter, decision, now: bench.shard.commit(request, version, waiter, decision, now)
+        lambda waiter, decision, now: commits.commit(
+            bench.shard.state, request, version, waiter, decision, now
+        )
     )
     return response.code if isinstance(response, KafkaError) else 0
 
@@ -121,7 +130,7 @@ def test_fetching_requires_the_current_epoch(bench: Any) -> None:
             group_id="g", member_id=member_id, member_epoch=epoch, topics=None
         )
         try:
-            bench.shard.fetch_offsets(wanted, require_stable=False)
+            fetches.fetch(bench.shard.state, wanted, require_stable=False)
         except KafkaError as error:
             return error.code
         return 0
@@ -143,8 +152,8 @@ def test_transactional_commits_are_validated_by_member_epoch(bench: Any) -> None
             topics=[TxnOffsetCommitRequestTopic(name="t", partitions=[partition])],
         )
         response = bench.ask(
-            lambda waiter, decision, now: bench.shard.commit_in_transaction(
-                request, version, waiter, decision, now
+            lambda waiter, decision, now: transactional_commits.commit(
+                bench.shard.state, request, version, waiter, decision, now
             )
         )
         return response.code if isinstance(response, KafkaError) else 0
@@ -171,7 +180,7 @@ def test_offsets_in_use_are_not_deleted(bench: Any, subscription: dict[str, Any]
         topics=[OffsetDeleteRequestTopic(name=name, partitions=partitions) for name in "tu"],
     )
     response = bench.ask(
-        lambda waiter, decision, _: bench.shard.delete_offsets(request, waiter, decision)
+        lambda waiter, decision, _: commits.delete(bench.shard.state, request, waiter, decision)
     )
     codes = [topic.partitions[0].error_code for topic in response.topics]
     assert codes == [ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC, 0]
@@ -192,7 +201,7 @@ def test_unused_offsets_and_empty_groups_expire(bench: Any) -> None:
     a.beat(member_epoch=-1)
     bench.decide(bench.shard.remove_expired)  # The offset's retention time has passed.
     bench.decide(bench.shard.remove_expired)
-    assert (offsets(bench), list(bench.shard.list_groups((), ()))) == ({}, [])
+    assert (offsets(bench), list(descriptions.list_groups(bench.shard.state, (), ()))) == ({}, [])
 
 
 def test_a_group_in_use_is_not_deleted(bench: Any) -> None:
@@ -202,14 +211,14 @@ def test_a_group_in_use_is_not_deleted(bench: Any) -> None:
 
     def delete() -> Any:
         return bench.ask(
-            lambda waiter, decision, _: bench.shard.delete_group("g", waiter, decision)
+            lambda waiter, decision, _: expiry.delete_group(bench.shard.state, "g", decision)
         )
 
     assert delete().code is ErrorCode.NON_EMPTY_GROUP
     a.beat(member_epoch=-1)
-    assert delete().error_code == ErrorCode.NONE
+    assert delete() is None  # The request handler builds the response.
     bench.restart()
-    assert (offsets(bench), list(bench.shard.list_groups((), ()))) == ({}, [])
+    assert (offsets(bench), list(descriptions.list_groups(bench.shard.state, (), ()))) == ({}, [])
 
 
 def test_partitions_that_are_being_revoked_are_committed_in_an_older_epoch(bench: Any) -> None:

@@ -10,6 +10,8 @@ from minikafka.protocol.codec import encode
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_protocol_assignment import ConsumerProtocolAssignment
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from minikafka.server.coordinators.group import descriptions
+from minikafka.server.coordinators.group.classic import joining
 from minikafka.server.coordinators.group.modern import target_assignment
 
 REBALANCE, ILLEGAL = ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION
@@ -43,7 +45,7 @@ def stable_classic(bench: Bench, **fields: Any) -> ClassicMember:
 
 
 def kind(bench: Bench) -> tuple[str, str]:
-    ((found),) = bench.shard.list_groups((), ())
+    ((found),) = descriptions.list_groups(bench.shard.state, (), ())
     return found.group_type, found.group_state
 
 
@@ -389,7 +391,7 @@ def test_subscription_is_read_only_once_the_member_has_an_id(bench: Any) -> None
             protocol_type="consumer",
             protocols=[JoinGroupRequestProtocol(name="range", metadata=b"")],
         )
-        return bench.ask(lambda *rest: bench.shard.join(request, CLIENT, *rest))
+        return bench.ask(lambda *rest: joining.join(bench.shard.state, request, CLIENT, *rest))
 
     first = join("")
     assert first.error_code == ErrorCode.MEMBER_ID_REQUIRED

@@ -13,6 +13,7 @@ from minikafka.server.coordinators.group import records
 from minikafka.server.coordinators.group.classic.group import ClassicGroup
 from minikafka.server.coordinators.group.classic.member import Member
 from minikafka.server.coordinators.group.classic.subscriptions import subscribed_topics
+from minikafka.server.coordinators.group.offsets import commits, fetches
 
 NAMES = [f"topic-{number}" for number in range(300)]
 
@@ -53,6 +54,6 @@ def test_requests_do_not_copy_the_offsets_of_open_transactions():
         record = records.offset_commit("g", CountedText("t"), index, OffsetCommitValue())
         shard.replay_in_transaction(1, record)
     deletion = OffsetDeleteRequest(group_id="g", topics=[OffsetDeleteRequestTopic(name="t")] * 10)
-    assert calls_of(lambda: shard.delete_offsets(deletion, None, Decision())) < 500
+    assert calls_of(lambda: commits.delete(shard.state, deletion, None, Decision())) < 500
     fetch = OffsetFetchRequestGroup(group_id="g", topics=[])
-    assert calls_of(lambda: shard.fetch_offsets(fetch, require_stable=True)) < 500
+    assert calls_of(lambda: fetches.fetch(shard.state, fetch, require_stable=True)) < 500

@@ -33,7 +33,8 @@ from minikafka.protocol.records.group.legacy_offset_commit_key import LegacyOffs
 from minikafka.protocol.records.group.legacy_offset_commit_value import LegacyOffsetCommitValue
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 from minikafka.server.coordinators.decision import CoordinatorRecord
-from minikafka.server.coordinators.group import records
+from minikafka.server.coordinators.group import descriptions, records
+from minikafka.server.coordinators.group.offsets import commits, fetches, transactional_commits
 
 UNKNOWN, ILLEGAL = ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION
 UNSTABLE = ErrorCode.UNSTABLE_OFFSET_COMMIT
@@ -74,7 +75,9 @@ def commit(
         retention_time_ms=retention_ms,
         topics=[OffsetCommitRequestTopic(name=topic, topic_id=topic_id, partitions=[partition])],
     )
-    return code_of(bench.ask(lambda *call: bench.shard.commit(request, version, *call)))
+    return code_of(
+        bench.ask(lambda *call: commits.commit(bench.shard.state, request, version, *call))
+    )
 
 
 def commit_in_transaction(
@@ -92,7 +95,9 @@ def commit_in_transaction(
         group_instance_id=instance_id,
         topics=[TxnOffsetCommitRequestTopic(name="t", partitions=[partition], **topic)],
     )
-    return code_of(bench.ask(lambda *call: bench.shard.commit_in_transaction(request, 5, *call)))
+    return code_of(
+        bench.ask(lambda *call: transactional_commits.commit(bench.shard.state, request, 5, *call))
+    )
 
 
 def add_pending(bench: Bench, producer_id: int, offset: int, topic: str = "t") -> None:
@@ -110,7 +115,7 @@ def fetch(bench: Bench, topic: str = "t") -> int:
     """Return the error code, or else the stable offset."""
     wanted = [OffsetFetchRequestTopics(name=topic, partition_indexes=[0])]
     request = OffsetFetchRequestGroup(group_id="g", member_id=None, topics=wanted)
-    (found,) = bench.shard.fetch_offsets(request, require_stable=True).topics[0].partitions
+    (found,) = fetches.fetch(bench.shard.state, request, require_stable=True).topics[0].partitions
     return found.error_code or found.committed_offset
 
 
@@ -120,7 +125,9 @@ def delete(bench: Bench, topic: str = "t") -> int:
         group_id="g", topics=[OffsetDeleteRequestTopic(name=topic, partitions=partitions)]
     )
     return code_of(
-        bench.ask(lambda waiter, decision, _: bench.shard.delete_offsets(request, waiter, decision))
+        bench.ask(
+            lambda waiter, decision, _: commits.delete(bench.shard.state, request, waiter, decision)
+        )
     )
 
 
@@ -128,7 +135,7 @@ def expire(bench: Bench, after_ms: int = RETENTION_MS) -> list[str]:
     """Remove what has expired after `after_ms`, without ending sessions. Return the group ids."""
     bench.now_ms += after_ms
     bench.decide(bench.shard.remove_expired)
-    return [group.group_id for group in bench.shard.list_groups((), ())]
+    return [group.group_id for group in descriptions.list_groups(bench.shard.state, (), ())]
 
 
 def stable_member(bench: Bench, **options: Any) -> ClassicMember:
@@ -212,7 +219,7 @@ def test_fetch_that_partly_names_a_consumer_is_validated(
     ConsumerMember(bench, "a").beat()
     request = OffsetFetchRequestGroup(group_id="g", member_id=member_id, member_epoch=epoch)
     with pytest.raises(KafkaError) as raised:
-        bench.shard.fetch_offsets(request, require_stable=False)
+        fetches.fetch(bench.shard.state, request, require_stable=False)
     assert raised.value.code == (ErrorCode.STALE_MEMBER_EPOCH if member_id else UNKNOWN)
 
 

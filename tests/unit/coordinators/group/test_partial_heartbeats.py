@@ -11,6 +11,7 @@ from minikafka.protocol.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     TopicPartitions,
 )
+from minikafka.server.coordinators.group import descriptions
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.coordinators.group.consumer.heartbeat import heartbeat
 from minikafka.server.coordinators.group.consumer.topic_patterns import REFRESH_INTERVAL_MS
@@ -98,7 +99,10 @@ def test_instance_id_is_unknown_after_its_member_has_left(bench: Bench) -> None:
 
 def test_groups_are_listed_by_their_state(bench: Bench) -> None:
     settle(ConsumerMember(bench, "a"))
-    counts = [len(list(bench.shard.list_groups([state], ()))) for state in ("Stable", "Empty")]
+    counts = [
+        len(list(descriptions.list_groups(bench.shard.state, [state], ())))
+        for state in ("Stable", "Empty")
+    ]
     assert counts == [1, 0]
 
 

@@ -8,6 +8,7 @@ from unit.coordinators.group.test_share_groups import Worker, initialize
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.coordinators.group.modern import target_assignment
+from minikafka.server.coordinators.group.offsets import expiry
 from minikafka.server.coordinators.group.streams.configured_topology import StatusCode
 
 
@@ -120,7 +121,7 @@ def test_assignment_of_an_emptied_group_is_not_installed(bench, is_deleted):
     a.beat()
     a.beat(member_epoch=-1)
     if is_deleted:
-        bench.ask(lambda waiter, decision, _: bench.shard.delete_group("g", waiter, decision))
+        bench.ask(lambda waiter, decision, _: expiry.delete_group(bench.shard.state, "g", decision))
     ConsumerMember(bench, "a", subscribed_topic_names=["t", "u"]).beat()
     written = len(bench.log)
     bench.wait(100)

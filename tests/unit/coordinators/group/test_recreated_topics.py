@@ -11,6 +11,7 @@ from minikafka.protocol.records.group.offset_commit_value import OffsetCommitVal
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.server.coordinators.group import records
+from minikafka.server.coordinators.group.offsets import fetches
 from minikafka.server.metadata.replay import replay_record
 
 
@@ -42,7 +43,7 @@ class Recreated(Bench):
         request = OffsetFetchRequestGroup(group_id="g", topics=topics if indexes else None)
         return [
             {each.partition_index: each.committed_offset for each in topic.partitions}
-            for topic in self.shard.fetch_offsets(request, require_stable=True).topics
+            for topic in fetches.fetch(self.shard.state, request, require_stable=True).topics
         ]
 
 

@@ -17,7 +17,9 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.offset_commit import OffsetCommitRequest
 from minikafka.protocol.messages.offset_delete import OffsetDeleteRequest
 from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from minikafka.server.coordinators.group import descriptions
 from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.offsets import commits
 from minikafka.server.coordinators.group.share import partition_states
 from minikafka.server.coordinators.group.share.descriptions import describe
 from minikafka.server.coordinators.group.share.group import ShareGroup
@@ -208,15 +210,16 @@ def test_empty_share_group_keeps_its_type(bench: Bench) -> None:
     )
     commit, deletion = OffsetCommitRequest(group_id="g"), OffsetDeleteRequest(group_id="g")
     assert (
-        bench.ask(lambda *rest: bench.shard.commit(commit, 9, *rest)).code
+        bench.ask(lambda *rest: commits.commit(bench.shard.state, commit, 9, *rest)).code
         == ErrorCode.GROUP_ID_NOT_FOUND
     )
     assert (
-        bench.ask(lambda *rest: bench.shard.delete_offsets(deletion, *rest[:2])).code
+        bench.ask(lambda *rest: commits.delete(bench.shard.state, deletion, *rest[:2])).code
         == ErrorCode.GROUP_ID_NOT_FOUND
     )
     listed = [
-        (g.group_type, g.protocol_type, g.group_state) for g in bench.shard.list_groups((), ())
+        (g.group_type, g.protocol_type, g.group_state)
+        for g in descriptions.list_groups(bench.shard.state, (), ())
     ]
     assert listed == [("share", "share", "Empty")]
     ConsumerMember(bench, "c", group="h").beat()

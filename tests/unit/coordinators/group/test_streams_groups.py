@@ -20,6 +20,7 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     TaskOffset,
     Topology,
 )
+from minikafka.server.coordinators.group.offsets import commits, transactional_commits
 from minikafka.server.coordinators.group.streams.configured_topology import StatusCode
 
 
@@ -64,8 +65,8 @@ def commit(bench: Bench, index: int, member_id: str = "", epoch: int = -1) -> tu
         topics=[txn_offset_commit.TxnOffsetCommitRequestTopic(name="t", partitions=[partition])],
     )
     answers = (
-        bench.ask(lambda *rest: bench.shard.commit(plain, 9, *rest)),
-        bench.ask(lambda *rest: bench.shard.commit_in_transaction(staged, 5, *rest)),
+        bench.ask(lambda *rest: commits.commit(bench.shard.state, plain, 9, *rest)),
+        bench.ask(lambda *rest: transactional_commits.commit(bench.shard.state, staged, 5, *rest)),
     )
     first, second = (each.code if isinstance(each, KafkaError) else 0 for each in answers)
     return first, second
