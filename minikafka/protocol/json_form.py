@@ -7,10 +7,10 @@ omitted, and so are tagged fields that have their default value.
 
 from __future__ import annotations
 
-from base64 import b64decode, b64encode, urlsafe_b64decode, urlsafe_b64encode
+from base64 import b64decode, b64encode
 from typing import Any, TypeVar
-from uuid import UUID
 
+from minikafka.protocol.ids import decode_uuid, uuid_text
 from minikafka.protocol.schema import Field, fields_of
 from minikafka.protocol.types import Struct
 
@@ -48,16 +48,6 @@ def from_json(cls: type[S], version: int, data: dict[str, Any]) -> S:
     return message
 
 
-def uuid_text(uuid: UUID) -> str:
-    """Format a UUID as Kafka does, with 22 characters of URL-safe base64."""
-    return urlsafe_b64encode(uuid.bytes).decode().rstrip("=")
-
-
-def uuid_of(text: str) -> UUID:
-    """Parse a UUID in Kafka's base64 format. Raises ValueError if the text is not a valid UUID."""
-    return UUID(bytes=urlsafe_b64decode(text + "=="))
-
-
 def _is_default(field: Field, value: Any) -> bool:
     if field.never_null and value is not None:
         return bool(value == field.struct())
@@ -82,7 +72,7 @@ def _value_from_json(field: Field, value: Any, version: int) -> Any:
     if field.struct is not None:
         return from_json(field.struct, version, value)
     if field.type_name == "Uuid":
-        return uuid_of(value)
+        return decode_uuid(value)
     if field.type_name in ("Bytes", "Records"):
         return b64decode(value)
     return float(value) if field.type_name == "Float64" else value

@@ -16,6 +16,7 @@ from minikafka.cli.notation.node_files import controller_listeners, read_node_se
 from minikafka.operations import Survey
 from minikafka.operations.errors import OperationError
 from minikafka.operations.voters import plan_voter_removal, remove_voter
+from minikafka.protocol.ids import parse_uuid, uuid_text
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk.local_disk import LocalDisk
@@ -25,7 +26,6 @@ from minikafka.scripts.java import exception_text
 from minikafka.scripts.options import Options
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
-from minikafka.server.log.formats.checkpoints import parse_uuid, uuid_text
 from minikafka_client import ClientError, QuorumDescription, QuorumReplica
 
 _COLUMNS: Final = (

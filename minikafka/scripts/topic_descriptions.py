@@ -7,7 +7,7 @@ from typing import Final
 
 from minikafka.operations.health import is_under_replicated, replication_factor
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.json_form import uuid_text
+from minikafka.protocol.ids import uuid_text
 from minikafka.scripts.admin import ScriptAdmin
 from minikafka.scripts.java import in_hash_order
 from minikafka.scripts.options import Options

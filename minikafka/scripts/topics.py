@@ -13,7 +13,7 @@ from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.operations.changes import Outcome, try_steps
 from minikafka.operations.topic_changes import delete_topics
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.json_form import uuid_text
+from minikafka.protocol.ids import uuid_text
 from minikafka.scripts.admin import ScriptAdmin, connected_admin
 from minikafka.scripts.java import log_error, message_of
 from minikafka.scripts.options import CONNECTION, Options, Syntax, is_integer, topic_pattern

@@ -13,10 +13,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from minikafka.server.metadata.loader import MetadataLoader
 from minikafka.server.metadata.snapshot import snapshot_records
-from minikafka.server.metadata.topic_image import NO_LEADER
 
 BROKERS = st.integers(1, 5)
 TOPICS = st.sampled_from(["t", "u"])

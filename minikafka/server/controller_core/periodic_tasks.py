@@ -18,13 +18,13 @@ from itertools import chain, islice
 from math import inf
 from typing import TYPE_CHECKING, Final
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.records.metadata.no_op_record import NoOpRecord
 from minikafka.server.controller_core.access.delegation_tokens import expired_tokens
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.nodes.brokers import fence
 from minikafka.server.controller_core.replicas.leadership import leader_elections, skipped_failovers
 from minikafka.server.controller_core.replicas.partition_change import Election
-from minikafka.server.metadata.topic_image import NO_LEADER
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -12,13 +12,13 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.scram import SCRAM_BY_NUMBER
 from minikafka.server.metadata import record_types as types
 from minikafka.server.metadata.image import (
     BROKER_RESOURCE,
     CLIENT_METRICS_RESOURCE,
     GROUP_RESOURCE,
-    NO_LEADER,
     TOPIC_RESOURCE,
 )
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller

@@ -8,8 +8,8 @@ records is dropped when the next epoch starts.
 from bisect import bisect_right
 from collections.abc import Iterable
 
-NO_EPOCH = -1
-NO_OFFSET = -1
+from minikafka.protocol.ids import NO_EPOCH as NO_EPOCH
+from minikafka.protocol.ids import NO_OFFSET
 
 
 class LeaderEpochs:

@@ -17,7 +17,6 @@ from minikafka.server.metadata.broker_image import BrokerImage as BrokerImage
 from minikafka.server.metadata.broker_image import ControllerImage as ControllerImage
 from minikafka.server.metadata.broker_image import Endpoint as Endpoint
 from minikafka.server.metadata.features import METADATA_VERSION
-from minikafka.server.metadata.topic_image import NO_LEADER as NO_LEADER
 from minikafka.server.metadata.topic_image import PartitionImage as PartitionImage
 from minikafka.server.metadata.topic_image import TopicImage as TopicImage
 

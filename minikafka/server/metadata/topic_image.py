@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from minikafka.protocol.ids import NO_LEADER
+
 if TYPE_CHECKING:
     from uuid import UUID
-
-NO_LEADER = -1
 
 
 class PartitionImage(NamedTuple):

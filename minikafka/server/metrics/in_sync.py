@@ -13,7 +13,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
-from minikafka.server.metadata.image import NO_LEADER
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.text.wording import counted, some_of
 
 if TYPE_CHECKING:

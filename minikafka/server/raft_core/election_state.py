@@ -8,10 +8,10 @@ voters use data_version 1, which adds the directory id of the replica that recei
 from __future__ import annotations
 
 import json
-from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import TYPE_CHECKING, NamedTuple
 from uuid import UUID
 
+from minikafka.protocol.ids import decode_uuid, uuid_text
 from minikafka.server.raft_core.voters import NO_DIRECTORY
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ class ElectionState(NamedTuple):
                 f'"votedId":{self.voted_id},"appliedOffset":0,"currentVoters":[{listed}],'
                 '"data_version":0}'
             ).encode()
-        directory = urlsafe_b64encode(self.voted_directory_id.bytes).decode().rstrip("=")
+        directory = uuid_text(self.voted_directory_id)
         return (
             f'{{"leaderId":{self.leader_id},"leaderEpoch":{self.epoch},'
             f'"votedId":{self.voted_id},"votedDirectoryId":"{directory}","data_version":1}}'
@@ -65,9 +65,7 @@ class ElectionState(NamedTuple):
                 epoch=int(values["leaderEpoch"]),
                 leader_id=int(values["leaderId"]),
                 voted_id=int(values["votedId"]),
-                voted_directory_id=(
-                    UUID(bytes=urlsafe_b64decode(directory + "==")) if directory else NO_DIRECTORY
-                ),
+                voted_directory_id=decode_uuid(directory) if directory else NO_DIRECTORY,
             )
         except (KeyError, TypeError) as error:
             raise ValueError(f"quorum-state has a missing or invalid field: {error}") from error

@@ -10,10 +10,10 @@ A new voter must have caught up with the log, because commits would otherwise ha
 
 from __future__ import annotations
 
-from base64 import urlsafe_b64encode
 from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.ids import uuid_text
 from minikafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from minikafka.protocol.messages.remove_raft_voter import (
     RemoveRaftVoterRequest,
@@ -313,8 +313,7 @@ def _endpoints(request: AddRaftVoterRequest) -> str:
 
 
 def _replica_key(key: ReplicaKey) -> str:
-    directory = urlsafe_b64encode(key[1].bytes).decode().rstrip("=")
-    return f"ReplicaKey(id={key[0]}, directoryId={directory})"
+    return f"ReplicaKey(id={key[0]}, directoryId={uuid_text(key[1])})"
 
 
 def _replica_keys(voters: VoterSet) -> str:

@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable
 from random import Random
 from typing import Final
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
-from minikafka.server.metadata.image import NO_LEADER
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker
 from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters, between

@@ -6,10 +6,11 @@ or the ELR, unless the topic allows unclean elections, or all members of both ha
 shutdown.
 """
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.directory_ids import is_real_directory
-from minikafka.server.metadata.image import NO_LEADER, MetadataImage, PartitionImage
+from minikafka.server.metadata.image import MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker
 from minikafka.sim.cluster.partition_checker import PartitionChecker

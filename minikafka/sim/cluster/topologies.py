@@ -6,9 +6,10 @@ Each node gets its settings and a directory that is formatted as by `minikafka s
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from minikafka.protocol.ids import uuid_text
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.controller_core.activation import bootstrap_feature_records
-from minikafka.server.log.formats.checkpoints import MetaProperties, uuid_text
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.node.formatting.directories import FirstMetadata, format_directory
 from minikafka.server.raft_core.voters import Voter, VoterSet
 from minikafka.server.raft_runtime.storage import DYNAMIC_KRAFT_VERSION

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.messages import alter_partition, alter_partition_reassignments
 from minikafka.protocol.messages.broker_heartbeat import (
     BrokerHeartbeatRequest,
@@ -38,7 +39,7 @@ from minikafka.server.controller_core.decision import ControllerRequestContext
 from minikafka.server.metadata.features import ELIGIBLE_LEADER_REPLICAS, SUPPORTED
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.loader import MetadataLoader
-from minikafka.server.metadata.topic_image import NO_LEADER, PartitionImage
+from minikafka.server.metadata.topic_image import PartitionImage
 from minikafka.server.settings.broker import BrokerSettings
 
 if TYPE_CHECKING:

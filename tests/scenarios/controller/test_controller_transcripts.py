@@ -25,7 +25,8 @@ from harness.quorum.controller_world import HEARTBEAT_MS, ControllerWorld
 from harness.transcripts import assert_transcript_matches
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.server.metadata.topic_image import NO_LEADER, PartitionImage
+from minikafka.protocol.ids import NO_LEADER
+from minikafka.server.metadata.topic_image import PartitionImage
 
 TRANSCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))
 

@@ -8,8 +8,9 @@ from uuid import UUID
 import pytest
 
 from minikafka.cli.main import main
+from minikafka.protocol.ids import parse_uuid
 from minikafka.runtime.disk.local_disk import LocalDisk
-from minikafka.server.log.formats.checkpoints import MetaProperties, parse_uuid
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.node.formatting.directories import prepare_storage
 from minikafka.server.raft_core.snapshots import Snapshot
 from minikafka.server.raft_runtime.storage import read_bootstrap

@@ -4,6 +4,7 @@ from uuid import UUID
 
 import pytest
 
+from minikafka.protocol.ids import uuid_text
 from minikafka.server.log.formats import checkpoints
 
 TOPIC_ID = UUID(bytes=bytes(range(16)))
@@ -55,7 +56,7 @@ def test_meta_properties_as_kafka_writes_them() -> None:
     meta = checkpoints.MetaProperties.decode(data)
     assert (meta.node_id, meta.cluster_id) == (1, "Nj5GKOPgT4q9kBth5aocGg")
     assert meta.directory_id is not None
-    assert checkpoints.uuid_text(meta.directory_id) == "JX3MRp6sRYO0KDpmKy5ERw"
+    assert uuid_text(meta.directory_id) == "JX3MRp6sRYO0KDpmKy5ERw"
     again = checkpoints.MetaProperties.decode(meta.encode())
     assert (again.node_id, again.cluster_id, again.directory_id) == (
         meta.node_id,

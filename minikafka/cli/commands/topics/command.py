@@ -34,7 +34,7 @@ from minikafka.operations import (
 )
 from minikafka.operations.topic_changes import delete_topics
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.json_form import uuid_text
+from minikafka.protocol.ids import uuid_text
 from minikafka.runtime.printable import printable
 from minikafka.text.wording import counted
 from minikafka_client import (

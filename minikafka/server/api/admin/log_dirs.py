@@ -12,6 +12,7 @@ from pathlib import Path
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirPartitionResult,
     AlterReplicaLogDirsRequest,
@@ -32,7 +33,6 @@ from minikafka.server.dispatch.handlers import handles
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.loss_notes import describe_losses
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
-from minikafka.server.metadata.topic_image import NO_LEADER
 from minikafka.server.security.authorizer.permissions import Permission
 
 _WITH_TOP_LEVEL_ERROR = 3

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.server.api.discovery.endpoints import endpoint_for
 from minikafka.server.metadata.directory_ids import is_online_directory
 
@@ -15,8 +16,6 @@ if TYPE_CHECKING:
     from minikafka.server.api.discovery.endpoints import Address
     from minikafka.server.dispatch.context import RequestContext
     from minikafka.server.metadata.image import BrokerImage, PartitionImage
-
-NO_LEADER = -1
 
 
 class ListenerView:

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.encoding import compile_element_encoder
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.messages.metadata import (
     MetadataResponse,
     MetadataResponsePartition,
@@ -24,7 +25,7 @@ from minikafka.protocol.messages.metadata import (
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.types import EncodedArray
 from minikafka.runtime.slices import Steps, run_to_completion
-from minikafka.server.api.discovery.listener_view import NO_LEADER, ListenerView
+from minikafka.server.api.discovery.listener_view import ListenerView
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.metadata.image import PartitionImage, TopicImage
 

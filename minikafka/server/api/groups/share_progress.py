@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsRequestGroup,
@@ -31,7 +32,6 @@ from minikafka.server.coordinators.share.state import SharePartitionKey
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.features import SHARE_VERSION, require_feature
-from minikafka.server.metadata.image import NO_LEADER
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:

@@ -23,6 +23,7 @@ from collections.abc import Sequence
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
 from minikafka.protocol.packed_fetch import PackedFetchCodec, PackedTopics
 from minikafka.protocol.types import EncodedArray
@@ -41,7 +42,6 @@ from minikafka.server.replication.fetch.fetched_partitions import (
 )
 from minikafka.server.replication.fetch.outcomes import PartitionRead
 from minikafka.server.replication.fetch.reading import FetchParams
-from minikafka.server.replication.partition import NO_EPOCH
 from minikafka.server.security.authorizer.permissions import Permission
 
 READ_UNCOMMITTED = 0

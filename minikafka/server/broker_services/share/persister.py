@@ -17,6 +17,7 @@ from minikafka.channel.errors import ChannelError
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.decoding import STRING_BYTES_PER_ELEMENT
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.messages import delete_share_group_state as delete
 from minikafka.protocol.messages import initialize_share_group_state as initialize
 from minikafka.protocol.messages import read_share_group_state as read
@@ -24,7 +25,6 @@ from minikafka.protocol.messages import read_share_group_state_summary as summar
 from minikafka.protocol.messages import write_share_group_state as write
 from minikafka.server.broker_services.broker_channels import BatchedRequests
 from minikafka.server.broker_services.share.state_apis import STATE_APIS
-from minikafka.server.metadata.image import NO_LEADER
 
 if TYPE_CHECKING:
     from random import Random

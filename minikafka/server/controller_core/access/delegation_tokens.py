@@ -7,10 +7,10 @@ users cannot. All times are wall-clock times.
 
 from __future__ import annotations
 
-from base64 import urlsafe_b64encode
 from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import uuid_text
 from minikafka.protocol.messages.create_delegation_token import (
     CreateDelegationTokenRequest,
     CreateDelegationTokenResponse,
@@ -97,7 +97,7 @@ def create_delegation_token(
         issue_timestamp=wall_ms,
         max_timestamp=max_ms,
         expiration_timestamp=min(max_ms, wall_ms + settings.delegation_token_expiry_time_ms),
-        token_id=urlsafe_b64encode(state.new_uuid().bytes).decode().rstrip("="),
+        token_id=uuid_text(state.new_uuid()),
     )
     response = creation_response(owner, requester, context.version)
     response.issue_timestamp_ms = token.issue_timestamp

@@ -10,13 +10,13 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.server.controller_core.replicas.partition_change import (
     PartitionTarget,
     change_partition,
 )
 from minikafka.server.metadata.directory_ids import is_online_directory
-from minikafka.server.metadata.topic_image import NO_LEADER
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator

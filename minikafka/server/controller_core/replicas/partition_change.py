@@ -24,9 +24,9 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.server.controller_core.replicas.reassignment_replicas import complete
-from minikafka.server.metadata.topic_image import NO_LEADER
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence

@@ -4,11 +4,11 @@
 
 from __future__ import annotations
 
-from base64 import urlsafe_b64encode
 from typing import TYPE_CHECKING, Any, TypeVar
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import uuid_text
 from minikafka.protocol.primitives import MAX_STRING_BYTES
 from minikafka.server.coordinators.group.classic.group import ClassicGroup
 from minikafka.server.coordinators.group.modern.member_connections import MemberConnections
@@ -176,8 +176,7 @@ class GroupsState:
 
     def new_uuid(self) -> str:
         """Generate a 22-character base64 UUID, the format that Kafka's clients use for ids."""
-        number = UUID(int=self.random.getrandbits(128), version=4)
-        return urlsafe_b64encode(number.bytes).decode().rstrip("=")
+        return uuid_text(UUID(int=self.random.getrandbits(128), version=4))
 
     def extend_session(self, group: ClassicGroup, member: Member, now_ms: int) -> None:
         """Restart the session timer of a classic group's member."""

@@ -17,12 +17,13 @@ from itertools import islice
 from struct import Struct
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.ids import NO_OFFSET
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.control import decode_end_transaction
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
 from minikafka.records.varint import read_varint
-from minikafka.server.log.compaction.offset_map import NO_OFFSET, PackedOffsets
+from minikafka.server.log.compaction.offset_map import PackedOffsets
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator

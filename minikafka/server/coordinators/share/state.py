@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from heapq import heappop, heappush
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from minikafka.protocol.json_form import uuid_of, uuid_text
+from minikafka.protocol.ids import decode_uuid, uuid_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -42,7 +42,7 @@ class SharePartitionKey(NamedTuple):
         group_id, topic_id, partition = coordinator_key.rsplit(":", 2)
         if not group_id.strip():
             raise ValueError("the group id is empty")
-        return cls(group_id, uuid_of(topic_id), int(partition))
+        return cls(group_id, decode_uuid(topic_id), int(partition))
 
 
 class StateBatch(NamedTuple):

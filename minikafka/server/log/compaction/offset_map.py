@@ -17,6 +17,7 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from struct import Struct
 
+from minikafka.protocol.ids import NO_OFFSET
 from minikafka.records.boundaries import FIRST_OF_LENGTH
 from minikafka.records.varint import MalformedRecordError, read_varint
 from minikafka.runtime.slices import Steps
@@ -30,7 +31,6 @@ _KEYS_PER_BUCKET = 48
 _DIGEST = Struct("<I14s")  # The first part selects the bucket, and the second part is stored.
 _ENTRY = Struct("<14sq")
 
-NO_OFFSET = -1
 
 _KEYS_PER_STEP = 100
 _KEY_LENGTH = [-1 if byte & 1 else byte >> 1 for byte in range(128)]

@@ -6,11 +6,11 @@ entries, and Kafka creates its checkpoints that way. The decoders raise `ValueEr
 content.
 """
 
-from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Iterable
 from itertools import pairwise
 from uuid import UUID
 
+from minikafka.protocol.ids import parse_uuid, uuid_text
 from minikafka.protocol.types import TopicPartition
 from minikafka.records.crc import crc32c
 
@@ -27,7 +27,6 @@ _VERSION = "0"
 _CHECKSUM_TOPIC = "#crc32c"
 _CHECKSUM_PREFIX = f"{_CHECKSUM_TOPIC} 0 ".encode()
 _NODE_ID_KEYS = {"0": "broker.id", "1": "node.id"}
-_UUID_TEXT_LENGTH = 22
 
 
 def offsets_template(partitions: Iterable[TopicPartition]) -> bytes:
@@ -170,18 +169,6 @@ def decode_clean_shutdown(data: bytes) -> int:
     """
     number = data.partition(b'"brokerEpoch":')[2].strip().rstrip(b"}").strip()
     return int(number) if number.isdigit() else -1
-
-
-def uuid_text(value: UUID) -> str:
-    """Format a UUID as Kafka does: 22 characters of URL-safe base64 without padding."""
-    return urlsafe_b64encode(value.bytes).decode().rstrip("=")
-
-
-def parse_uuid(text: str) -> UUID:
-    """Parse a UUID from Kafka's 22-character base64 form."""
-    if len(text) != _UUID_TEXT_LENGTH:
-        raise ValueError(f"{text!r} is not a valid id of {_UUID_TEXT_LENGTH} characters")
-    return UUID(bytes=urlsafe_b64decode(text + "=="))
 
 
 def _encode_lines(lines: Iterable[str]) -> bytes:

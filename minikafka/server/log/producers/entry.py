@@ -3,8 +3,9 @@
 from copy import copy
 from dataclasses import dataclass
 
+from minikafka.protocol.ids import NO_OFFSET
+
 NO_SEQUENCE = -1
-NO_OFFSET = -1
 NO_COORDINATOR_EPOCH = -1
 
 

@@ -19,11 +19,12 @@ from itertools import starmap
 from struct import Struct
 from struct import error as StructError
 
+from minikafka.protocol.ids import NO_OFFSET
 from minikafka.records.crc import crc32c
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.jobs import Job, start_eagerly
 from minikafka.runtime.slices import Steps, run_to_completion
-from minikafka.server.log.producers.entry import NO_OFFSET, NO_SEQUENCE, CachedBatch, ProducerState
+from minikafka.server.log.producers.entry import NO_SEQUENCE, CachedBatch, ProducerState
 from minikafka.server.log.producers.state import PRODUCERS_PER_STEP, ProducerStates
 from minikafka.server.log.segments.segment import Segment
 

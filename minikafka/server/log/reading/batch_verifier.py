@@ -10,6 +10,7 @@ from contextlib import suppress
 from struct import Struct
 from typing import NamedTuple
 
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.records.batch import (
     HEADER_BYTES,
     LOG_OVERHEAD_BYTES,
@@ -23,7 +24,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.blocks import Block
-from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
+from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.segments.empty_markers import note_empty_markers
 from minikafka.server.log.segments.log_segments import LogSegments

@@ -9,12 +9,13 @@ import logging
 from collections.abc import Sequence
 from itertools import pairwise
 
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import LEADER_EPOCHS, decode_leader_epochs
-from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
+from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import index_of_segment
 from minikafka.server.log.segments.segment import Segment

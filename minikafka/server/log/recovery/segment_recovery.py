@@ -3,12 +3,12 @@
 import logging
 from functools import partial
 
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError, scan_batches
 from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
-from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.producers.snapshots import is_resumable
 from minikafka.server.log.recovery.flushed_damage import FlushedDamage
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.runtime.slices import Steps
-from minikafka.server.metadata.image import NO_LEADER
 from minikafka.server.metrics.exposition import label
 
 if TYPE_CHECKING:

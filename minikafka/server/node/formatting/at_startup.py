@@ -10,9 +10,10 @@ from functools import partial
 from typing import NoReturn
 
 from minikafka.format_options import add_format_options
+from minikafka.protocol.ids import uuid_text
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_source, random_uuid
-from minikafka.server.log.formats.checkpoints import META_PROPERTIES, uuid_text
+from minikafka.server.log.formats.checkpoints import META_PROPERTIES
 from minikafka.server.node.formatting.creation import PlannedQuorum, configured_quorum
 from minikafka.server.node.formatting.errors import FormatError, OptionError
 from minikafka.server.node.formatting.formatter import format_directories, initial_voters

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 from uuid import UUID
 
+from minikafka.protocol.ids import parse_uuid
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.protocol.records.metadata.user_scram_credential_record import (
     UserScramCredentialRecord,
@@ -16,7 +17,7 @@ from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.server.log.directories.directory import LogDirectory
-from minikafka.server.log.formats.checkpoints import MetaProperties, parse_uuid
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.record_types import MetadataRecord
 from minikafka.server.node.formatting.directories import FirstMetadata, format_directory

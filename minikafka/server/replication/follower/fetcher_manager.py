@@ -10,8 +10,9 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.server.metadata.delta import MetadataDelta
-from minikafka.server.replication.partition import NO_LEADER, Partition
+from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.throttling import ReplicationQuota
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.server.replication.loop_time import loop_time_ms
-from minikafka.server.replication.partition import NO_EPOCH
 from minikafka.server.replication.throttling import ReplicationQuota
 
 if TYPE_CHECKING:

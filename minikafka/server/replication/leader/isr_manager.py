@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import error_code
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.server.metadata.directory_ids import is_online_directory
 from minikafka.server.replication.leader.alter_partition_manager import AlterPartitionManager
 from minikafka.server.replication.leader.isr import (
@@ -25,7 +26,6 @@ from minikafka.server.replication.leader.isr import (
     update_joining,
 )
 from minikafka.server.replication.loop_time import loop_time_ms
-from minikafka.server.replication.partition import NO_EPOCH
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.apis import ApiKey, valid_versions
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.messages import produce
 from minikafka.protocol.messages.create_topics import (
     CreatableTopicConfig,
@@ -25,7 +26,6 @@ from minikafka.protocol.messages.create_topics import (
 )
 from minikafka.protocol.topic_names import illegal_name_reason
 from minikafka.server.broker_services.auto_creation import creatable_topic
-from minikafka.server.metadata.image import NO_LEADER
 from minikafka.server.replication.delayed_produce import DelayedProduce
 from minikafka.server.replication.requested_partition import RequestedPartition
 from minikafka.server.settings.topic import TopicSettings

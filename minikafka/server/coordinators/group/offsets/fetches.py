@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.ids import NO_OFFSET
 from minikafka.protocol.messages.offset_fetch import (
     OffsetFetchRequestGroup,
     OffsetFetchResponseGroup,
@@ -16,8 +17,6 @@ from minikafka.server.coordinators.group.modern.offset_validation import check_f
 if TYPE_CHECKING:
     from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
     from minikafka.server.coordinators.group.state import GroupsState
-
-NO_OFFSET = -1
 
 
 def fetch(
