@@ -25,9 +25,10 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.log_reader import LogReader
-from minikafka.server.log.recovery import log_loader, loss_detection
-from minikafka.server.log.recovery.loss_marks import LossMarks
-from minikafka.server.log.recovery.restored_files import RestoredFiles
+from minikafka.server.log.recovery import log_loader
+from minikafka.server.log.recovery.losses import loss_detection
+from minikafka.server.log.recovery.losses.loss_marks import LossMarks
+from minikafka.server.log.recovery.losses.restored_files import RestoredFiles
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import entries_at_position
 from minikafka.server.log.segments.log_segments import LogSegments

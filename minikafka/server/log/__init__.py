@@ -40,7 +40,7 @@ import-linter enforces this order.
 
     writing/        flushes files and takes snapshots
     reading/        finds and verifies batches, timestamps and aborted transactions
-    recovery/       opens a log, truncates a torn tail, and notices lost records
+    recovery/       opens a log and truncates a torn tail; losses/ handles lost and restored files
 
     producers/      sequence numbers and open transactions, with their snapshots
 
@@ -60,6 +60,6 @@ lack of space or file descriptors (see `pending_operations`).
 
 Damage to flushed data is a separate subject, which a first reading can skip
 (docs/design/replication.md#damage-and-repair). Opening a log notices it in
-`recovery.loss_detection`, and reads do so in `reading.batch_verifier` and `segments.gaps`. They all
-call `Segment.mark_damaged`, and the broker then replaces the log.
+`recovery.losses`, and reads do so in `reading.batch_verifier` and `segments.gaps`. They all call
+`Segment.mark_damaged`, and the broker then replaces the log.
 """

@@ -23,7 +23,7 @@ from minikafka.server.log.directories.future_log import (
     replace_log,
 )
 from minikafka.server.log.producers.state import DuplicateBatch
-from minikafka.server.log.recovery.restored_files import RestoredFiles
+from minikafka.server.log.recovery.losses.restored_files import RestoredFiles
 
 DAY_MS = 86_400_000
 STARTS = [kind for kind, (_, lost, _) in LOSSES.items() if not lost.start]

@@ -57,7 +57,7 @@ from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_
 from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.jobs import CompactionJob, OvertakenError
-from minikafka.server.log.recovery.loss_marks import LossMarks
+from minikafka.server.log.recovery.losses.loss_marks import LossMarks
 from minikafka.server.log.segments.empty_markers import as_data_batch
 from minikafka.server.log.segments.indexing import (
     load_indexes,

@@ -28,13 +28,13 @@ from minikafka.server.log.formats.segment_files import (
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.recovery.cut_files import CutBytes, CutFiles, examine_range
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
-from minikafka.server.log.recovery.loss_detection import (
+from minikafka.server.log.recovery.losses.loss_detection import (
     Expectations,
     after_crash,
     missing_segments,
     with_known_damage,
 )
-from minikafka.server.log.recovery.stale_segments import find_replacements, set_aside
+from minikafka.server.log.recovery.losses.stale_segments import find_replacements, set_aside
 from minikafka.server.log.segments.discovery import attach_segments, list_files, offsets_of
 from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps
 from minikafka.server.log.segments.indexing import write_indexes

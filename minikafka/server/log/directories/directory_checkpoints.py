@@ -42,7 +42,7 @@ from minikafka.server.log.formats.checkpoints import (
 )
 from minikafka.server.log.log_state import LogOffsets
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.recovery.loss_detection import Expectations
+from minikafka.server.log.recovery.losses.loss_detection import Expectations
 
 _LOG = logging.getLogger("minikafka.log")
 

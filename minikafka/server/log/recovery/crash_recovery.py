@@ -8,7 +8,7 @@ From there on, recovery checks each batch's CRC, and rebuilds the indexes, the p
 the leader epochs. It truncates the log at the first torn or corrupt batch and deletes all later
 segments. The removed data is saved next to the log (see `cut_files`). Damage below the recovery
 point is not a torn write, so recovery leaves it in place and continues after it (see
-`loss_detection`).
+`flushed_damage`).
 
 Recovery does not continue after a torn tail, because an ordinary power failure would then leave
 gaps, where a follower should fetch the rest again.
@@ -26,7 +26,7 @@ from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.recovery.cut_files import CutBytes, CutFiles, examine_cut
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
-from minikafka.server.log.recovery.restore_hazards import seek
+from minikafka.server.log.recovery.losses.restore_hazards import seek
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.log_segments import index_of_segment

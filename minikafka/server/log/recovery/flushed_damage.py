@@ -7,7 +7,7 @@ from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.segment_files import TRANSACTION_INDEX_SUFFIX
 from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
-from minikafka.server.log.recovery.loss_detection import is_cut_short, next_intact_batch
+from minikafka.server.log.recovery.losses.loss_detection import is_cut_short, next_intact_batch
 from minikafka.server.log.segments.gaps import mark_offsets_lost
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.transaction_index import Trust

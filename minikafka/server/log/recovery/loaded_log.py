@@ -8,8 +8,8 @@ from minikafka.server.log.index_memory import IndexMemory
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.recovery.loss_detection import Expectations
-from minikafka.server.log.recovery.loss_marks import LossMarks
+from minikafka.server.log.recovery.losses.loss_detection import Expectations
+from minikafka.server.log.recovery.losses.loss_marks import LossMarks
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.inventory import Inventory
 from minikafka.server.log.segments.segment import Segment

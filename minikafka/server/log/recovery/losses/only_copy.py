@@ -32,8 +32,8 @@ from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.log.producers.snapshots import iterate_snapshot
 from minikafka.server.log.producers.state import BROKEN_SEQUENCE
 from minikafka.server.log.recovery.loaded_log import LoadedLog
-from minikafka.server.log.recovery.loss_detection import Expectations, missing_segments
-from minikafka.server.log.recovery.loss_marks import LossMarks
+from minikafka.server.log.recovery.losses.loss_detection import Expectations, missing_segments
+from minikafka.server.log.recovery.losses.loss_marks import LossMarks
 from minikafka.server.log.segments.discovery import offsets_of, refresh_files, remove_file
 from minikafka.server.log.segments.gaps import GAP_SUFFIX
 from minikafka.server.log.segments.inventory import Inventory, find_listed

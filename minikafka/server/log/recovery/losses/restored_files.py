@@ -26,8 +26,13 @@ from minikafka.server.log.formats.segment_files import (
     RECOVER_SUFFIX,
 )
 from minikafka.server.log.recovery.cut_files import CutFiles
-from minikafka.server.log.recovery.loss_marks import LossMarks, has_losses, read_filler, skipped_end
-from minikafka.server.log.recovery.restore_hazards import (
+from minikafka.server.log.recovery.losses.loss_marks import (
+    LossMarks,
+    has_losses,
+    read_filler,
+    skipped_end,
+)
+from minikafka.server.log.recovery.losses.restore_hazards import (
     Circumstances,
     RestoredBatches,
     close_all,

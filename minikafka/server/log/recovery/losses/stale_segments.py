@@ -24,7 +24,7 @@ from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.indexes import OffsetIndex
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, KINDS, LOG_SUFFIX
 from minikafka.server.log.recovery.cut_files import CutFiles
-from minikafka.server.log.recovery.loss_marks import has_losses
+from minikafka.server.log.recovery.losses.loss_marks import has_losses
 from minikafka.server.log.segments.discovery import attach_segments, refresh_files
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.inventory import has_unlisted_segments

@@ -17,7 +17,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
-from minikafka.server.log.recovery.loss_marks import skipped_end
+from minikafka.server.log.recovery.losses.loss_marks import skipped_end
 from minikafka.server.log.segments.discovery import offsets_of
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.inventory import find_listed, has_inventory
