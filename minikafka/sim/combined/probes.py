@@ -17,7 +17,7 @@ from minikafka.sim.combined.world import World
 from minikafka.sim.runner import Part, Patches
 
 _PROBES: Final = (
-    Probe("recovery continued after damage", FlushedDamage, "_skip"),
+    Probe("recovery continued after damage", FlushedDamage, "_skip_offsets"),
     Probe("offsets of a lost tail kept", LoadedLog, "continue_at"),
     Probe(
         "damaged replica redirected a client",

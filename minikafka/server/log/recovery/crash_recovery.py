@@ -59,7 +59,7 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
                 yield from _drop_from(cut_files, segments, at, reason)
                 break
             yield from seal(loaded, segments[at - 1], segment.base_offset)
-            yield from recovery.damage.read_aborts(segment)
+            yield from recovery.damage.save_aborts(segment)
             _reset(segment)
         next_base, following = None, None
         if at + 1 < len(segments):

@@ -32,7 +32,7 @@ class SegmentRecovery:
     found to be consistent with it, because either of two conflicting batches could be the wrong
     one.
 
-    `damage` takes over at a fault in flushed data, which a crash cannot cause.
+    A fault in flushed data is not a torn tail. It is left to `damage`.
     """
 
     def __init__(self, loaded: LoadedLog, options: LoadOptions) -> None:
@@ -53,7 +53,7 @@ class SegmentRecovery:
         """
         offset = yield from self._resume(segment, recovery_point, wall_ms)
         if offset == segment.base_offset:
-            yield from self.damage.read_aborts(segment)
+            yield from self.damage.save_aborts(segment)
         return offset
 
     def _resume(self, segment: Segment, recovery_point: int, wall_ms: int) -> Steps[int]:
@@ -75,8 +75,8 @@ class SegmentRecovery:
             epochs.assign(epoch, last.base_offset)  # The checkpoint omits deleted records.
         if epoch != epochs.at(last.last_offset):
             return base_offset  # Either the batch or the leader epoch checkpoint is damaged.
-        yield from restore_transaction_index(segment, offset, producers, self.damage.aborts)
-        self._epoch, self.damage.aborts_from = epoch, offset
+        yield from restore_transaction_index(segment, offset, producers, self.damage.saved_aborts)
+        self._epoch, self.damage.saved_aborts_offset = epoch, offset
         return offset
 
     def run(
@@ -91,7 +91,8 @@ class SegmentRecovery:
         limit = _LAST_OFFSET_LIMIT if next_base is None else next_base
         accept = partial(self._accept_until_fault, segment, next_base=limit, following=following)
         end, fault = yield from accept(end)
-        return (yield from self.damage.skip(segment, range(end, limit), fault, next_base, accept))
+        remaining = range(end, limit)
+        return (yield from self.damage.mark_and_skip(segment, remaining, fault, next_base, accept))
 
     def _accept_until_fault(
         self, segment: Segment, end_offset: int, next_base: int, following: BatchHeader | None
