@@ -5,7 +5,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from long_runs.mutation.__main__ import AREAS, ROOT, SELECTIONS, expand
+from long_runs.mutation import access_control
+from long_runs.mutation.__main__ import AREAS, SELECTIONS, SERVER, TESTS, expand
 from long_runs.mutation.guards import SwitchedSource
 
 SOURCE = """
@@ -16,6 +17,16 @@ def check_size(size):
 def allowed(size, *limits):
     check_size(size)
     return max(min(size, 10), *limits)
+"""
+HANDLER = """
+def handle(caller, names):
+    if not names:
+        return None
+    if len(names) > 1:
+        caller.require(Permission.ALTER_CLUSTER)
+    if denial := caller.denial(Permission.DESCRIBE_CLUSTER):
+        return denial
+    return [name for name in names if caller.may(Permission.DESCRIBE_TOPIC, name)]
 """
 
 
@@ -50,6 +61,18 @@ def test_each_guard_is_removed_alone(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert [file.name for file in tmp_path.iterdir()] == ["guarded.py"]
 
 
+def test_permission_checks_are_found_in_any_file(tmp_path: Path) -> None:
+    (tmp_path / "handler.py").write_text(HANDLER)
+    (tmp_path / "unrelated.py").write_text(SOURCE)
+    assert [guard.change for guard in access_control.switched_source(tmp_path, {}).guards] == [
+        "`len(names) > 1` is never true",
+        "`len(names) > 1` is always true",
+        "`caller.require(Permission.ALTER_CLUSTER)` never raises",
+        "`caller.denial(Permission.DESCRIBE_CLUSTER)` always allows",
+        "`caller.may(Permission.DESCRIBE_TOPIC, name)` always allows",
+    ]
+
+
 def test_listed_files_exist() -> None:
-    assert all(expand(ROOT / "minikafka" / "server", files) for files in AREAS.values())
-    assert all(expand(ROOT / "tests", patterns) for patterns in SELECTIONS)
+    assert all(expand(SERVER, files) for files in (AREAS | access_control.AREAS).values())
+    assert all(expand(TESTS, patterns) for patterns in SELECTIONS + access_control.SELECTIONS)

@@ -1,6 +1,6 @@
-"""Removes the guards of the core's deciding code one at a time, and lists those that no test needs.
+"""Removes each guard of the core and of access control, and lists those that no test needs.
 
-    PYTHONPATH=tests python -m long_runs.mutation [--minutes 30] [TEST_PATH ...]
+    PYTHONPATH=tests python -m long_runs.mutation [--minutes 30] [--only security] [TEST_PATH ...]
 
 `guards.py` defines what a guard is. Each selection of tests first runs unchanged, which shows in
 which tests each guard makes a difference. A forked process then runs the cheapest of those tests
@@ -9,12 +9,13 @@ without the guard, until one fails. The outcome is one of these:
 - caught: a test failed.
 - crashed: a test failed with a `TypeError`, `AttributeError` or `NameError`. That shows that the
   code needs the guard, but not that a test checks the result.
-- timed out: a test did not end.
+- timed out: a test did not end, or gave up waiting. A busy machine can cause that too.
 - survived: the guard made a difference, but the tests passed without it.
 - not reached: the guard made a difference in no test.
+- not tried: the time was up.
 
-`build/mutation/unnoticed.txt` lists the guards of the last two kinds. If a client could notice that
-such a guard is missing, add a test, and pass its file to this program to see it caught. Do not
+`build/mutation/unnoticed.txt` lists the guards of the last four kinds. If a client could notice
+that such a guard is missing, add a test, and pass its file to this program to see it caught. Do not
 delete a guard because it is listed. A run continues the previous one, and repeats a trial only if
 the guard's function or the selection's files have changed. Delete `build/mutation` to start over.
 
@@ -34,12 +35,15 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from long_runs.mutation import access_control
 from long_runs.mutation.guards import Guard, SwitchedSource
 from long_runs.mutation.results import Results
 from long_runs.mutation.trials import Trials
 
 ROOT = Path(__file__).resolve().parents[3]
 OUTPUT = ROOT / "build" / "mutation"
+RESULTS = OUTPUT / "results.jsonl"
+SERVER, TESTS = ROOT / "minikafka" / "server", ROOT / "tests"
 
 AREAS = {
     "producers": "log/producers/*.py",
@@ -101,6 +105,21 @@ def expand(directory: Path, patterns: str) -> list[Path]:
     return [path for paths in matches.values() for path in paths]
 
 
+def core() -> tuple[SwitchedSource, list[str]]:
+    """Return the guards of the core's deciding code, and the selections of tests for them."""
+    files = {area: expand(SERVER, patterns) for area, patterns in AREAS.items()}
+    return SwitchedSource(files), SELECTIONS
+
+
+def security() -> tuple[SwitchedSource, list[str]]:
+    """Return the guards of access control, and the selections of tests for them."""
+    files = {area: expand(SERVER, patterns) for area, patterns in access_control.AREAS.items()}
+    return access_control.switched_source(SERVER, files), access_control.SELECTIONS
+
+
+SUBJECTS = {"security": security, "core": core}
+
+
 def digest(paths: list[Path]) -> str:
     """Return a digest of the files at and below the paths."""
     contents = sha256()
@@ -135,30 +154,42 @@ def say(line: str) -> None:
     sys.stdout.flush()
 
 
+def try_guards(source: SwitchedSource, selections: list[list[Path]], deadline_s: float) -> int:
+    """Try the selections of tests in turn, and return how many of them remain unfinished."""
+
+    def is_open(selection: str) -> bool:
+        results = Results(RESULTS)
+        return any(results.needs_trial(guard, selection) for guard in source.guards)
+
+    unfinished_count = 0
+    for paths in selections:
+        selection = digest(paths)
+        if (left_s := deadline_s - time.monotonic()) > 0 and is_open(selection):
+            say(f"{left_s / 60:.0f} minutes left: starting with {paths[0]}")
+            run_selection(paths, Trials(source, Results(RESULTS), selection, deadline_s))
+        unfinished_count += is_open(selection)
+    return unfinished_count
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--minutes", type=float, default=30, help="0 only prints the results")
+    parser.add_argument("--only", choices=SUBJECTS, help="remove only the guards of this subject")
     parser.add_argument("tests", nargs="*", type=Path, help="try only these files or directories")
     options = parser.parse_args()
-    start_s = time.monotonic()
-    deadline_s = start_s + 60 * options.minutes
-    server = ROOT / "minikafka" / "server"
-    source = SwitchedSource({area: expand(server, files) for area, files in AREAS.items()})
+    deadline_s = time.monotonic() + 60 * options.minutes
     OUTPUT.mkdir(parents=True, exist_ok=True)
-    results = Results(OUTPUT / "results.jsonl")
-    selections = [expand(ROOT / "tests", patterns) for patterns in SELECTIONS]
+    guards: list[Guard] = []
     unfinished_count = 0
-    for paths in [options.tests] if options.tests else selections:
-        selection = digest(paths)
-        is_open = any(results.needs_trial(guard, selection) for guard in source.guards)
-        if is_open and time.monotonic() < deadline_s:
-            say(f"Minute {(time.monotonic() - start_s) / 60:.0f}: starting with {paths[0]}")
-            run_selection(paths, Trials(source, results, selection, deadline_s))
-            results = Results(OUTPUT / "results.jsonl")
-        unfinished_count += any(results.needs_trial(guard, selection) for guard in source.guards)
-    unnoticed = [describe(guard, results) for guard in source.guards if results.is_unnoticed(guard)]
+    for subject in [options.only] if options.only else SUBJECTS:
+        source, listed = SUBJECTS[subject]()
+        selections = [options.tests] if options.tests else [expand(TESTS, each) for each in listed]
+        unfinished_count += try_guards(source, selections, deadline_s)
+        guards += source.guards
+    results = Results(RESULTS)
+    unnoticed = [describe(guard, results) for guard in guards if results.is_unnoticed(guard)]
     (OUTPUT / "unnoticed.txt").write_text("".join(unnoticed))
-    say("\n".join(results.table(source.guards)))
+    say("\n".join(results.table(guards)))
     say(f"Unfinished selections of tests: {unfinished_count}. See {OUTPUT / 'unnoticed.txt'}.")
 
 

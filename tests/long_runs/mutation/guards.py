@@ -11,14 +11,15 @@ A guard is one of these:
 - An argument of `min(a, b)` or `max(a, b)`.
 
 A removed condition is still evaluated and only its result is ignored, so its assignments and other
-side effects remain. Assertions are not guards, because they only detect bugs.
+side effects remain. Assertions are not guards, because they only detect bugs. `access_control.py`
+adapts this definition to the code that decides who may do what.
 """
 
 import ast
 import re
 import sys
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from hashlib import sha256
@@ -30,7 +31,6 @@ from typing import Any
 
 _SWITCHES = "_guard_switches"
 _CHECK = re.compile(r"_?(check|validate|require|ensure|verify|refuse|reject)(_|$)")
-_EXITS = (ast.Raise, ast.Return, ast.Continue, ast.Break)
 
 
 @dataclass(frozen=True)
@@ -55,8 +55,8 @@ class Switches:
         self.removed: int | None = None
         self.reached: set[int] = set()
 
-    def condition(self, index: int, value: object, without_guard: bool) -> object:
-        if bool(value) == without_guard:
+    def condition(self, index: int, value: object, without_guard: bool | None) -> object:
+        if bool(value) == bool(without_guard):
             return value
         self.reached.add(index)
         return without_guard if index == self.removed else value
@@ -79,8 +79,11 @@ class Switches:
                 raise
 
 
-class _Rewriter(ast.NodeTransformer):
+class Rewriter(ast.NodeTransformer):
     """Routes the guards of one file through `Switches`, and appends them to `guards`."""
+
+    exits: tuple[type[ast.stmt], ...] = (ast.Raise, ast.Return, ast.Continue, ast.Break)
+    """An `if` whose body ends with one of these statements is only tried as never true."""
 
     def __init__(self, area: str, path: Path, guards: list[Guard]) -> None:
         self._area, self._path, self._guards = area, path, guards
@@ -89,8 +92,8 @@ class _Rewriter(ast.NodeTransformer):
         self._counts: Counter[str] = Counter()
 
     def visit_FunctionDef(self, node: ast.FunctionDef | ast.AsyncFunctionDef) -> ast.AST:
-        outer = self._function, self._digest
-        self._function, self._digest = node.name, f"{self._path.name} {self._text(node)}"
+        outer, place = (self._function, self._digest), f"{self._area} {self._path.name}"
+        self._function, self._digest = node.name, f"{place} {self._text(node)}"
         self.generic_visit(node)
         self._function, self._digest = outer
         return node
@@ -107,8 +110,8 @@ class _Rewriter(ast.NodeTransformer):
         return node
 
     def visit_If(self, node: ast.If | ast.IfExp) -> ast.AST:
-        leaves = isinstance(node, ast.If) and isinstance(node.body[-1], _EXITS)
-        test, node.test = node.test, ast.Constant(None)
+        leaves = isinstance(node, ast.If) and isinstance(node.body[-1], self.exits)
+        test, node.test = node.test, ast.copy_location(ast.Constant(None), node.test)
         test = self._condition(test, [False] if leaves else [False, True])
         self.generic_visit(node)
         node.test = test
@@ -160,9 +163,12 @@ class _Rewriter(ast.NodeTransformer):
         else:
             node = self.visit(node)
         for constant in constants:
-            index = self._add(node, f"`{text}` is {'always' if constant else 'never'} true")
-            node = _switch("condition", node, index, node, ast.Constant(constant))
+            change = f"`{text}` is {'always' if constant else 'never'} true"
+            node = self._replaceable(node, constant, change)
         return node
+
+    def _replaceable(self, node: ast.expr, constant: bool | None, change: str) -> ast.expr:
+        return _switch("condition", node, self._add(node, change), node, ast.Constant(constant))
 
     def _add(self, node: ast.expr | ast.stmt, change: str) -> int:
         self._counts[self._digest] += 1
@@ -186,15 +192,21 @@ class SwitchedSource(MetaPathFinder):
     """The guards of some source files, and an import hook that makes them removable.
 
     The rewritten code exists only in memory. Neither the files nor their bytecode caches change.
+    `rewriters` has the areas whose guards differ from the usual ones.
     """
 
-    def __init__(self, files_by_area: dict[str, list[Path]]) -> None:
+    def __init__(
+        self,
+        files_by_area: Mapping[str, list[Path]],
+        rewriters: Mapping[str, type[Rewriter]] | None = None,
+    ) -> None:
         self.guards: list[Guard] = []
         self.switches = Switches()
         self._code: dict[Path, CodeType] = {}
         for area, paths in files_by_area.items():
+            rewriter = (rewriters or {}).get(area, Rewriter)
             for path in paths:
-                tree = _Rewriter(area, path, self.guards).visit(ast.parse(path.read_bytes()))
+                tree = rewriter(area, path, self.guards).visit(ast.parse(path.read_bytes()))
                 ast.fix_missing_locations(tree)
                 self._code[path] = compile(tree, path, "exec", dont_inherit=True)
 

@@ -17,9 +17,10 @@ class Outcome(StrEnum):
     TIMED_OUT = "timed out"
     SURVIVED = "survived"
     NOT_REACHED = "not reached"
+    NOT_TRIED = "not tried"
 
 
-_UNNOTICED = (Outcome.SURVIVED, Outcome.NOT_REACHED)
+_UNNOTICED = (Outcome.TIMED_OUT, Outcome.SURVIVED, Outcome.NOT_REACHED, Outcome.NOT_TRIED)
 
 
 class Results:
@@ -44,7 +45,7 @@ class Results:
             file.write(json.dumps([guard.key, selection, outcome, test]) + "\n")
 
     def outcome(self, guard: Guard) -> Outcome:
-        return self._outcomes.get(guard.key, Outcome.NOT_REACHED)
+        return self._outcomes.get(guard.key, Outcome.NOT_TRIED)
 
     def is_unnoticed(self, guard: Guard) -> bool:
         return self.outcome(guard) in _UNNOTICED

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import NoReturn
 
 import pytest
+from harness.waiting import WaitTimedOut
 
 from long_runs.mutation.guards import SwitchedSource
 from long_runs.mutation.results import Outcome, Results
@@ -18,11 +19,13 @@ CPU_PER_GUARD_S = 1.0
 """A guard's trial starts no further test after tests that usually take this long."""
 
 _CRASHES = (TypeError, AttributeError, NameError)
-_CAUGHT_STATUS, _CRASHED_STATUS = 10, 11
+_REAL_TIMEOUT_MIN_S = 1.0
+_CAUGHT_STATUS, _CRASHED_STATUS, _TIMED_OUT_STATUS = 10, 11, 12
 _OUTCOME_BY_STATUS = {
     0: Outcome.SURVIVED,
     _CAUGHT_STATUS: Outcome.CAUGHT,
     _CRASHED_STATUS: Outcome.CRASHED,
+    _TIMED_OUT_STATUS: Outcome.TIMED_OUT,
     -signal.SIGPROF: Outcome.TIMED_OUT,
     -signal.SIGALRM: Outcome.TIMED_OUT,
 }
@@ -126,9 +129,9 @@ class Trials:
             items[0].config.pluginmanager.set_blocked("terminalreporter")
             for test, following in zip(tests, [*items[1:], None], strict=True):
                 os.write(progress, b".")
-                # Each of these signals ends the process.
+                # Each of these signals ends the process. Only the second depends on the load.
                 signal.setitimer(signal.ITIMER_PROF, 1 + 2 * test.cpu_s)
-                signal.setitimer(signal.ITIMER_REAL, 10 + 4 * test.elapsed_s)
+                signal.setitimer(signal.ITIMER_REAL, 30 + 4 * test.elapsed_s)
                 test.item.ihook.pytest_runtest_protocol(item=test.item, nextitem=following)
             status = 0
         finally:
@@ -140,14 +143,21 @@ class Trials:
             return
         self._has_failed = True
         if self._is_trial:  # Exit before pytest spends time on formatting the failure.
-            os._exit(_CRASHED_STATUS if _is_crash(item, call.excinfo.value) else _CAUGHT_STATUS)
+            os._exit(_status_of(item, call.excinfo.value, call.duration))
 
 
-def _is_crash(item: pytest.Item, error: BaseException | None) -> bool:
-    """Return whether the failure comes from one of `_CRASHES`, which a broker may only log."""
-    logged = "".join(text for _, _, text in item._report_sections)
-    if any(f"\n{crash.__name__}: " in logged for crash in _CRASHES):
-        return True
-    while error is not None and not isinstance(error, _CRASHES):
+def _status_of(item: pytest.Item, error: BaseException, elapsed_s: float) -> int:
+    """Return the exit status that describes the failure of a test."""
+    logged = "".join(text for _, _, text in item._report_sections)  # A broker may only log a crash.
+    if _comes_from(error, _CRASHES) or any(f"\n{each.__name__}: " in logged for each in _CRASHES):
+        return _CRASHED_STATUS
+    # A busy machine can cause a timeout in real time. One in virtual time is usually immediate.
+    if _comes_from(error, (TimeoutError, WaitTimedOut)) and elapsed_s >= _REAL_TIMEOUT_MIN_S:
+        return _TIMED_OUT_STATUS
+    return _CAUGHT_STATUS
+
+
+def _comes_from(error: BaseException | None, kinds: tuple[type[Exception], ...]) -> bool:
+    while error is not None and not isinstance(error, kinds):
         error = error.exceptions[0] if isinstance(error, BaseExceptionGroup) else error.__context__
     return error is not None
