@@ -1,4 +1,4 @@
-"""Each place reacts to an unexpected exception as the table in ARCHITECTURE.md says."""
+"""Each place reacts to an exception as docs/design/requests.md#unexpected-exceptions says."""
 
 import asyncio
 
