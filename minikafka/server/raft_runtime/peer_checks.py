@@ -1,4 +1,13 @@
-"""Stops a node that is in the wrong cluster, or that cannot use the metadata of its peers."""
+"""Checks the responses and the metadata that a node receives from the other nodes of its quorum.
+
+Raft assumes that all nodes belong to one cluster, share one history and can read each other's
+records. The driver therefore has each response, fetched batch and fetched snapshot checked before
+it uses them. A node stops in these cases:
+
+- While it starts, the voters in its settings belong to another cluster or deny it access.
+- Its committed metadata conflicts with the quorum's, which `history_check` detects.
+- The quorum's metadata needs a newer version of minikafka.
+"""
 
 from __future__ import annotations
 
@@ -8,13 +17,8 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.metadata.compatibility import CompatibilityCheck
-from minikafka.server.raft_core.effects import (
-    ReplicatedBatches,
-)
-from minikafka.server.raft_core.events import (
-    RequestFailed,
-    ResponseReceived,
-)
+from minikafka.server.raft_core.effects import ReplicatedBatches
+from minikafka.server.raft_core.events import RequestFailed, ResponseReceived
 from minikafka.server.raft_runtime.history_check import (
     HistoryCheck,
     HistoryConflictError,
@@ -38,7 +42,11 @@ _LOG = logging.getLogger("minikafka.quorum")
 
 
 class PeerChecks:
-    """Checks what other nodes send, before Raft accepts it. `end` leaves the quorum."""
+    """Decides whether this node can continue with what its peers have sent.
+
+    A check raises an exception if the node must stop. If the metadata is at fault, it first calls
+    `leave_quorum`, so that the node takes no further part in elections or replication.
+    """
 
     def __init__(
         self,
@@ -47,35 +55,21 @@ class PeerChecks:
         log: RaftLog,
         replay: MetadataReplay,
         history: HistoryCheck,
-        end: Callable[[], None],
+        leave_quorum: Callable[[], None],
     ) -> None:
         self._cluster_id = cluster_id
         self._node = node
         self._log = log
         self._replay = replay
         self._history = history
-        self._end = end
+        self._leave_quorum = leave_quorum
         self._refused_by: set[int] = set()
         # This maps each node that reports another cluster id to the committed offset at its last
         # report.
         self._foreign_nodes: dict[int, int] = {}
         self._fetched = CompatibilityCheck({})
 
-    @contextmanager
-    def failing_on_conflict(self) -> Iterator[None]:
-        """Handle a conflict between this node's committed metadata and the quorum's metadata. If
-        the `with` block raises `HistoryConflictError`, leave the quorum, record the conflict on
-        disk, and raise a fatal `StorageError` with recovery instructions.
-        """
-        try:
-            yield
-        except HistoryConflictError as conflict:
-            self._end()
-            text = explain_conflict(str(conflict), self._replay.image_at(self._log.log_end_offset))
-            self._log.committed.note_conflict(text)
-            raise StorageError(f"{self._log.directory}: {text}") from None
-
-    def event(self, event: Event) -> Event | None:
+    def check_event(self, event: Event) -> Event | None:
         """Check a queued event before the Raft state machine receives it. Return the event to
         process, or None if there is nothing to process yet.
 
@@ -89,6 +83,51 @@ class PeerChecks:
                 self._require_same_cluster(event)
                 self._require_cluster_action(event)
             return self._history.receive(event)
+
+    def check_batches(self, batches: ReplicatedBatches) -> None:
+        """Raise `StorageError` instead of storing metadata that conflicts with the image or needs a
+        newer version.
+
+        While this node is catching up, an unsupported level may still be lowered by a later record.
+        """
+        with self.failing_on_conflict():
+            check_against_image(batches.data, self._replay.image)
+        check = self._fetched
+        check.levels = self._replay.image.features | check.levels
+        inspect_batches(check, batches.data, batches.base_offset)
+        end_offset = batches.base_offset + batches.record_count
+        if check.unreadable or end_offset >= self._node.initial_high_watermark:
+            self.require_supported(check)
+
+    def check_snapshot(self, end_offset: int, epoch: int, fetched: Snapshot) -> bool:
+        """Check a fetched snapshot, and return whether this node needs it."""
+        self.require_supported(inspect_snapshot(end_offset, fetched))
+        image = image_of_snapshot(end_offset, epoch, fetched)
+        return self._history.check_snapshot(image, self._replay.image_at)
+
+    def snapshot_installed(self) -> None:
+        """Forget the findings in earlier batches, because a snapshot has replaced them."""
+        self._fetched = CompatibilityCheck({})
+
+    def require_supported(self, check: CompatibilityCheck) -> None:
+        """Raise `StorageError` if `check` has found metadata that this version cannot use."""
+        if refusal := check.refusal():
+            self._leave_quorum()
+            raise StorageError(f"{self._log.directory}: {refusal}")
+
+    @contextmanager
+    def failing_on_conflict(self) -> Iterator[None]:
+        """Handle a conflict between this node's committed metadata and the quorum's metadata. If
+        the `with` block raises `HistoryConflictError`, leave the quorum, record the conflict on
+        disk, and raise a fatal `StorageError` with recovery instructions.
+        """
+        try:
+            yield
+        except HistoryConflictError as conflict:
+            self._leave_quorum()
+            text = explain_conflict(str(conflict), self._replay.image_at(self._log.log_end_offset))
+            self._log.committed.note_conflict(text)
+            raise StorageError(f"{self._log.directory}: {text}") from None
 
     def _require_same_cluster(self, event: ResponseReceived) -> None:
         """Stop a starting node if too few voters share its cluster id to form a majority.
@@ -145,32 +184,3 @@ class PeerChecks:
         """
         is_starting = self._node.initial_high_watermark < 0
         return is_starting and self._node.addresses.is_configured(rejection.address)
-
-    def batches(self, batches: ReplicatedBatches) -> None:
-        """Raise `StorageError` instead of storing metadata that conflicts with the image or needs a
-        newer version.
-
-        While this node is catching up, an unsupported level may still be lowered by a later record.
-        """
-        with self.failing_on_conflict():
-            check_against_image(batches.data, self._replay.image)
-        check = self._fetched
-        check.levels = self._replay.image.features | check.levels
-        inspect_batches(check, batches.data, batches.base_offset)
-        end_offset = batches.base_offset + batches.record_count
-        if check.unreadable or end_offset >= self._node.initial_high_watermark:
-            self.require_supported(check)
-
-    def require_supported(self, check: CompatibilityCheck) -> None:
-        if refusal := check.refusal():
-            self._end()
-            raise StorageError(f"{self._log.directory}: {refusal}")
-
-    def snapshot(self, end_offset: int, epoch: int, fetched: Snapshot) -> bool:
-        """Check a fetched snapshot, and return whether this node needs it."""
-        self.require_supported(inspect_snapshot(end_offset, fetched))
-        image = image_of_snapshot(end_offset, epoch, fetched)
-        return self._history.check_snapshot(image, self._replay.image_at)
-
-    def snapshot_installed(self) -> None:
-        self._fetched = CompatibilityCheck({})
