@@ -59,9 +59,8 @@ def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[No
     sees_all = caller.may(Permission.DESCRIBE_CLUSTER)
 
     def list_shard(shard: GroupCoordinatorShard) -> Iterator[ListedGroup | None]:
-        for group in descriptions.list_groups(
-            shard.state, request.states_filter, request.types_filter
-        ):
+        states, types = request.states_filter, request.types_filter
+        for group in descriptions.list_groups(shard.state, states, types):
             yield (
                 group if sees_all or caller.may(Permission.DESCRIBE_GROUP, group.group_id) else None
             )

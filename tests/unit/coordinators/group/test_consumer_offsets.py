@@ -210,13 +210,15 @@ def test_a_group_in_use_is_not_deleted(bench: Any) -> None:
     commit(bench, "a", a.epoch, 0)
 
     def delete() -> Any:
-        return bench.ask(
-            lambda waiter, decision, _: expiry.delete_group(bench.shard.state, "g", decision)
+        """Return the error that refuses the deletion, or None."""
+        return bench.decide(
+            lambda decision, _: expiry.delete_group(bench.shard.state, "g", decision)
         )
 
     assert delete().code is ErrorCode.NON_EMPTY_GROUP
     a.beat(member_epoch=-1)
-    assert delete() is None  # The request handler builds the response.
+    assert delete() is None
+    assert delete().code is ErrorCode.GROUP_ID_NOT_FOUND
     bench.restart()
     assert (offsets(bench), list(descriptions.list_groups(bench.shard.state, (), ()))) == ({}, [])
 

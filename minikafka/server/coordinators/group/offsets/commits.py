@@ -98,7 +98,7 @@ def commit(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Handle an OffsetCommit request.
+    """Handle an OffsetCommit request from which unknown topics have been removed.
 
     Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, REBALANCE_IN_PROGRESS, UNSUPPORTED_VERSION,
     GROUP_ID_NOT_FOUND, FENCED_INSTANCE_ID or STALE_MEMBER_EPOCH for the whole request.
@@ -179,7 +179,10 @@ def validate_offset_commit(group: ClassicGroup, request: OffsetCommitRequest) ->
 def delete(
     state: GroupsState, request: OffsetDeleteRequest, waiter: Waiter, decision: Decision
 ) -> None:
-    """Handle an OffsetDelete request. Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND."""
+    """Handle an OffsetDelete request from which unknown partitions have been removed.
+
+    Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
+    """
     group = state.modern_groups.get(request.group_id) or state.groups.get(request.group_id)
     if group is None:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)

@@ -44,7 +44,8 @@ def commit(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Handle a TxnOffsetCommit request by adding its offsets to the producer's transaction.
+    """Handle a TxnOffsetCommit request by adding its offsets to the producer's transaction. The
+    caller has removed the unknown topics.
 
     Raises UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, ILLEGAL_GENERATION, STALE_MEMBER_EPOCH,
     UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND or FENCED_INSTANCE_ID for the whole request.
