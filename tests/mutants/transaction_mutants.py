@@ -67,8 +67,8 @@ def wrap(owner: object, name: str) -> Callable[[Callable[..., Any]], Plant]:
 
 
 @wrap(ending, "_is_new_end_v2")
-def ignore_the_epoch_of_end_txn(original: Any, transaction: Any, request: Any) -> Any:
-    return transaction.state == TransactionState.ONGOING or original(transaction, request)
+def ignore_the_epoch_of_end_txn(original: Any, transaction: Any, *args: Any) -> Any:
+    return transaction.state == TransactionState.ONGOING or original(transaction, *args)
 
 
 @wrap(initialization, "_next_epoch")

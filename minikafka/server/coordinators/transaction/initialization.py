@@ -30,8 +30,9 @@ def init_producer_id(
 
     The response contains the producer id and a new epoch, which fences the previous producer. If a
     transaction is open, it is aborted first and the response is CONCURRENT_TRANSACTIONS, which
-    clients retry. Raises COORDINATOR_LOAD_IN_PROGRESS, INVALID_TRANSACTION_TIMEOUT,
-    CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
+    clients retry. A request with an outdated epoch aborts nothing. Raises
+    COORDINATOR_LOAD_IN_PROGRESS, INVALID_TRANSACTION_TIMEOUT, CONCURRENT_TRANSACTIONS or
+    PRODUCER_FENCED.
     """
     transactional_id = request.transactional_id
     assert transactional_id, "the handler must reject an empty transactional id"
@@ -45,6 +46,9 @@ def init_producer_id(
         if transaction.is_ending:
             raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
         if transaction.state == TransactionState.ONGOING:
+            # Unlike in Kafka, a fenced producer cannot abort its successor's transaction.
+            if request.producer_epoch not in (NO_PRODUCER_EPOCH, transaction.producer_epoch):
+                raise KafkaError(ErrorCode.PRODUCER_FENCED)
             abort_and_fence(state, transactional_id, decision, now)
             decision.log(
                 "transaction %s was aborted and its producer fenced by an InitProducerId request",

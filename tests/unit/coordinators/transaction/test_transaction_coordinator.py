@@ -31,6 +31,7 @@ class Coordinator:
     """A shard with a fake clock whose records commit immediately. It collects requested markers."""
 
     def __init__(self, transaction_version: int = 2) -> None:
+        self.transaction_version = transaction_version
         self.ids = count(1000)
         self.wall_ms = 1_000_000
         self.log: list = []
@@ -39,7 +40,7 @@ class Coordinator:
             max_timeout_ms=900_000,
             expiration_ms=604_800_000,
             timeout_check_interval_ms=10_000,
-            transaction_version=lambda: transaction_version,
+            transaction_version=lambda: self.transaction_version,
             new_producer_id=lambda: next(self.ids),
             markers=self,
         )
