@@ -1,8 +1,14 @@
 """Ends a transaction at the coordinator and interprets the coordinator's errors.
 
-EndTxn returns the same error for a timed-out transaction as for a fenced producer. InitProducerId
-with the current epoch distinguishes the two, because it succeeds only after a timeout (KIP-360,
-KIP-588). If the cluster's `transaction.version` is below 2, it fails after a timeout too.
+EndTxn can return the same error for a timed-out transaction as for a fenced producer.
+InitProducerId with the current epoch distinguishes the two, because it succeeds only after a
+timeout (KIP-360, KIP-588). If the cluster's `transaction.version` is below 2, it fails after a
+timeout too.
+
+Apache Kafka aborts the open transaction before it checks the epoch of that request, so a fenced
+producer that sends it harms its successor. In version 2 of the transaction protocol, an abort makes
+the request unnecessary: after a timeout, the abort counts as a retry and succeeds. A commit proves
+nothing, because a timeout can cause `PRODUCER_FENCED` there too (KAFKA-20785).
 
 An expired transactional id is not fatal. Treating it as fatal would stop a fenced producer from
 returning, but also a producer that was merely idle, because both get the same error.
@@ -55,12 +61,15 @@ class TransactionEnd:
         return refusal
 
     async def abort(self) -> None:
-        """Abort the transaction, ignoring a rejection by the coordinator.
+        """Abort the transaction. Raise BrokerError if the response proves that the producer is
+        fenced.
 
-        A rejection means that the transaction timed out or never began, or that the producer is
-        fenced. The subsequent request for a new producer epoch shows whether it is fenced.
+        Any other rejection can also mean that the transaction timed out or never began. The
+        subsequent request for a new producer epoch shows whether the producer is fenced.
         """
-        await self._end(commit=False)
+        refusal = await self._end(commit=False)
+        if self._requests.is_v2 and refusal and refusal.code is ErrorCode.PRODUCER_FENCED:
+            raise refusal
 
     async def prepare_next(self, *, clean: bool) -> None:
         """Obtain a new producer epoch for the next transaction, if the last one did not end
