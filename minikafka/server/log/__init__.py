@@ -32,7 +32,7 @@ import-linter enforces this order.
 
     directories/    a log directory with its lock and checkpoints, and copies that replace a log
     compaction/     removes superseded records
-    damage/         the background check, and the repair of an offline log
+    damage/         says whether a log is damaged, checks it in the background, and repairs it
 
     jobs            says what happens when compaction, retention, truncation and a move meet
 
@@ -60,6 +60,7 @@ lack of space or file descriptors (see `pending_operations`).
 
 Damage to flushed data is a separate subject, which a first reading can skip
 (docs/design/replication.md#damage-and-repair). Opening a log notices it in
-`recovery.losses`, and reads do so in `reading.batch_verifier` and `segments.gaps`. They all call
-`Segment.mark_damaged`, and the broker then replaces the log.
+`recovery.flushed_damage` and `recovery.losses`, and reads do so in `reading.batch_verifier` and
+`segments.gaps`. They all call `Segment.mark_damaged`. The broker learns of that from `damage`, and
+then replaces the log.
 """

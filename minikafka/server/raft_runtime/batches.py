@@ -12,6 +12,7 @@ from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.records.batch import read_header, walk
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
+from minikafka.server.log.damage.marked_segments import missing_offset_error
 from minikafka.server.log.errors import tolerating_shortage
 from minikafka.server.log.formats.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.partition_log import PartitionLog
@@ -158,7 +159,7 @@ def read_whole_batches(log: PartitionLog, offset: int, max_bytes: int) -> bytes:
         finally:
             found.region.release()
     if offset < log.log_end_offset and (not data or read_header(data).base_offset > offset):
-        raise log.missing_offset_error(offset)
+        raise missing_offset_error(log, offset)
     return data[: sum(header.size_bytes for _, header in walk(data))]
 
 

@@ -25,6 +25,7 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from minikafka.records.batch import BATCH_LENGTH_AT, MAGIC_AT
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats import checkpoints
 from minikafka.server.log.segments.gaps import GAP_SUFFIX
@@ -235,7 +236,8 @@ def describe_damage(world: World) -> str:
             return f"{node.machine.name} is down"
         for replica in partitions_of(node.broker):
             log = replica.log
-            if fault := log.damage or find_damage(node.disk, log.directory, log.log_start_offset):
+            fault = damage_of(log) or find_damage(node.disk, log.directory, log.log_start_offset)
+            if fault:
                 return f"{replica.name} on {node.machine.name} is still damaged: {fault}"
     return ""
 

@@ -3,6 +3,7 @@
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.recovery.flushed_damage import FlushedDamage
@@ -30,7 +31,7 @@ _PROBES: Final = (
         "copy for a repair abandoned",
         LogDirectory,
         "discard_future",
-        begins=lambda directory: any(log.damage for log in directory.logs.values()),
+        begins=lambda directory: any(damage_of(log) for log in directory.logs.values()),
     ),
     Probe("gap recorded", Gaps, "add"),
     Probe(

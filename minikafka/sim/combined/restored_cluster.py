@@ -14,6 +14,7 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.damage.offline_repair import LogRepair
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.partition_log import PartitionLog
@@ -106,7 +107,7 @@ class RestoredCluster(Part):
             if not self._world.cluster.nodes[node_id].is_serving:
                 return f"the restored broker {node_id} is down"
             for each in self._damaged(node_id):
-                return f"the restored broker {node_id} has damage: {each.partition.log.damage}"
+                return f"the restored broker {node_id} has damage: {damage_of(each.partition.log)}"
         return ""
 
     async def _repair_hopeless_partitions(self) -> None:

@@ -13,6 +13,7 @@ import pytest
 from simulation import stopped_cluster as stopped
 from simulation.stopped_cluster import COMPACTED, GROUPS, PARTITIONS, PLAIN, START_OFFSET, until
 
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.sim import file_damage
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters
@@ -208,7 +209,7 @@ class Cell:
         await self.cluster.until(20, describe_obstacle)
 
     def damage_in(self, node, log):
-        return log.damage or find_damage(node.disk, log.directory, log.log_start_offset)
+        return damage_of(log) or find_damage(node.disk, log.directory, log.log_start_offset)
 
     def check_files(self, node):
         assert node.failure is None

@@ -12,6 +12,7 @@ from minikafka.server.broker_services.transactions.add_partitions_to_txn_manager
 )
 from minikafka.server.controller_core.controller import ClusterController
 from minikafka.server.controller_runtime import registration
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.node import provisioning
 from minikafka.server.node.assignments_manager import AssignmentsManager
@@ -128,7 +129,7 @@ def test_replica_is_repaired_although_another_always_raises(monkeypatch, owner, 
         await world.start(follower)
         replicas = world.replicas(follower)
         await world.until(
-            lambda: replicas.repairs.repaired_count and not world.log(follower).damage, 60
+            lambda: replicas.repairs.repaired_count and not damage_of(world.log(follower)), 60
         )
         await world.until(lambda: len(world.partition.isr) == 3)
         assert fault.count
@@ -151,9 +152,9 @@ def test_replica_that_the_isr_needs_gets_a_whole_turn_after_a_failed_copy(monkey
         await world.start(follower)
         await world.until(lambda: len(list(world.replicas(follower).repairs)) == 2, 120)
         await asyncio.sleep(30)  # This is longer than a replica may take to leave the ISR.
-        assert world.log(follower).damage
+        assert damage_of(world.log(follower))
         failing.remove("t")
-        await world.until(lambda: not world.log(follower).damage)
+        await world.until(lambda: not damage_of(world.log(follower)))
 
     run(scenario, configs={"min.insync.replicas": "3"})
 

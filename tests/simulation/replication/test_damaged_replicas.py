@@ -14,6 +14,7 @@ from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.varint import varint
 from minikafka.runtime.disk.write_errors import lost_write
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.metadata.directory_ids import DAMAGED
 from minikafka.server.replication.repair.damaged_replica import RepairState
 from minikafka.sim.combined.file_actions import write_files
@@ -180,7 +181,8 @@ def test_only_replica_serves_the_rest_and_expires_the_damage(kind, number):
         if number != 1 and kind != "zeroed":  # The log has lost its start or its end.
             log, rest = world.log(only), [*VALUES[:start], *VALUES[end:], b"later"]
             first = log.log_start_offset
-            assert (first, log.log_end_offset, log.damage) == (0 if start else end, COUNT + 1, "")
+            assert (first, log.log_end_offset) == (0 if start else end, COUNT + 1)
+            assert damage_of(log) == ""
             assert await world.read(first, first + len(rest)) == rest
             return
         with pytest.raises(CorruptData):

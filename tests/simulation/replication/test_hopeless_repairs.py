@@ -11,6 +11,7 @@ from simulation.damage_world import CONFIGS, COUNT, NO_CHECK, VALUES, run
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.log.damage.background_check import SegmentCheck
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.repair.damaged_replica import (
@@ -261,7 +262,7 @@ def test_compacted_topic_keeps_the_records_of_a_replica_that_is_down():
         assert raised.value.code is ErrorCode.POLICY_VIOLATION
         await world.start(third)
         await asyncio.sleep(3)
-        assert (world.log(third).log_start_offset, world.log(third).damage) == (0, "")
+        assert (world.log(third).log_start_offset, damage_of(world.log(third))) == (0, "")
 
     run(scenario, SETTINGS | {"log.cleaner.backoff.ms": "600000"}, {"cleanup.policy": "compact"})
 

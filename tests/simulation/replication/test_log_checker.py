@@ -6,6 +6,7 @@ import errno
 import pytest
 from simulation.damage_world import NO_CHECK, run
 
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN
 from minikafka.server.replication.repair import log_checker
 from minikafka.sim import file_damage
@@ -27,7 +28,7 @@ def test_check_finds_damage_on_a_follower_without_using_the_page_cache():
         disk = world.nodes[follower].disk
         disk.cache.evict(intact := disk.names.file(world.segment(follower, 0)))
         world.flip(follower, 2)
-        await world.until(lambda: world.log(follower).damage, 40)
+        await world.until(lambda: damage_of(world.log(follower)), 40)
         assert not disk.cache.holds(intact, 0, 1)
         await world.assert_all_intact()
 
@@ -49,7 +50,7 @@ def test_passing_read_error_is_not_damage():
         fault = Fault("pread", world.segment(only, 1), errno.EIO, 0, 1)
         world.nodes[only].disk.faults.append(fault)
         await asyncio.sleep(40)
-        assert (fault.times, world.log(only).damage) == (0, "")
+        assert (fault.times, damage_of(world.log(only))) == (0, "")
 
     run(scenario, topology="1")
 
@@ -58,7 +59,8 @@ def test_check_can_be_turned_off():
     async def scenario(world, only):
         world.flip(only, 1)
         await asyncio.sleep(100)
-        assert (world.log(only).damage, world.replicas(only).log_checker.checked_bytes) == ("", 0)
+        assert damage_of(world.log(only)) == ""
+        assert world.replicas(only).log_checker.checked_bytes == 0
 
     run(scenario, NO_CHECK, topology="1")
 
@@ -74,8 +76,8 @@ def test_check_keeps_its_rate_and_resumes_after_a_restart():
         world.flip(only, 0)
         world.flip(only, 2)
         await world.start(only)
-        await world.until(lambda: world.log(only).damage, 30)
-        assert world.log(only).damage.startswith(world.segment(only, 2))
+        await world.until(lambda: damage_of(world.log(only)), 30)
+        assert damage_of(world.log(only)).startswith(world.segment(only, 2))
 
     run(scenario, SLOW_CHECK, topology="1")
 
@@ -116,7 +118,7 @@ def test_restart_reads_a_log_again_only_if_it_was_modified(is_killed):
         await asyncio.sleep(1)
         await go_down()  # The check has not begun yet.
         await world.start(only)
-        await world.until(lambda: world.log(only).damage, 10)
+        await world.until(lambda: damage_of(world.log(only)), 10)
 
     run(scenario, {"log.initial.task.delay.ms": "6000"}, topology="1")
 
@@ -134,7 +136,7 @@ def test_modification_is_noticed_after_the_clock_was_set_back(is_killed):
         node.disk.names.file(last_written).modified_ms += 3_600_000
         file_damage.flip_bit(node.disk, world.segment(only, 1), 1000)
         await world.start(only)
-        await world.until(lambda: world.log(only).damage, 10)
+        await world.until(lambda: damage_of(world.log(only)), 10)
 
     run(scenario, {"log.initial.task.delay.ms": "6000"}, topology="1")
 
@@ -177,7 +179,7 @@ def test_resumed_check_goes_back_to_a_modified_segment():
         await world.stop(only)
         file_damage.flip_bit(world.nodes[only].disk, world.segment(only, 0), 1000)
         await world.start(only)
-        await world.until(lambda: world.log(only).damage, 20)
+        await world.until(lambda: damage_of(world.log(only)), 20)
 
     run(scenario, SLOW_CHECK, topology="1")
 
@@ -185,11 +187,11 @@ def test_resumed_check_goes_back_to_a_modified_segment():
 def test_check_clears_the_damage_of_a_segment_that_was_restored():
     async def scenario(world, only):
         world.flip(only, 1)
-        await world.until(lambda: world.log(only).damage, 40)
+        await world.until(lambda: damage_of(world.log(only)), 40)
         await world.stop(only)
         world.flip(only, 1)
         await world.start(only)
-        assert world.log(only).damage
+        assert damage_of(world.log(only))
         await world.until(lambda: not list(world.replicas(only).repairs), 40)
         assert not any(path.endswith(".damaged") for path in world.nodes[only].copy_files())
 

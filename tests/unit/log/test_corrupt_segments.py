@@ -6,6 +6,7 @@ from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, open_l
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
 from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.damage.offline_repair import LogRepair
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES
@@ -254,7 +255,7 @@ def test_truncation_reports_a_batch_that_begins_before_its_segment(tmp_path):
     log = open_log(tmp_path, clean=True)
     with pytest.raises(CorruptLogError, match="offset 2"):
         log.truncate_to(4)
-    assert log.damage.startswith(str(path))
+    assert damage_of(log).startswith(str(path))
     assert log.log_end_offset == 9
 
 

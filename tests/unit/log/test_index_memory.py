@@ -21,6 +21,7 @@ from unit.log.making import (
 )
 
 from minikafka.runtime.slices import in_slices, run_to_completion
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.log.formats.transaction_index import ENTRY_BYTES
@@ -105,7 +106,7 @@ def assert_finds(log: PartitionLog, offsets: range) -> None:
         found = run_to_completion(locate(log, offset))
         assert found.position == (offset - found.segment.base_offset) * BATCH_BYTES
         assert record_at(log, NOW_MS + offset).offset == offset
-    assert not log.damage
+    assert not damage_of(log)
 
 
 def assert_dense(node: Node, restart_count: int = 0) -> None:
@@ -276,7 +277,7 @@ async def test_duplicate_check_survives_a_fault_of_the_index_in_use(is_deleted: 
     node.write(100)
     earlier = node.log.reader.earlier_batches(node.log.producers.entries[7])
     assert [each.last_offset for each in earlier] == [200, 201]
-    assert not node.log.damage
+    assert not damage_of(node.log)
 
 
 async def test_abandoned_rebuild_leaves_no_files() -> None:
@@ -317,7 +318,7 @@ async def test_truncation_does_not_take_a_wrong_index_entry_for_damage() -> None
     node.disk.replace(FIRST + ".index", bytes(data))
     await node.restart("clean")
     node.log.truncate_to(entries[50][0])
-    assert not node.log.damage
+    assert not damage_of(node.log)
     assert node.log.log_end_offset == entries[50][0]
     assert_finds(node.log, range(entries[50][0]))
 

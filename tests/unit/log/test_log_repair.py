@@ -16,6 +16,7 @@ from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, st
 from minikafka.cli.main import main
 from minikafka.records.batch import read_header
 from minikafka.runtime.disk.local_disk import LocalDisk
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import (
     CLEAN_SHUTDOWN,
@@ -228,9 +229,10 @@ def test_repeated_read_of_a_corrupt_batch_marks_the_log_as_damaged(
         read_repeatedly(lambda: log.read(3, SIZE, max_offset=24, min_one_batch=True))
     log.close()
     assert (
-        log.damage == f"{folder / FIRST}: corrupt at byte {SIZE}: the batch does not match its CRC"
+        damage_of(log)
+        == f"{folder / FIRST}: corrupt at byte {SIZE}: the batch does not match its CRC"
     )
-    assert log.damage in caplog.text
+    assert damage_of(log) in caplog.text
 
 
 def read_repeatedly(read: Callable[[], Any]) -> None:

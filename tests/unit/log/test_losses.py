@@ -14,6 +14,7 @@ from minikafka.records.batch import read_header
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.compaction.batch_filter import empty_batch
 from minikafka.server.log.damage.background_check import SegmentCheck, check_segment
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.directories.partition_directories import (
     finish_replacements,
     renamed_directory_name,
@@ -42,7 +43,7 @@ async def test_hole_that_a_power_failure_leaves_in_a_compacted_log_ends_the_log(
     await node.stop(clean=False)
     node.rewrite(segment(0), lambda data: data[: 2 * SIZE])
     node.start()
-    assert (node.log.log_end_offset, node.log.damage) == (6, "")
+    assert (node.log.log_end_offset, damage_of(node.log)) == (6, "")
 
 
 @pytest.mark.parametrize("clean", [True, False])
@@ -55,7 +56,7 @@ async def test_gaps_from_a_compacted_leader_and_from_a_truncation_are_not_damage
     await node.checkpoint()
     await node.stop(clean=clean)
     node.start()
-    assert (node.can_read(1), node.log.damage) == (True, "")
+    assert (node.can_read(1), damage_of(node.log)) == (True, "")
 
 
 async def test_gaps_of_another_broker_are_accepted_once_and_later_ones_are_damage(node):
@@ -70,7 +71,7 @@ async def test_gaps_of_another_broker_are_accepted_once_and_later_ones_are_damag
     node.remove_segment(11)
     node.start()
     assert [node.can_read(offset) for offset in (1, 10, 11, 12)] == [True, True, False, True]
-    assert node.log.damage.endswith("offsets 11 to 11 are missing")
+    assert damage_of(node.log).endswith("offsets 11 to 11 are missing")
 
 
 @pytest.mark.parametrize("clean", [True, False])
@@ -127,7 +128,7 @@ async def test_follower_stays_damaged_while_a_deleted_marker_may_be_missing(node
     log.advance_log_start(3)
     options = {"is_leader": then == "leading", "is_space_low": then == "low space"}
     log.apply_retention(NOW_MS, log.log_end_offset, 10, **options)
-    assert (log.first_stored_offset, bool(log.damage)) == (
+    assert (log.first_stored_offset, bool(damage_of(log))) == (
         (0, True) if then == "nothing" else (3, False)
     )
 
@@ -149,10 +150,10 @@ async def test_check_that_starts_after_a_skipped_marker_does_not_clear_the_damag
     node.log.advance_log_start(2)
     await check()
     assert node.log.last_stable_offset(3) < 3
-    assert node.log.damage
+    assert damage_of(node.log)
     append(node.log, marker(2, 0, committed=True))
     await check()
-    assert not node.log.damage
+    assert not damage_of(node.log)
 
 
 async def test_garbage_after_the_flushed_records_is_cut(node):
@@ -160,7 +161,7 @@ async def test_garbage_after_the_flushed_records_is_cut(node):
     await node.stop(clean=True)
     node.rewrite(segment(0), lambda data: data + b"garbage")
     node.start()
-    assert (node.log.log_end_offset, node.log.damage) == (2, "")
+    assert (node.log.log_end_offset, damage_of(node.log)) == (2, "")
 
 
 @pytest.mark.parametrize("clean", [True, False])
@@ -175,7 +176,7 @@ async def test_segment_that_is_missing_with_all_its_files_is_noticed_at_once(
     await node.stop(clean=clean)
     node.remove_segment(missing)
     node.start()
-    assert node.log.damage.endswith(f"offsets {missing} to {missing} are missing")
+    assert damage_of(node.log).endswith(f"offsets {missing} to {missing} are missing")
     assert (node.log.log_start_offset, node.log.log_end_offset) == (0, count)
 
 
@@ -210,7 +211,7 @@ async def test_missing_first_segment_is_noticed_if_it_held_the_recovery_point(no
     await node.stop(clean=False)
     node.remove_segment(0)
     node.start()
-    assert node.log.damage.endswith("offsets 0 to 2 are missing")
+    assert damage_of(node.log).endswith("offsets 0 to 2 are missing")
     assert (node.log.log_start_offset, node.log.log_end_offset) == (0, 4)
 
 
@@ -225,7 +226,7 @@ async def test_second_inventory_does_not_turn_retention_into_a_loss(node):
     assert node.log.delete_old_segments(NOW_MS, 3) == 1
     await node.stop(clean=False)
     node.start()
-    assert (node.log.log_start_offset, node.log.damage) == (1, "")
+    assert (node.log.log_start_offset, damage_of(node.log)) == (1, "")
     assert [name for name in node.disk.listdir("/d/t-0") if name[0] == "."] == [".segments-1-2"]
 
 
@@ -252,7 +253,7 @@ async def crashed_after_retention(*refused):
 async def test_retention_without_space_is_not_taken_for_a_loss_after_a_crash(refused):
     node = await crashed_after_retention(refused, "append")
     node.start()
-    assert (node.log.log_start_offset, node.log.damage) == (1, "")
+    assert (node.log.log_start_offset, damage_of(node.log)) == (1, "")
 
 
 @pytest.mark.parametrize("is_only_copy", [True, False])
@@ -270,7 +271,7 @@ async def test_retention_that_can_only_unlink_leaves_the_same_files_as_an_operat
     node.start(is_only_copy=is_only_copy)
     assert (node.log.log_start_offset, node.names("lost")) == (int(is_only_copy), [])
     node.log.advance_log_start(1)  # A follower adopts the start offset of its leader.
-    assert not node.log.damage
+    assert not damage_of(node.log)
 
 
 @pytest.mark.parametrize("clean", [True, False])
@@ -283,7 +284,7 @@ async def test_start_offset_stays_if_the_inventory_is_deleted_with_the_segments(
     node.disk.unlink("/d/t-0/.segments-0-2")
     for _ in range(2):
         node.start()
-        assert node.log.damage.endswith(f"offsets 0 to {removed[-1]} are missing")
+        assert damage_of(node.log).endswith(f"offsets 0 to {removed[-1]} are missing")
         assert (node.log.log_start_offset, node.log.log_end_offset) == (0, 2)
         await node.stop(clean=clean)
 
@@ -298,7 +299,7 @@ async def test_retention_is_no_loss_if_only_the_inventory_is_missing(writer):
         await node.stop(clean=True)
     node.disk.unlink("/d/t-0/.segments-1-1")
     node.start()
-    assert (node.log.log_start_offset, node.log.damage) == (1, "")
+    assert (node.log.log_start_offset, damage_of(node.log)) == (1, "")
 
 
 @pytest.mark.parametrize("writer", ["this release", "0.5.0"])
@@ -310,7 +311,7 @@ async def test_empty_log_that_has_restarted_at_a_higher_offset_has_lost_nothing(
     if writer == "0.5.0":
         node.disk.unlink("/d/t-0/.segments-9-1")
     node.start()
-    assert (node.log.log_start_offset, node.log.damage) == (9, "")
+    assert (node.log.log_start_offset, damage_of(node.log)) == (9, "")
 
 
 async def test_start_offset_stays_if_only_an_empty_active_segment_is_left():
@@ -322,7 +323,7 @@ async def test_start_offset_stays_if_only_an_empty_active_segment_is_left():
     node.remove_segment(1)
     node.disk.unlink("/d/t-0/.segments-0-3")
     node.start()
-    assert node.log.damage.endswith("offsets 0 to 1 are missing")
+    assert damage_of(node.log).endswith("offsets 0 to 1 are missing")
 
 
 async def test_torn_write_after_a_truncation_inside_a_gap_is_not_damage(node):
@@ -334,7 +335,7 @@ async def test_torn_write_after_a_truncation_inside_a_gap_is_not_damage(node):
     await node.stop(clean=False)
     node.rewrite(segment(0), lambda data: data[:-1])
     node.start()
-    assert (node.log.log_end_offset, node.log.damage) == (8, "")
+    assert (node.log.log_end_offset, damage_of(node.log)) == (8, "")
 
 
 async def test_damage_does_not_make_a_segment_expire_with_its_older_successor(node):
@@ -381,7 +382,7 @@ async def test_shortened_segment_expires_only_with_the_records_that_it_has_lost(
     node.rewrite(segment(0), lambda data: data[: 2 * SIZE])
     node.start()
     assert delete_expired(NOW_MS) == 0
-    assert node.log.damage.endswith("offsets 2 to 2 are missing")
+    assert damage_of(node.log).endswith("offsets 2 to 2 are missing")
     assert delete_expired(NOW_MS + 2_000_000) == 1
 
 
@@ -443,7 +444,7 @@ async def test_segments_that_are_removed_from_an_open_log_expire(node, removed_c
     with pytest.raises(CorruptLogError):
         await anext(check_segment(node.log.segments, node.log.reader, 0))
     assert node.log.delete_old_segments(NOW_MS + 2_000_000, 2) == 2
-    assert not node.log.damage
+    assert not damage_of(node.log)
 
 
 @pytest.mark.parametrize(("timestamp", "removed"), [(-1, [0]), (NOW_MS, [0, 1])])
@@ -499,7 +500,7 @@ async def test_segment_that_is_renamed_during_the_check_is_not_missing(node, mon
 
     monkeypatch.setattr(type(node.disk), "read_uncached", rename_and_read)
     (block,) = [each async for each in check_segment(node.log.segments, node.log.reader, 0)]
-    assert (len(block.headers), node.log.damage) == (2, "")
+    assert (len(block.headers), damage_of(node.log)) == (2, "")
 
 
 async def test_wrong_offset_in_the_last_batch_of_a_compacted_log_is_damage(node):
@@ -508,7 +509,8 @@ async def test_wrong_offset_in_the_last_batch_of_a_compacted_log_is_damage(node)
     await node.stop(clean=True)
     node.device.flip(segment(0), 2 * SIZE + 5)
     node.start()
-    assert (node.log.log_end_offset, node.can_read(2), bool(node.log.damage)) == (3, False, True)
+    assert (node.log.log_end_offset, node.can_read(2)) == (3, False)
+    assert damage_of(node.log)
 
 
 def test_interrupted_replacement_restores_a_long_topic_name():
@@ -527,7 +529,7 @@ async def test_first_segment_that_is_lost_beyond_the_recovery_point_is_damage(no
     node.remove_segment(0)
     for _ in range(2):
         node.start()
-        assert node.log.damage.endswith("offsets 0 to 1 are missing")
+        assert damage_of(node.log).endswith("offsets 0 to 1 are missing")
         assert (node.log.log_start_offset, node.can_read(2)) == (0, True)
         await node.stop(clean=False)
 
@@ -542,7 +544,7 @@ async def test_gaps_are_accepted_if_kafka_has_rewritten_only_the_cleaner_offsets
     node.disk.replace(f"/d/{CLEANER_OFFSETS}", b"0\n1\nt 0 4\n")
     for _ in range(2):
         node.start()
-        assert (node.can_read(2), node.log.damage) == (True, "")
+        assert (node.can_read(2), damage_of(node.log)) == (True, "")
         await node.stop(clean=True)
     node.rewrite(segment(0), lambda data: data[:SIZE])
     node.start()
@@ -556,4 +558,4 @@ async def test_reading_a_segment_that_was_deleted_from_an_open_log_is_damage(nod
     node.log.segments.all[1].close()
     node.remove_segment(1)
     assert [node.can_read(offset) for offset in range(3)] == [True, False, True]
-    assert node.log.damage.endswith("the file is missing")
+    assert damage_of(node.log).endswith("the file is missing")

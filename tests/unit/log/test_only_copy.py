@@ -14,6 +14,7 @@ from unit.log.stored_node import SIZE, Node, segment
 from minikafka.protocol.errors import KafkaError
 from minikafka.records.batch import read_header
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.formats.loss_notes import describe_losses
 from minikafka.server.log.producers.state import BROKEN_SEQUENCE, DuplicateBatch
 from minikafka.sim.device import Fault
@@ -78,7 +79,7 @@ def assert_healed(node, lost, remaining):
     log = node.log
     end = END + (lost.start == 9)  # Each of the two open transactions takes two offsets.
     assert (log.log_start_offset, log.log_end_offset) == (0 if lost.start else lost.stop, end)
-    assert (log.damage, log.last_stable_offset(end), node.records()) == ("", end, remaining)
+    assert (damage_of(log), log.last_stable_offset(end), node.records()) == ("", end, remaining)
     assert node.names("lost") == [f"lost-offsets-{lost.start}-{lost.stop - 1}"]
 
 
@@ -96,7 +97,7 @@ async def test_remaining_records_are_served(kind, clean, caplog):
     await node.stop(clean=clean)
     caplog.clear()
     node.start()  # The partition may have got followers.
-    assert (node.records(), node.log.damage, caplog.text) == ([*remaining, end], "", "")
+    assert (node.records(), damage_of(node.log), caplog.text) == ([*remaining, end], "", "")
 
 
 @pytest.mark.parametrize("power", [True, False])
@@ -258,11 +259,11 @@ async def test_of_the_marked_damage_only_a_lost_start_is_healed(kind):
     node, (lose, lost, remaining) = await stopped_node(), LOSSES[kind]
     lose(node)
     node.start()  # Version 0.5.0 treated an only replica like any other.
-    assert (bool(node.log.damage), node.log.log_start_offset) == (True, 0)
+    assert (bool(damage_of(node.log)), node.log.log_start_offset) == (True, 0)
     await node.stop(clean=True)
     node.start(is_only_copy=True)
     if lost.start:
-        assert (bool(node.log.damage), node.log.log_end_offset) == (True, END)
+        assert (bool(damage_of(node.log)), node.log.log_end_offset) == (True, END)
     else:
         assert_healed(node, lost, remaining)
         assert not node.names(".damaged")

@@ -5,6 +5,7 @@ from unit.log.making import NOW_MS, settings
 from unit.log.stored_node import SIZE, Node, segment
 
 from minikafka.protocol.topic_names import METADATA_TOPIC
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.partition_log import PartitionLog
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -126,7 +127,7 @@ async def test_retention_reuses_no_offset_if_the_new_segment_is_lost(is_only_cop
     for _ in range(2):
         cut(node, is_only_copy=is_only_copy)
         assert (node.log.log_start_offset, node.log.log_end_offset) == (3, 3)
-        assert not node.log.damage
+        assert not damage_of(node.log)
         assert not node.names("lost-") + node.names(".skipped")
 
 
@@ -138,7 +139,7 @@ async def test_an_index_that_outlasts_its_deleted_segment_is_no_loss(is_only_cop
     node.disk.fsync_dir_now("/d/t-0")
     cut(node, is_only_copy=is_only_copy)
     assert (node.log.log_start_offset, node.log.log_end_offset) == (3, 3)
-    assert not node.log.damage
+    assert not damage_of(node.log)
     assert not node.names("lost-") + node.names(".skipped")
 
 
@@ -152,7 +153,7 @@ async def test_an_inventory_beyond_all_segments_does_not_hide_a_loss():
     node.disk.rename("/d/t-0/.segments-0-2", "/d/t-0/.segments-1000-2")
     node.disk.unlink(segment(0))
     node.start()
-    assert node.log.damage
+    assert damage_of(node.log)
 
 
 async def test_segments_that_an_operator_has_deleted_can_be_restored():

@@ -14,6 +14,7 @@ from unit.log.test_log_repair import SIZE, Capture, offsets_of, repair
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.damage.background_check import check_segment
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import (
@@ -84,7 +85,7 @@ def checked_damage(log: PartitionLog) -> str:
 
     with suppress(CorruptLogError):
         asyncio.run(check())
-    return log.damage
+    return damage_of(log)
 
 
 def remove(pattern: str) -> Callable[[Path], object]:

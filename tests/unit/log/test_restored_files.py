@@ -17,6 +17,8 @@ from unit.log.test_only_copy import COMMITTED, END, LOSSES, remove, shorten, sto
 from minikafka.cli.main import main
 from minikafka.records.batch import read_header
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.damage.lost_start import find_removed_start, skip_lost_start
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.directories.future_log import (
     copy_next_batches,
     create_future_log,
@@ -75,7 +77,7 @@ async def assert_lasting(node, records, caplog):
     caplog.clear()
     for clean in (False, True, True):
         node.log.delete_old_segments(NOW_MS, node.log.log_end_offset)
-        assert (node.records(), node.log.damage) == (records, "")
+        assert (node.records(), damage_of(node.log)) == (records, "")
         await restart(node, clean=clean)
     assert "restored" not in caplog.text
 
@@ -147,7 +149,7 @@ async def test_files_that_a_running_node_has_skipped_are_kept_until_its_restart(
     node.start(is_only_copy=True)
     for base in (0, 4):
         node.remove_segment(base)
-        node.log.skip_lost_start(node.log.find_removed_start())
+        skip_lost_start(node.log, find_removed_start(node.log))
     put_back(node, files, 0, 4)
     node.log.delete_old_segments(NOW_MS, END)
     await restart(node)
@@ -565,7 +567,7 @@ async def test_crashes_during_the_restore_do_not_change_the_result(kind, is_old,
         has_crashed = node.start_and_crash(operation, power=power, is_only_copy=True)
         node.start(is_only_copy=True)
         records = COMMITTED[:6] if kind in ABORTING_ENDS else COMMITTED
-        assert (node.records(), node.log.damage) == ([*records, newer], ""), operation
+        assert (node.records(), damage_of(node.log)) == ([*records, newer], ""), operation
         assert bool(node.names("lost")) == (kind in ABORTING_ENDS)
         if not has_crashed:
             break

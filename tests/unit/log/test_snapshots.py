@@ -16,6 +16,7 @@ from unit.log.making import (
 )
 
 from minikafka.runtime.slices import run_to_completion, slices_of
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats import batches, blocks
@@ -214,7 +215,7 @@ async def test_lost_flushed_data_keeps_its_offsets(node):
     node.crash()
     assert node.directory.checkpoints.recovery_points.durable == {("t", 0): COUNT}
     assert (node.log.log_end_offset, node.snapshots()) == (COUNT, [COUNT])
-    assert "extends past the end of the file" in node.log.damage
+    assert "extends past the end of the file" in damage_of(node.log)
 
 
 def test_recovery_without_a_snapshot_takes_short_steps_and_little_memory(node):

@@ -9,6 +9,7 @@ import pytest
 from unit.log.making import NOW_MS, append, batch
 from unit.log.stored_node import SIZE, Node, segment
 
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.damage.offline_repair import LogRepair
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS
@@ -59,7 +60,7 @@ async def test_stale_segments_are_set_aside(kept, stale_count, is_repaired):
     if is_repaired:
         assert not repair(node)
     node.start()
-    assert (node.records(), node.log.damage) == ([*kept, 12, 13, 14, 15], "")
+    assert (node.records(), damage_of(node.log)) == ([*kept, 12, 13, 14, 15], "")
     assert [node.disk.read_bytes(f"/d/t-0/{name}") for name in node.names(".cut")] == stale
 
 
@@ -75,14 +76,14 @@ async def test_replacement_from_kafka_may_end_before_the_next_segment(kept, is_r
         assert not repair(node)
         await node.stop(clean=False)
     node.start()
-    assert (node.records(), node.log.damage) == ([*kept, 12, 13, 14, 15], "")
+    assert (node.records(), damage_of(node.log)) == ([*kept, 12, 13, 14, 15], "")
 
 
 async def test_replacement_may_consist_of_one_empty_batch():
     node = await restored_backup([])
     node.disk.replace(segment(0), placeholder(range(11, 12), node.log.leader_epochs.latest))
     node.start()
-    assert (node.records(), node.log.damage) == ([12, 13, 14, 15], "")
+    assert (node.records(), damage_of(node.log)) == ([12, 13, 14, 15], "")
 
 
 @pytest.mark.parametrize("power", [True, False])
@@ -92,7 +93,7 @@ async def test_two_crashes_during_the_start_do_not_change_the_result(power):
         has_crashed = node.start_and_crash(operation, power=power)
         node.start_and_crash(1 + operation % 5, power=True)
         node.start()
-        assert (node.records(), node.log.damage) == ([1, 11, 12, 13, 14, 15], "")
+        assert (node.records(), damage_of(node.log)) == ([1, 11, 12, 13, 14, 15], "")
         if not has_crashed:
             break
 
@@ -122,7 +123,7 @@ async def test_segment_that_an_uncompacted_one_only_overlaps_is_not_stale():
     node.rewrite(segment(0), lambda data: data + node.disk.read_bytes(segment(4))[: 2 * SIZE])
     repair(node)
     node.start()
-    assert (node.records(), node.log.damage) == (list(range(16)), "")
+    assert (node.records(), damage_of(node.log)) == (list(range(16)), "")
 
 
 async def test_wrong_offset_inside_a_gap_from_kafka_makes_no_segment_stale():
@@ -143,7 +144,7 @@ async def test_damaged_replacement_is_left_to_the_repair_which_keeps_its_intact_
     await node.stop(clean=True)
     assert repair(node) == [(0, 5)]
     node.start()
-    assert (node.records(), node.log.damage) == ([5, 9, 11, 12, 13, 14, 15], "")
+    assert (node.records(), damage_of(node.log)) == ([5, 9, 11, 12, 13, 14, 15], "")
 
 
 async def test_older_backup_over_newer_files_leaves_a_hole_that_is_not_skipped():

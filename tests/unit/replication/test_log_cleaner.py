@@ -21,6 +21,7 @@ from minikafka.records.limits import BatchLimits
 from minikafka.runtime.clock import AgeClock
 from minikafka.runtime.tasks import Scope
 from minikafka.server.log.compaction import batch_reader
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.formats.checkpoints import decode_offsets
 from minikafka.server.log.partition_log import PartitionLog
@@ -146,7 +147,7 @@ async def test_corrupt_log_is_reported_once_and_other_logs_are_compacted(
     for _ in range(3):
         await cleaning.wake()
     (damage,) = [found for found in caplog.records if found.levelno == logging.ERROR]
-    assert damage.getMessage() == damaged.damage
+    assert damage.getMessage() == damage_of(damaged)
     assert texts(sound) == ["1 key=1"]
     assert path.read_bytes() == data
 
@@ -162,7 +163,7 @@ async def test_compaction_resumes_when_the_damaged_segment_is_deleted(cleaning: 
     partition = cleaning.broker.replicas.partition("t", 0)
     partition.advance_high_watermark()
     await cleaning.wake()
-    assert log.damage
+    assert damage_of(log)
     partition.delete_records(2)
     await cleaning.wake()  # The damaged segment is still there, below the log start offset.
     assert log.delete_old_segments(cleaning.broker.wall_clock.now_ms(), partition.high_watermark)

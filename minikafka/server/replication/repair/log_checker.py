@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.log.damage.background_check import SegmentCheck, first_modified
+from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.errors import CorruptLogError
 
@@ -122,7 +123,7 @@ class LogChecker:
 
     def _is_due(self, log: PartitionLog) -> bool:
         """Return whether to read a log. An operator may have restored a damaged one's files."""
-        if log not in self._intact_ms or log.damage:
+        if log not in self._intact_ms or damage_of(log):
             return True
         return not 0 <= self._wall_clock.now_ms() - self._intact_ms[log] < _RECHECK_MS
 
