@@ -234,6 +234,7 @@ class RestoredFiles:
     # -- a filled end -----------------------------------------------------------------------------
 
     def _find_end(self, lost: range, filler: bytes) -> Steps[_FilledEnd | None]:
+        """Return the segments around a filled end, or None if none of its files has come back."""
         if not filler:
             return None
         segments, end = self._segments(), filler_end(filler)
@@ -256,17 +257,8 @@ class RestoredFiles:
         if own and (yield from self._is_split(own, end)):
             with closing(own):
                 own.size, _ = yield from seek(own, end)
-        newer: list[Segment] = []
-        restored_end = yield from _end_offset(restored[-1])
-        own_end = max(end, (yield from _end_offset(own))) if own else end
-        for segment in later:
-            if (base := segment.base_offset) < own_end or own_end != base == restored_end:
-                restored.append(segment)
-                restored_end = yield from _end_offset(segment)
-            else:
-                newer.append(segment)
-                own_end = yield from _end_offset(segment)
-        return _FilledEnd(filler, own, restored, newer)
+        also_restored, newer = yield from _divide_later(later, restored[-1], own, end)
+        return _FilledEnd(filler, own, [*restored, *also_restored], newer)
 
     def _settle_end(self, lost: range, known: Circumstances, cut_files: CutFiles) -> Steps[None]:
         if (found := (yield from self._find_end(lost, self._marks.filler(lost)))) is None:
@@ -440,6 +432,28 @@ def _restored_before(
         if is_restored:
             restored.append(segment)
     return restored
+
+
+def _divide_later(
+    later: Sequence[Segment], last_restored: Segment, own: Segment | None, end: int
+) -> Steps[tuple[list[Segment], list[Segment]]]:
+    """Divide the segments from a filler's `end` on into restored and newer ones.
+
+    A segment is restored if it overlaps the log that has continued after the filler, or if it
+    follows only the restored segments.
+    """
+    restored: list[Segment] = []
+    newer: list[Segment] = []
+    restored_end = yield from _end_offset(last_restored)
+    own_end = max(end, (yield from _end_offset(own))) if own else end
+    for segment in later:
+        if (base := segment.base_offset) < own_end or own_end != base == restored_end:
+            restored.append(segment)
+            restored_end = yield from _end_offset(segment)
+        else:
+            newer.append(segment)
+            own_end = yield from _end_offset(segment)
+    return restored, newer
 
 
 def _read(segments: Sequence[Segment], lost: range, known: Circumstances) -> Steps[RestoredBatches]:

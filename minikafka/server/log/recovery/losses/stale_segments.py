@@ -141,22 +141,12 @@ def _may_reach_past(segment: Segment, offset: int) -> Steps[bool]:
 def _examine(
     segment: Segment, later: Sequence[Segment], gaps: Gaps, has_surplus: bool
 ) -> Steps[Replacement | None]:
+    """Return which of the `later` segments `segment` has replaced, or None if it replaced none."""
     ending = yield from _read_ending(segment)
     if ending.last is None:
         return None
-    end, certain_end = ending.last.header.next_offset, ending.certain_end
-    stale = [each for each in later if each.base_offset < end]
-    doubtful: list[Segment] = []
-    if stale and stale[-1].base_offset >= certain_end:
-        is_sealed = stale[-1] is not later[-1]
-        if any(each.base_offset == end for each in later):
-            is_confirmed = yield from _confirms(stale[-1], segment, ending, has_surplus)
-        else:  # Kafka's compaction drops the batches at the end of a segment too.
-            is_confirmed = is_sealed and (yield from _has_original(stale[-1], segment, ending))
-        if not is_confirmed:
-            if is_sealed and not (yield from _contradicts(stale[-1], segment, ending.last)):
-                doubtful = [each for each in stale if each.base_offset >= certain_end]
-            stale = [each for each in stale if each.base_offset < certain_end]
+    end = ending.last.header.next_offset
+    stale, doubtful = yield from _find_covered(segment, ending, later, has_surplus)
     if doubtful:
         return Replacement(segment, stale, False, doubtful)
     if not stale:
@@ -170,6 +160,29 @@ def _examine(
                 stale.pop()
     is_intact = ending.is_intact and is_complete and end <= rest[0].base_offset
     return Replacement(segment, stale, is_intact, ()) if stale else None
+
+
+def _find_covered(
+    segment: Segment, ending: _Ending, later: Sequence[Segment], has_surplus: bool
+) -> Steps[tuple[list[Segment], list[Segment]]]:
+    """Return the `later` segments that `segment` certainly covers, and the doubtful ones."""
+    assert ending.last is not None
+    end = ending.last.header.next_offset
+    covered = [each for each in later if each.base_offset < end]
+    certain = [each for each in covered if each.base_offset < ending.certain_end]
+    if covered == certain:
+        return certain, []
+    # Only the base offset of the last batch says that the others are covered.
+    last, is_sealed = covered[-1], covered[-1] is not later[-1]
+    if any(each.base_offset == end for each in later):
+        is_confirmed = yield from _confirms(last, segment, ending, has_surplus)
+    else:  # Kafka's compaction drops the batches at the end of a segment too.
+        is_confirmed = is_sealed and (yield from _has_original(last, segment, ending))
+    if is_confirmed:
+        return covered, []
+    if not is_sealed or (yield from _contradicts(last, segment, ending.last)):
+        return certain, []
+    return certain, covered[len(certain) :]
 
 
 def _read_ending(segment: Segment) -> Steps[_Ending]:
