@@ -14,6 +14,7 @@ from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.records.batch import TRANSACTIONAL_BIT, BatchHeader
 from minikafka.records.validation import require_one_batch, validate
 from minikafka.server.replication.appended import Appended
+from minikafka.server.replication.transaction_verification import SKIPPED
 
 if TYPE_CHECKING:
     from minikafka.runtime.clock import WallClock
@@ -58,7 +59,7 @@ class RecordAppender:
         verified: VerificationState | None = None,
     ) -> Appended:
         """Validate the single record batch that a producer sent for a partition, and append it on
-        the leader.
+        the leader. If the partition's log is queued for creation, create it first.
 
         `records` is modified in place. For a transactional batch, `verified` is the result of
         `transaction_verification`. On failure, the log is unchanged and `KafkaError` is raised with
@@ -81,7 +82,9 @@ class RecordAppender:
         if topic in INTERNAL_TOPICS and client_id != ADMIN_CLIENT:
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION)
         if partition is None:
-            raise self._replicas.absence(topic, requested.index)
+            partition = self._replicas.create_if_queued(topic, requested.topic_id, requested.index)
+            if partition is None:
+                raise self._replicas.absence(topic, requested.index)
         requested.partition = partition
         if not partition.is_leader:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
@@ -119,6 +122,8 @@ class RecordAppender:
         checks.
         """
         if header.attributes & TRANSACTIONAL_BIT and is_from_client:
+            if verified is SKIPPED:
+                raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             partition.log.producers.check_transaction(header, verified)
         try:
             appended = partition.append(batch, header, acks, wall_ms, is_from_client)

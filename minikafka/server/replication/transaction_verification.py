@@ -19,6 +19,7 @@ from minikafka.records.batch import (
     TRANSACTIONAL_BIT,
     read_header,
 )
+from minikafka.server.log.producers.verification_state import VerificationState
 from minikafka.server.replication.transaction_verifier import TransactionSupportedOperation
 
 if TYPE_CHECKING:
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
 
     from minikafka.protocol.types import TopicPartition
     from minikafka.runtime.clock import WallClock
-    from minikafka.server.log.producers.verification_state import VerificationState
     from minikafka.server.replication.replica_manager import ReplicaManager
     from minikafka.server.replication.requested_partition import RequestedPartition
     from minikafka.server.replication.transaction_verifier import TransactionVerifier
@@ -37,6 +37,10 @@ _VERSION_OF_ADDING_PARTITIONS: Final = 12
 
 Verified = dict["RequestedPartition", "VerificationState | KafkaError"]
 """The verification result for each partition in which a request starts a transaction."""
+SKIPPED: Final = VerificationState(-1, -1, supports_epoch_bump=False, wall_ms=0)
+"""The result for a partition that this broker does not lead. If it becomes the leader before the
+append, the producer must get a retriable error instead of `INVALID_TXN_STATE`.
+"""
 
 
 class TransactionVerification:
@@ -81,7 +85,8 @@ class TransactionVerification:
         for requested, header in transactional.items():
             partition = self._replicas.find(requested.topic, requested.topic_id, requested.index)
             if partition is None or not partition.is_leader:
-                continue  # `append` reports the error.
+                verified[requested] = SKIPPED  # `append` reports the error.
+                continue
             state = partition.log.producers.verification_guard(
                 header.producer_id,
                 header.producer_epoch,
