@@ -32,6 +32,19 @@ async def test_a_late_initialization_skips_no_record(stage):
 
 
 @simulated(None, SETTINGS)
+async def test_a_repeated_initialization_keeps_the_acknowledgements(stage):
+    """kafka#23190."""
+    async with Queue(BOOTSTRAP, "jobs") as queue:
+        await queue.create(start_offset=0)
+        await queue.put(5)
+        await queue.store(0, (1, 3, 2, 1), delivery_complete_count=3)
+        await queue.initialize(0, state_epoch=1)
+        assert await (await queue.worker()).take() == [(0, 0, 1), (4, 4, 1)]
+        await queue.initialize(0, state_epoch=2)
+        assert await queue.finished() == 0
+
+
+@simulated(None, SETTINGS)
 async def test_altering_offset_to_minus_one_restores_auto_offset_reset(stage):
     async with Queue(BOOTSTRAP, "jobs") as queue, Admin(BOOTSTRAP) as admin:
         await queue.create(auto_offset_reset="earliest")

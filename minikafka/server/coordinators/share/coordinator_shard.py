@@ -198,17 +198,18 @@ class ShareCoordinatorShard:
         """Create or reset a share partition's state. With a start offset of -1, the partition
         leader chooses the offset according to `share.auto.offset.reset`.
 
-        A repeated request with that start offset and the current state epoch is ignored. Raises
-        FENCED_STATE_EPOCH if the request's state epoch is stale.
+        A request with the current state epoch is ignored if its start offset is -1 or the stored
+        one. Any other offset is applied, because Kafka 4.4's group coordinator keeps the epoch when
+        it alters offsets. Raises FENCED_STATE_EPOCH if the request's state epoch is stale.
         """
         _require_epoch("state", data.state_epoch)
         before = self.summary(key)
         if data.state_epoch < before.state_epoch:
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
-        is_repeated = key in self.states and data.state_epoch == before.state_epoch
-        if is_repeated and data.start_offset == UNKNOWN:
-            # This duplicate may come from a former group coordinator. Applying it could reset the
-            # share partition to the end of the log.
+        has_same_epoch = key in self.states and data.state_epoch == before.state_epoch
+        if has_same_epoch and data.start_offset in (UNKNOWN, before.start_offset):
+            # This duplicate may come from a former group coordinator. Applying it would erase
+            # acknowledgements, or reset the share partition to the end of the log.
             return
         state = replace(
             before,
