@@ -5,14 +5,16 @@ and `config.providers.NAME.param.…` restricts what it may read. Kafka's three 
 implemented here. Other Java classes cannot be loaded, and a value that refers to such a provider is
 an error.
 
-As in Kafka, a reference to a missing or disallowed value is left unchanged.
+As in Kafka, a reference to a missing or disallowed value is left unchanged. A symbolic link can
+lead out of `allowed.paths` (KAFKA-20700). That is only reported, because existing configurations
+may rely on it, and clients cannot set references.
 """
 
 import os
 import re
 from collections.abc import Callable, Mapping
-from os.path import isabs, normcase, normpath, split
-from typing import Final
+from os.path import isabs, normcase, normpath, realpath, split
+from typing import Final, NamedTuple
 
 from minikafka.server.node.configuration_files import read_properties, read_text
 from minikafka.server.settings.declare import SettingError
@@ -27,17 +29,51 @@ _PACKAGE: Final = "org.apache.kafka.common.config.provider."
 Provider = Callable[[str, str], str | None]
 
 
-def resolve_references(
-    values: Mapping[str, str], environ: Mapping[str, str]
-) -> tuple[dict[str, str], dict[str, str]]:
+class Resolution(NamedTuple):
+    """The resolved settings, and the original text of each value that changed.
+
+    `escaping_links` maps each file that was read through a symbolic link out of the allowed paths
+    to the setting that lists those paths.
+    """
+
+    values: dict[str, str]
+    references: dict[str, str]
+    escaping_links: dict[str, str]
+
+
+class _AllowedPaths:
+    """The paths that the setting `key` lists. If the setting is absent, all paths are allowed."""
+
+    def __init__(self, key: str, values: Mapping[str, str], escaping_links: dict[str, str]) -> None:
+        text = values.get(key, "").strip()
+        # Commas alone must not allow every path.
+        self._paths = parse_list(text.rstrip(", ") or text)
+        for path in self._paths:
+            if not isabs(path) or not os.access(path, os.F_OK):
+                raise SettingError(key, path, "must be an absolute path that exists")
+        self._key = key
+        self._escaping_links = escaping_links
+
+    def contain(self, path: str, normalize: Callable[[str], str] = normpath) -> bool:
+        plain = normcase(f"{normalize(path)}/")
+        prefixes = tuple(normcase(f"{normalize(each)}/") for each in self._paths)
+        return not prefixes or plain.startswith(prefixes)
+
+    def check_links(self, path: str) -> None:
+        """Record the file `path` if symbolic links lead it out of the allowed paths."""
+        if not self.contain(path, realpath):
+            self._escaping_links[path] = self._key
+
+
+def resolve_references(values: Mapping[str, str], environ: Mapping[str, str]) -> Resolution:
     """Resolve the `${PROVIDER:PATH:KEY}` references in the settings in `values`.
 
-    Return the resolved settings, and the original text of each value that changed. Raises
-    `SettingError` if a provider is unsupported or a reference is invalid. The error message never
-    contains a resolved value.
+    Raises `SettingError` if a provider is unsupported or a reference is invalid. The error message
+    never contains a resolved value.
     """
+    escaping_links: dict[str, str] = {}
     providers = {
-        name: _provider(name, values, environ)
+        name: _provider(name, values, environ, escaping_links)
         for name in parse_list(values["config.providers"])
         if f"config.providers.{name}.class" in values
     }
@@ -48,7 +84,7 @@ def resolve_references(
             value = _resolve(text, providers)
             if value != text:
                 resolved[key], written[key] = value, text
-    return resolved, written
+    return Resolution(resolved, written, escaping_links)
 
 
 def _resolve(text: str, providers: Mapping[str, Provider]) -> str:
@@ -60,16 +96,18 @@ def _resolve(text: str, providers: Mapping[str, Provider]) -> str:
     return re.sub(_REFERENCE, value_of, text)
 
 
-def _provider(name: str, values: Mapping[str, str], environ: Mapping[str, str]) -> Provider:
+def _provider(
+    name: str, values: Mapping[str, str], environ: Mapping[str, str], escaping_links: dict[str, str]
+) -> Provider:
     key = f"config.providers.{name}.class"
     class_name = values[key].strip()
     param = f"config.providers.{name}.param."
     if class_name == f"{_PACKAGE}EnvVarConfigProvider":
         return _environment(f"{param}allowlist.pattern", values, environ)
     if class_name == f"{_PACKAGE}FileConfigProvider":
-        return _files(_allowed(f"{param}allowed.paths", values))
+        return _files(_AllowedPaths(f"{param}allowed.paths", values, escaping_links))
     if class_name == f"{_PACKAGE}DirectoryConfigProvider":
-        return _directories(_allowed(f"{param}allowed.paths", values))
+        return _directories(_AllowedPaths(f"{param}allowed.paths", values, escaping_links))
 
     def unavailable(path: str, wanted: str) -> str | None:
         allowed = (
@@ -98,49 +136,34 @@ def _environment(key: str, values: Mapping[str, str], environ: Mapping[str, str]
     return variable
 
 
-def _files(is_allowed: Callable[[str], bool]) -> Provider:
+def _files(allowed: _AllowedPaths) -> Provider:
     """Return a config provider that looks up values in properties files."""
     read: dict[str, dict[str, str]] = {}
 
     def entry(path: str, wanted: str) -> str | None:
-        if not path or not is_allowed(path):
+        if not path or not allowed.contain(path):
             return None
         if path not in read:
             read[path] = read_properties(path)
+            allowed.check_links(path)
         return read[path].get(wanted)
 
     return entry
 
 
-def _directories(is_allowed: Callable[[str], bool]) -> Provider:
+def _directories(allowed: _AllowedPaths) -> Provider:
     """Return a config provider that resolves a reference to the whole content of a file. The
     reference's path names the directory, and its key names the file.
     """
 
     def content(path: str, wanted: str) -> str | None:
-        if not path or split(wanted)[0] or not is_allowed(path):
+        if not path or split(wanted)[0] or not allowed.contain(path):
             return None
         try:
-            return read_text(f"{path}/{wanted}")
+            text = read_text(f"{path}/{wanted}")
         except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
             return None
+        allowed.check_links(f"{path}/{wanted}")
+        return text
 
     return content
-
-
-def _allowed(key: str, values: Mapping[str, str]) -> Callable[[str], bool]:
-    """Return a function that checks whether a path is within the paths listed in setting `key`.
-
-    If the setting is absent, all paths are allowed.
-    """
-    text = values.get(key, "").strip()
-    paths = parse_list(text.rstrip(", ") or text)  # Commas alone must not allow every path.
-    for path in paths:
-        if not isabs(path) or not os.access(path, os.F_OK):
-            raise SettingError(key, path, "must be an absolute path that exists")
-
-    def is_allowed(path: str) -> bool:
-        plain = normcase(f"{normpath(path)}/")
-        return not paths or any(plain.startswith(normcase(f"{normpath(each)}/")) for each in paths)
-
-    return is_allowed

@@ -80,6 +80,33 @@ def test_providers_respect_allowed_paths_and_patterns(secrets: Path) -> None:
         assert values["broker.rack"] == expected
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="creating a link needs a privilege")
+@pytest.mark.parametrize(
+    ("reference", "allowed", "escaping"),
+    [
+        ("${file:DIR/some/out:rack}", "some", "some/out"),
+        ("${dir:DIR/some:out}", "some", "some/out"),
+        ("${file:DIR/some/up/some.properties:rack}", "some", "some/up/some.properties"),
+        ("${dir:DIR/some/up:some.properties}", "some", "some/up/some.properties"),
+        ("${dir:DIR/some:inside}", "some", None),  # Kubernetes mounts its secrets like this.
+        ("${dir:DIR/alias:rack}", "alias", None),
+        ("${file:DIR/some/out:rack}", "", None),
+    ],
+)
+def test_link_out_of_the_allowed_paths_is_followed_and_reported(
+    secrets: Path, reference: str, allowed: str, escaping: str | None
+) -> None:
+    (secrets / "some" / "out").symlink_to("../some.properties")
+    (secrets / "some" / "up").symlink_to("..")
+    (secrets / "some" / "inside").symlink_to("rack")
+    (secrets / "alias").symlink_to("some")
+    key = f"{reference[2:].partition(':')[0]}.param.allowed.paths"
+    found = loaded(reference.replace("DIR", str(secrets)), **{key: str(secrets / allowed)})
+    assert "from-" in found.values["broker.rack"]
+    expected = {str(secrets / escaping): f"config.providers.{key}"} if escaping else {}
+    assert found.escaping_links == expected
+
+
 @pytest.mark.parametrize(
     ("rack", "params", "cause"),
     [
