@@ -176,8 +176,8 @@ class ClassicGroup:
 
     def park_join(self, member: Member, waiter: Waiter) -> None:
         """Hold a member's JoinGroup request until the next generation begins."""
-        if member.join_waiter is None:
-            self.joined_count += 1
+        assert member.join_waiter is None, "the member's earlier request must be answered first"
+        self.joined_count += 1
         member.join_waiter = waiter
 
     def take_join(self, member: Member) -> Waiter | None:

@@ -206,6 +206,7 @@ def _rejoin(attempt: JoinAttempt) -> None:
 
 
 def _update_member(attempt: JoinAttempt, member: Member) -> None:
+    rebalance.fail_superseded(attempt.group.take_join(member), attempt.decision)
     attempt.group.set_protocols(member, attempt.protocols)
     member.rebalance_timeout_ms = attempt.rebalance_timeout_ms
     member.session_timeout_ms = attempt.request.session_timeout_ms

@@ -17,7 +17,7 @@ from minikafka.server.coordinators.group.log_lines import REBALANCE_TIMED_OUT
 from minikafka.server.coordinators.group.state import JOIN, SYNC
 
 if TYPE_CHECKING:
-    from minikafka.server.coordinators.decision import CurrentTime, Decision
+    from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
     from minikafka.server.coordinators.group.classic.group import ClassicGroup
     from minikafka.server.coordinators.group.classic.member import Member
     from minikafka.server.coordinators.group.state import GroupsState
@@ -176,6 +176,16 @@ def sync_response(group: ClassicGroup, assignment: bytes) -> SyncGroupResponse:
     return SyncGroupResponse(
         protocol_type=group.protocol_type, protocol_name=group.protocol, assignment=assignment
     )
+
+
+def fail_superseded(waiter: Waiter | None, decision: Decision) -> None:
+    """Fail the pending JoinGroup or SyncGroup request, if any, of a member that sends another.
+
+    The request would otherwise block its connection forever. As in Kafka, the error is
+    NOT_COORDINATOR, after which a client keeps its member id and generation (KAFKA-20938).
+    """
+    if waiter is not None:
+        decision.answer(waiter, KafkaError(ErrorCode.NOT_COORDINATOR))
 
 
 def propagate_assignment_error(

@@ -55,6 +55,7 @@ def sync(
         state.extend_session(group, member, now.monotonic_ms)
         decision.answer(waiter, rebalance.sync_response(group, member.assignment))
         return
+    rebalance.fail_superseded(member.sync_waiter, decision)
     member.sync_waiter = waiter
     if member.member_id == group.leader:
         assigned = {each.member_id: each.assignment for each in request.assignments}
