@@ -61,8 +61,8 @@ def join(
     """Handle a JoinGroup request from a classic protocol client that joins a KIP-848 consumer
     group.
 
-    The coordinator responds without waiting for other members. Raises INCONSISTENT_GROUP_PROTOCOL
-    or GROUP_MAX_SIZE_REACHED.
+    The coordinator responds without waiting for other members. Raises INCONSISTENT_GROUP_PROTOCOL,
+    GROUP_MAX_SIZE_REACHED, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
     """
     if state.settings.group_consumer_migration_policy.upper() == "DISABLED":
         raise KafkaError(
@@ -88,6 +88,9 @@ def join(
     member_id = request.member_id or state.new_uuid()
     metadata = _metadata(request, client, subscription)
     instance_id = request.group_instance_id
+    if instance_id is not None and request.member_id:
+        # Only a new process, which has no member id, may take over an instance id.
+        group.check_member(member_id, instance_id)
     owner = None if instance_id is None else group.static_member(instance_id)
     draft = GroupDraft(group, decision)
     if owner is not None and owner.member_id != member_id:

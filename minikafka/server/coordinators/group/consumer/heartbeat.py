@@ -100,13 +100,17 @@ def _draft(
     heartbeat's changes.
 
     If the member is joining, a missing group is created, and a classic group is upgraded to a
-    consumer group. Raises GROUP_ID_NOT_FOUND or GROUP_MAX_SIZE_REACHED.
+    consumer group. Raises GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED or FENCED_INSTANCE_ID.
     """
+    classic = state.groups.get(request.group_id)
+    if request.member_epoch and classic and request.instance_id in classic.static_members:
+        # The member's successor has made the group classic. After GROUP_ID_NOT_FOUND, which Kafka
+        # returns here, a client may join again and thereby evict that successor.
+        classic.check_member(request.member_id, request.instance_id)
     if request.member_epoch or request.group_id in state.modern_groups:
         group = state.require(ConsumerGroup, request.group_id)
         require_capacity(state, group, request.member_id, request.instance_id)
         return GroupDraft(group, decision)
-    classic = state.groups.get(request.group_id)
     if classic is not None:
         return migration.upgrade(state, classic, decision)
     return GroupDraft(ConsumerGroup(request.group_id), decision)
