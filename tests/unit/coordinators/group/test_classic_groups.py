@@ -154,11 +154,10 @@ def test_leader_or_changed_member_starts_a_rebalance(group: Group, is_leader: bo
     assert (call.code, group.shown[0]) == (None, "PreparingRebalance")
 
 
-def test_member_that_joins_twice_is_counted_once(group: Group) -> None:
+def test_second_join_of_a_member_supersedes_its_first(group: Group) -> None:
     leader, follower = group.two_stable()
-    group.join(leader)
-    again = group.join(leader)
-    assert again.code is None
+    first, again = group.join(leader), group.join(leader)
+    assert (first.code, again.code) == (ErrorCode.NOT_COORDINATOR, None)
     assert (group.join(follower).code, again.code) == (OK, OK)
 
 
@@ -276,6 +275,13 @@ def test_sync_must_name_the_generation_and_its_protocol(
     assert group.sync(*member, protocol_name="sticky").code == INCONSISTENT
     assert group.sync(joined.member_id, 77).code == ErrorCode.ILLEGAL_GENERATION
     assert group.sync(*member, protocol_type="consumer", protocol_name="range").code == OK
+
+
+def test_second_sync_of_a_member_supersedes_its_first(group: Group) -> None:
+    leader, follower = group.two_joined()
+    first, again = group.sync(follower, 2), group.sync(follower, 2)
+    assert (first.code, again.code) == (ErrorCode.NOT_COORDINATOR, None)
+    assert (group.sync(leader, 2).code, again.code) == (OK, OK)
 
 
 def test_new_rebalance_fails_earlier_and_later_syncs(group: Group) -> None:

@@ -112,6 +112,34 @@ def test_static_classic_member_is_replaced_immediately(bench: Any) -> None:
     assert (new.partitions, old.beat()) == ([0, 1, 2, 3], ErrorCode.FENCED_INSTANCE_ID)
 
 
+def test_replaced_classic_member_cannot_join_again(bench: Any) -> None:
+    old, new = stable_classic(bench, instance_id="i"), ConsumerMember(bench, "n", instance_id="i")
+    new.beat()
+    assert old.join().error_code == ErrorCode.FENCED_INSTANCE_ID
+    settle(new)
+    assert (new.partitions, kind(bench)) == ([0, 1, 2, 3], ("consumer", "Stable"))
+
+
+def test_removed_static_classic_member_must_join_without_its_member_id(bench: Any) -> None:
+    old, new = stable_classic(bench, instance_id="i"), ConsumerMember(bench, "n")
+    new.beat()
+    leave(bench, ("", "i"))
+    assert old.join().error_code == UNKNOWN
+    old.member_id = ""
+    assert not old.join().error_code
+
+
+@pytest.mark.parametrize("reloads", [False, True])
+def test_replaced_consumer_member_is_fenced_by_the_classic_group(bench: Any, reloads: bool) -> None:
+    old = ConsumerMember(bench, "n", instance_id="i")
+    settle(old)
+    ClassicMember(bench, instance_id="i").join()
+    if reloads:
+        bench.restart()
+    assert (old.beat(), kind(bench)) == (ErrorCode.FENCED_INSTANCE_ID, ("classic", "Stable"))
+    assert old.beat(instance_id="other") == NOT_FOUND
+
+
 def test_group_is_downgraded_when_the_last_consumer_member_leaves(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
     follow(bench, [new], [old])
