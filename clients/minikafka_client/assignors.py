@@ -21,7 +21,8 @@ class Subscription(NamedTuple):
 
     Attributes:
         topics: The topics that the member subscribes to.
-        owned: The partitions that the member was assigned last.
+        owned: The partitions that the member was assigned last. A cooperative assignor sees only
+            those that the member has not revoked yet.
         generation: The generation in which `owned` was assigned, or -1.
         instance_id: The `group_instance_id` of a static member, otherwise None.
         rack: The member's `client_rack`, or None.
@@ -198,12 +199,12 @@ def assign_cooperative(members: Members, counts: Counts) -> Assignment:
 
 
 def _withhold_moving(members: Members, found: Assignment) -> Assignment:
-    newest = max((each.generation for each in members.values()), default=-1)
+    # The newest claim to a partition wins. An older one counts if it is the only one, because its
+    # member may have missed a generation or, like kafka-python, may report none (KAFKA-14639).
     owners = {
         topic_partition: member
-        for member, subscription in members.items()
-        if subscription.generation == newest
-        for topic_partition in subscription.owned
+        for member in sorted(members, key=lambda each: members[each].generation)
+        for topic_partition in members[member].owned
     }
     return {
         member: [

@@ -4,6 +4,10 @@ With an eager assignor, a member revokes all its partitions before it joins. If 
 are cooperative, the member keeps consuming, revokes only the partitions that it loses, and joins
 again so that other members can receive them (KIP-429). The group's leader computes the assignment
 and watches the metadata that the assignment was based on.
+
+A static member that restarts inherits its predecessor's assignment without a rebalance (KIP-345).
+The leader is not told, so the member itself checks that assignment, and watches its own topics
+until the next rebalance.
 """
 
 from __future__ import annotations
@@ -14,10 +18,6 @@ from contextlib import suppress
 from typing import TypeVar
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.messages.describe_groups import (
-    DescribeGroupsRequest,
-    DescribeGroupsResponse,
-)
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from minikafka.protocol.messages.join_group import (
     JoinGroupRequest,
@@ -56,8 +56,8 @@ R = TypeVar("R", bound=Message)
 class ClassicMembership(Membership):
     """A member of a classic group.
 
-    It rejoins when the group rebalances or its subscription changes. The leader also rejoins when
-    the partition count of a subscribed topic changes.
+    It rejoins when the group rebalances or its subscription changes. The leader and a restarted
+    static member also rejoin when the partition count of a subscribed topic changes.
     """
 
     def __init__(
@@ -75,7 +75,10 @@ class ClassicMembership(Membership):
         # The last assignment. An eager member reports it even after revoking it, for sticky
         # assignors.
         self._claimed: list[TopicPartition] = []
+        self._has_assignment = False
         self._assigned_counts: dict[str, int] = {}
+        # The topics of the process that this static member replaces, if they are known.
+        self._predecessor_topics: list[str] | None = None
 
     @property
     def watched_topics(self) -> Collection[str]:
@@ -138,7 +141,7 @@ class ClassicMembership(Membership):
         self._coordinator.generation = -1
         if isinstance(cause, BrokerError) and cause.code == ErrorCode.UNKNOWN_MEMBER_ID:
             self._coordinator.member_id = ""
-        self._owned, self._claimed = [], []
+        self._owned, self._claimed, self._has_assignment = [], [], False
         self._must_join = True
 
     async def _reconcile(self) -> bool:
@@ -172,6 +175,7 @@ class ClassicMembership(Membership):
         revoked = sorted(set(self._owned).difference(assignment))
         added = sorted(set(assignment).difference(self._owned))
         self._owned = self._claimed = assignment
+        self._has_assignment, self._predecessor_topics = True, None
         if revoked:
             # Another rebalance is needed to assign the revoked partitions to other members.
             self._must_join = True
@@ -185,6 +189,9 @@ class ClassicMembership(Membership):
         Return None if the member must join the group again.
         """
         coordinator, settings = self._coordinator, self._settings
+        may_inherit = settings.instance_id is not None and not self._has_assignment
+        if may_inherit and not coordinator.member_id and self._predecessor_topics is None:
+            self._predecessor_topics = await self._look_up_predecessor_topics()
         self._must_join = False
         self._assigned_counts = {}
         request = JoinGroupRequest(
@@ -206,13 +213,20 @@ class ClassicMembership(Membership):
         coordinator.member_id, coordinator.generation = joined.member_id, joined.generation_id
         self._renew_session()
         assignment = await self._lead(joined) if joined.leader == joined.member_id else {}
-        return await self._sync(joined.protocol_name, assignment)
+        own = await self._sync(joined.protocol_name, assignment)
+        if own is not None and may_inherit and not assignment:
+            return await self._check_inherited(own)
+        return own
 
     def _protocol(self, assignor: Assignor) -> JoinGroupRequestProtocol:
         subscription = Subscription(
             self._topics,
-            self._claimed,
-            self._coordinator.generation if self._claimed else -1,
+            # A cooperative assignor withholds a claimed partition from its next owner until the
+            # member has revoked it and joined again. An eager member has already done both.
+            self._owned if assignor.cooperative else self._claimed,
+            # Even without partitions, the generation makes the request differ from the previous
+            # one. The coordinator starts no rebalance for a follower that only repeats itself.
+            self._coordinator.generation if self._has_assignment else -1,
             rack=self._settings.rack,
             user_data=None if assignor.user_data is None else assignor.user_data(),
         )
@@ -229,24 +243,57 @@ class ClassicMembership(Membership):
         self._assigned_counts = self._partition_counts(topics)
         # A static leader has restarted, and the group keeps its assignment (KIP-814).
         if joined.skip_assignment:
-            if not await self._is_assignment_current():
-                self._request_join()
             return {}
         assignors = {each.name: each for each in self._settings.assignors}
         return run_assignor(assignors[joined.protocol_name or ""], members, self._assigned_counts)
 
+    async def _look_up_predecessor_topics(self) -> list[str] | None:
+        """Return the topics that a stable group has stored for this instance id, or None.
+
+        Joining overwrites them, so they must be read first.
+        """
+        holder = self._holder_of_instance_id(await self._describe_classic_group())
+        if holder is None or not holder.member_metadata:
+            return None
+        return sorted(read_subscription(holder.member_metadata, None).topics)
+
+    async def _check_inherited(self, inherited: list[TopicPartition]) -> list[TopicPartition]:
+        """Return the subscribed part of a static member's first assignment.
+
+        Request a rebalance if the subscription has changed, or the group's assignment is outdated.
+        """
+        is_current = await self._is_assignment_current()
+        self._assigned_counts = self._partition_counts(self._topics) | self._assigned_counts
+        wanted = [each for each in inherited if each.topic in self._topics]
+        has_same_topics = self._predecessor_topics in (None, self._topics)
+        if not (is_current and has_same_topics and wanted == inherited):
+            self._request_join()
+        return wanted
+
     async def _is_assignment_current(self) -> bool:
         """Return whether the coordinator confirms that exactly the subscribed partitions are owned.
 
-        Only the leader watches the partition counts, so nobody did while it was restarting.
+        Nobody watches the partition counts while the leader restarts, and nobody starts the second
+        round of a cooperative rebalance if a member restarts after the first.
         """
-        request = DescribeGroupsRequest(groups=[self._coordinator.group_id])
-        deadline = self._heartbeat_deadline()
-        answer = await self._coordinator.ask(request, DescribeGroupsResponse, deadline, 5)
-        members = [member for group in answer.groups for member in group.members]
-        owned = {each for member in members for each in read_assignment(member.member_assignment)}
-        counts = self._assigned_counts
-        return owned == {TopicPartition(topic, n) for topic in counts for n in range(counts[topic])}
+        cluster, group = self._cluster, await self._describe_classic_group()
+        if group.group_state != "Stable":
+            return group.group_state == "Dead"  # A KIP-848 coordinator assigns the partitions.
+        topics: set[str] = set()
+        owned: set[TopicPartition] = set()
+        for member in group.members:
+            topics.update(read_subscription(member.member_metadata, None).topics)
+            owned.update(read_assignment(member.member_assignment))
+        await cluster.refresh(topics, cluster.config.request_timeout_s, create=False)
+        # This member may not be allowed to see the topics of the others.
+        topics -= {
+            name
+            for name, info in cluster.topics.items()
+            if info.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        }
+        counts = self._partition_counts(topics)
+        existing = {TopicPartition(topic, n) for topic in counts for n in range(counts[topic])}
+        return existing == {each for each in owned if each.topic in topics}
 
     async def _sync(
         self, protocol: str | None, assignment: Assignment

@@ -14,6 +14,12 @@ from collections.abc import Collection
 from typing import Final, Protocol
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.describe_groups import (
+    DescribedGroup,
+    DescribedGroupMember,
+    DescribeGroupsRequest,
+    DescribeGroupsResponse,
+)
 from minikafka_client.cluster import Cluster
 from minikafka_client.errors import BrokerError, ClientError, is_transient
 from minikafka_client.fetched import TopicPartition
@@ -23,7 +29,7 @@ from minikafka_client.wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
 
-_FENCED: Final = (
+REMOVED_MEMBER_ERRORS: Final = (
     ErrorCode.UNKNOWN_MEMBER_ID,
     ErrorCode.ILLEGAL_GENERATION,
     ErrorCode.FENCED_MEMBER_EPOCH,
@@ -156,6 +162,20 @@ class Membership(ABC):
         # Give up on an unresponsive coordinator while there is still time to find its successor.
         return self._cluster.deadline(self._settings.session_timeout_ms / 3000)
 
+    async def _describe_classic_group(self) -> DescribedGroup:
+        """Describe this member's group. Its state is `Dead` if it is not a classic group."""
+        coordinator = self._coordinator
+        request = DescribeGroupsRequest(groups=[coordinator.group_id])
+        deadline = self._heartbeat_deadline()
+        (group,) = (await coordinator.ask(request, DescribeGroupsResponse, deadline, 5)).groups
+        coordinator.check(group.error_code)
+        return group
+
+    def _holder_of_instance_id(self, group: DescribedGroup) -> DescribedGroupMember | None:
+        """Return the member of `group` that has the instance id of this static member, if any."""
+        instance_id = self._settings.instance_id
+        return next((each for each in group.members if each.group_instance_id == instance_id), None)
+
     def _renew_session(self) -> None:
         self._session_end = self._cluster.deadline(self._settings.session_timeout_ms / 1000)
         self._server_errors_end = None
@@ -168,7 +188,7 @@ class Membership(ABC):
         error. As an exception, `UNKNOWN_SERVER_ERROR` is treated as retriable until it has
         persisted for a session timeout.
         """
-        if isinstance(error, BrokerError) and error.code in _FENCED:
+        if isinstance(error, BrokerError) and error.code in REMOVED_MEMBER_ERRORS:
             self._fence(error, "the group has removed this member; was the event loop blocked?")
         elif not error.retriable and not self._tolerates(error):
             raise error

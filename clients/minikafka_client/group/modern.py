@@ -21,7 +21,7 @@ from minikafka.runtime.entropy import random_uuid
 from minikafka_client.cluster import Cluster
 from minikafka_client.errors import BrokerError, ClientError, NotConnected, Timeout
 from minikafka_client.fetched import TopicPartition, by_topic
-from minikafka_client.group.membership import Membership, RebalanceListener
+from minikafka_client.group.membership import REMOVED_MEMBER_ERRORS, Membership, RebalanceListener
 from minikafka_client.group.settings import GroupSettings
 from minikafka_client.group_coordinator import GroupCoordinator
 
@@ -52,6 +52,8 @@ class ModernMembership(Membership):
         # The topics and partitions that the coordinator has received. Heartbeats omit them until
         # they change.
         self._reported: tuple[list[str], set[_TopicIdPartition]] | None = None
+        # The epoch in the last response. Unlike the coordinator's generation, it outlasts fencing.
+        self._last_epoch = _JOIN_EPOCH
 
     def subscribe(self, topics: list[str]) -> None:
         """Set the subscribed topics, and schedule an immediate heartbeat if they have changed.
@@ -80,6 +82,9 @@ class ModernMembership(Membership):
             # Joining declares that the member owns nothing, so the listener must finish first.
             return
         coordinator = self._coordinator
+        is_rejoining = coordinator.generation < 0 < self._last_epoch
+        if is_rejoining and self._settings.instance_id is not None:
+            await self._check_not_replaced(deadline)
         # The target is reported as owned, because the member may adopt it during this request.
         state = (self._topics, self._target.union(self._owned))
         request = self._request(None if state == self._reported else state[1])
@@ -94,11 +99,27 @@ class ModernMembership(Membership):
         self._reported = state
         self._heartbeat_interval_s = answer.heartbeat_interval_ms / 1000
         coordinator.member_id = answer.member_id or coordinator.member_id
-        coordinator.generation = answer.member_epoch
+        coordinator.generation = self._last_epoch = answer.member_epoch
         if answer.assignment is not None:
             topics = answer.assignment.topic_partitions
             self._target = {(each.topic_id, index) for each in topics for index in each.partitions}
             self._reconciliation_due.set()
+
+    async def _check_not_replaced(self, deadline: float) -> None:
+        """Raise `FENCED_INSTANCE_ID` if another process has taken over this member's instance id.
+
+        The coordinator cannot tell a member that joins again from a new process, and would let it
+        evict a successor that uses the classic protocol.
+        """
+        coordinator, request = self._coordinator, self._request(None)
+        request.member_epoch = self._last_epoch
+        answer = await coordinator.ask(request, ConsumerGroupHeartbeatResponse, deadline)
+        if answer.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
+            # This is also Apache Kafka's response if the successor has made the group classic.
+            if self._holder_of_instance_id(await self._describe_classic_group()) is not None:
+                coordinator.check(ErrorCode.FENCED_INSTANCE_ID)
+        elif answer.error_code not in REMOVED_MEMBER_ERRORS:
+            coordinator.check(answer.error_code, answer.error_message)
 
     def _request(self, owned: set[_TopicIdPartition] | None) -> ConsumerGroupHeartbeatRequest:
         """Build a ConsumerGroupHeartbeat request.

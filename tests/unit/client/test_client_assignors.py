@@ -74,6 +74,24 @@ def test_cooperative_moves_in_two_steps() -> None:
     }
 
 
+@pytest.mark.parametrize("generation", [-1, 1])
+def test_cooperative_waits_for_an_owner_with_an_older_generation(generation: int) -> None:
+    members = {
+        "m1": Subscription(["a"], partitions("a0 a1 a2"), generation),
+        "m2": Subscription(["a"], partitions("a3 a4 a5"), 2),
+        "m3": Subscription(["a"]),
+    }
+    assert assign_cooperative(members, {"a": 6})["m3"] == []
+
+
+def test_cooperative_ignores_a_claim_that_a_newer_one_has_replaced() -> None:
+    members = {
+        "m1": Subscription(["a"], partitions("a0"), 2),
+        "m2": Subscription(["a"], partitions("a0 a1"), 1),
+    }
+    assert assign_cooperative(members, {"a": 2}) == {"m1": partitions("a0"), "m2": partitions("a1")}
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ASSIGNORS)
 @given(data=st.data())
