@@ -5,9 +5,9 @@ and `config.providers.NAME.param.…` restricts what it may read. Kafka's three 
 implemented here. Other Java classes cannot be loaded, and a value that refers to such a provider is
 an error.
 
-As in Kafka, a reference to a missing or disallowed value is left unchanged. A symbolic link can
-lead out of `allowed.paths` (KAFKA-20700). That is only reported, because existing configurations
-may rely on it, and clients cannot set references.
+As in Kafka, a reference to a missing or disallowed value is left unchanged. Unlike in Kafka, a
+symbolic link may lead out of `allowed.paths` (KAFKA-20700). That is only reported, because existing
+configurations may rely on it, and clients cannot set references.
 """
 
 import os

@@ -122,6 +122,26 @@ def test_broker_starts_responds_and_stops(loop: str) -> None:
     assert not Path(directory[1]).exists()
 
 
+def test_link_out_of_the_allowed_paths_gets_a_warning(tmp_path: Path) -> None:
+    allowed = tmp_path / "allowed"
+    allowed.mkdir()
+    (tmp_path / "secret").write_text("hunter2")
+    (allowed / "rack").symlink_to("../secret")
+    settings = (
+        "config.providers=dir",
+        "config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider",
+        f"config.providers.dir.param.allowed.paths={allowed}",
+        f"broker.rack=${{dir:{allowed}:rack}}",
+    )
+    with broker(*(f"--override={setting}" for setting in settings)) as (process, _):
+        process.send_signal(signal.SIGTERM)
+        _, errors = ended(process)
+    (warning,) = (line for line in errors.splitlines() if "symbolic link" in line)
+    assert f"{allowed}/rack" in warning
+    assert "config.providers.dir.param.allowed.paths" in warning
+    assert "hunter2" not in warning
+
+
 def test_sigint_shuts_down_gracefully() -> None:
     with broker() as (process, _):
         process.send_signal(signal.SIGINT)
