@@ -113,34 +113,20 @@ async def plan_reset(
     """
     group = await survey.request(partial(find_group, survey.admin, group_id))
     stored: Offsets = {}
-    left_out = []
+    left_out: list[TopicPartition] = []
     if group is not None:
         if is_share_group and group.protocol_type != SHARE:
             raise OperationError(f"{group_id} is not a share group")
         is_share_group = group.protocol_type == SHARE
         stored = await survey.request(partial(stored_offsets, survey.admin, group))
     if isinstance(target, ToOffsets):
-        wanted = [
-            p
-            for p in (target.offsets if topic_partitions is None else topic_partitions)
-            if p in target.offsets
-        ]
-        if not wanted:
-            raise OperationError(
-                "the file or group to copy from has no offsets for the selected partitions"
-            )
+        wanted = _with_explicit_offsets(target, topic_partitions)
     elif topic_partitions is not None:
         wanted = list(topic_partitions)
     else:
-        topics = await describe_topics(survey, {topic for topic, _ in stored}, if_exists=True)
-        wanted = sorted(partitions_of(topics))
-        if not whole_topics or isinstance(target, ShiftBy):
-            left_out = [each for each in wanted if each not in stored]
-            wanted = [each for each in wanted if each in stored]
-        if not wanted:
-            raise NoOffsetsError(
-                f"the group {group_id} has no committed offsets; specify the topics to reset"
-            )
+        wanted, left_out = await _default_selection(
+            survey, group_id, stored, whole_topics=whole_topics and not isinstance(target, ShiftBy)
+        )
     if isinstance(target, ToTime):
         new = await first_offsets_from(survey, wanted, target.timestamp_ms)
     else:
@@ -149,6 +135,34 @@ async def plan_reset(
         )
     changes = [OffsetChange(p, stored.get(p), new[p]) for p in wanted if p in new]
     return ResetPlan(group_id, changes, is_share_group, left_out)
+
+
+def _with_explicit_offsets(
+    target: ToOffsets, selected: Iterable[TopicPartition] | None
+) -> list[TopicPartition]:
+    """Return the selected partitions for which `target` has an offset. None selects all."""
+    wanted = [p for p in (target.offsets if selected is None else selected) if p in target.offsets]
+    if not wanted:
+        raise OperationError(
+            "the file or group to copy from has no offsets for the selected partitions"
+        )
+    return wanted
+
+
+async def _default_selection(
+    survey: Survey, group_id: str, stored: Offsets, *, whole_topics: bool
+) -> tuple[list[TopicPartition], list[TopicPartition]]:
+    """Divide the partitions of a group's topics into those to reset and those to leave out."""
+    topics = await describe_topics(survey, {topic for topic, _ in stored}, if_exists=True)
+    wanted, left_out = sorted(partitions_of(topics)), []
+    if not whole_topics:
+        left_out = [each for each in wanted if each not in stored]
+        wanted = [each for each in wanted if each in stored]
+    if not wanted:
+        raise NoOffsetsError(
+            f"the group {group_id} has no committed offsets; specify the topics to reset"
+        )
+    return wanted, left_out
 
 
 async def apply_reset(admin: Admin, plan: ResetPlan) -> None:

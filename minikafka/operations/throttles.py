@@ -154,15 +154,9 @@ async def remove_throttles(
     if topic_partitions is not None:
         names = {p.topic for p in topic_partitions} | {topic for topic, _ in marked}
     topics = await _read_all(survey, names)
-    for topic, lists in _throttled(throttled).items():
-        for key, pairs in topics.get(topic, {}).items():
-            pairs |= set() if _ALL in pairs else lists[key]
+    _add_recent_throttles(topics, throttled)
     moving = await running_moves(survey)
-    busy = {topic_partition.topic for topic_partition in moving}
-    if topic_partitions is not None:
-        # A wildcard also stands for the entries of throttled partitions that are not selected.
-        unselected = {move.topic_partition for move in throttled}.difference(topic_partitions)
-        busy |= {topic_partition.topic for topic_partition in unselected}
+    busy = _topics_that_keep_wildcards(moving, throttled, topic_partitions)
     expired = {(topic, key) for topic, key in marked if topic not in busy}
 
     def stays(topic: str, key: str, pair: str) -> bool:
@@ -183,13 +177,9 @@ async def remove_throttles(
     # The rates go first and the markers last, so that a repeated call can finish an aborted one.
     if not keep_rates and (was_throttled or topic_partitions is None):
         everywhere = kept if names is None else await _read_all(survey, None) | kept
-        if not (left := [topic for topic, lists in everywhere.items() if any(lists.values())]):
-            messages = await _remove_rates(survey, are_set=was_throttled)
-        elif was_throttled and not moving:
-            messages = [
-                f"The brokers' throttle rates were not removed, because the topic {min(left)} is "
-                "still throttled."
-            ]
+        messages = await _remove_unused_rates(
+            survey, everywhere, are_set=was_throttled, is_moving=bool(moving)
+        )
 
     async def free(topic: str, timeout_ms: float) -> None:
         changes = {
@@ -201,6 +191,43 @@ async def remove_throttles(
     if len(survey.gaps) == known_gaps:
         await _remove_markers(survey, expired)
     return messages
+
+
+def _add_recent_throttles(topics: Mapping[str, _Lists], throttled: Iterable[Move]) -> None:
+    """Add the entries of `throttled` to the lists in `topics`, except to wildcards."""
+    for topic, lists in _throttled(throttled).items():
+        for key, pairs in topics.get(topic, {}).items():
+            if _ALL not in pairs:
+                pairs |= lists[key]
+
+
+def _topics_that_keep_wildcards(
+    moving: Iterable[TopicPartition],
+    throttled: Iterable[Move],
+    selected: Collection[TopicPartition] | None,
+) -> set[str]:
+    """Return the topics with a partition that is still moving, or is throttled but not selected.
+
+    A temporary wildcard also stands for the entries of those partitions.
+    """
+    staying = set(moving)
+    if selected is not None:
+        staying |= {move.topic_partition for move in throttled}.difference(selected)
+    return {topic_partition.topic for topic_partition in staying}
+
+
+async def _remove_unused_rates(
+    survey: Survey, topics: Mapping[str, _Lists], *, are_set: bool, is_moving: bool
+) -> list[str]:
+    """Remove the brokers' rates unless one of `topics` is throttled, and return the warnings."""
+    if not (left := [topic for topic, lists in topics.items() if any(lists.values())]):
+        return await _remove_rates(survey, are_set=are_set)
+    if is_moving or not are_set:
+        return []
+    return [
+        f"The brokers' throttle rates were not removed, because the topic {min(left)} is still "
+        "throttled."
+    ]
 
 
 async def throttled_on(survey: Survey, broker_ids: Collection[int]) -> set[TopicPartition]:

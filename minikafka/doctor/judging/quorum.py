@@ -55,25 +55,11 @@ def judge_quorum(
             name = "the controller" if voter.node_id is None else f"voter {voter.node_id}"
             problems[str(voter.probe.address)] = f"{name} at {voter.probe.address} {voter_problem}"
     details = "; ".join(problems.values())
-    remedy = (
-        f"Start the voters that are down. Check that {key} lists the host and port of each "
-        "voter's controller listener and is the same on every node."
-    )
-    if any(each.probe.obstacle in _OF_SECURITY for each in voters):
-        remedy = (
-            "Give every node the same security protocol for the controller listener in "
-            "listener.security.protocol.map, key stores and trust stores that match, and "
-            "credentials that the voters accept (sasl.mechanism.controller.protocol and the "
-            "listener's sasl.jaas.config)."
-        )
+    remedy = _remedy(key, voters)
     denying = [str(each.probe.address) for each in voters if each.probe.is_denied]
     # A broker needs no more than an ACL, and its permissions cannot prevent an election.
     if is_denied := settings.is_controller and bool(denying) and not has_leader:
-        problem = (
-            f"The quorum has no leader, and this node's principal lacks permissions on "
-            f"{named('controller', denying)}."
-        )
-        yield Finding("voter-denied", problem, _PERMISSIONS, tuple(denying))
+        yield _denied(denying)
     if not is_static and _lacks_initial_voters(settings, host, voters):
         yield _never_formatted(details, tuple(problems))
     elif problems and not has_leader and (not is_static or 2 * len(problems) >= len(voters)):
@@ -82,11 +68,38 @@ def judge_quorum(
         problem = f"Some addresses in {key} cannot be reached: {details}."
         yield Finding("voter-unreachable", problem, remedy, tuple(problems))
     elif voters and not has_leader and not is_denied and host.process is not None:
-        problem = f"{_NO_MAJORITY}: the controllers that respond have no leader."
-        remedy += " The node's log names the voters that it is waiting for."
-        if settings.authorizer_class_name:  # The voters may accept this node, but deny each other.
-            remedy += f" {_PERMISSIONS}"
-        yield Finding("no-majority", problem, remedy)
+        yield _no_leader(settings, remedy)
+
+
+def _remedy(key: str, voters: Sequence[Voter]) -> str:
+    """Return the advice for voters that cannot be reached. `key` is the setting that lists them."""
+    if any(each.probe.obstacle in _OF_SECURITY for each in voters):
+        return (
+            "Give every node the same security protocol for the controller listener in "
+            "listener.security.protocol.map, key stores and trust stores that match, and "
+            "credentials that the voters accept (sasl.mechanism.controller.protocol and the "
+            "listener's sasl.jaas.config)."
+        )
+    return (
+        f"Start the voters that are down. Check that {key} lists the host and port of each "
+        "voter's controller listener and is the same on every node."
+    )
+
+
+def _denied(controllers: Sequence[str]) -> Finding:
+    problem = (
+        f"The quorum has no leader, and this node's principal lacks permissions on "
+        f"{named('controller', controllers)}."
+    )
+    return Finding("voter-denied", problem, _PERMISSIONS, tuple(controllers))
+
+
+def _no_leader(settings: BrokerSettings, remedy: str) -> Finding:
+    problem = f"{_NO_MAJORITY}: the controllers that respond have no leader."
+    remedy += " The node's log names the voters that it is waiting for."
+    if settings.authorizer_class_name:  # The voters may accept this node, but deny each other.
+        remedy += f" {_PERMISSIONS}"
+    return Finding("no-majority", problem, remedy)
 
 
 def _lacks_initial_voters(settings: BrokerSettings, host: Host, voters: Sequence[Voter]) -> bool:

@@ -251,25 +251,8 @@ class PartitionChecker:
         known = log.batches.get(header.base_offset)
         if known is not None and known[:3] == _identity(header):
             return
-        if header.next_offset <= log.deleted_end:
-            # The leader has no epochs to compare below its log start offset, so a follower may keep
-            # diverging batches there, as in Kafka. No client can read those batches.
+        if self._may_differ(node_id, key, header):
             return
-        if (
-            known is not None
-            and (known.next_offset, known.crc) == (header.next_offset, header.crc)
-            and header.partition_leader_epoch < known.epoch
-            and self._unclean_shutdowns.has_ever_lost_power(node_id)
-        ):
-            # The producer sent the batch again to the next leader, which stored it at the same
-            # offset. Then a power loss undid the truncation of the first copy. The two copies
-            # differ only in the leader epoch, which the CRC does not cover.
-            return
-        if header.base_offset < log.end_offset and key[0] in self.ever_compacted:
-            # Compaction changes a batch's records, which the workload checks, but not its epoch.
-            may_differ = log.was_at_risk or self._unclean_shutdowns.has_ever_lost_power(node_id)
-            if known is None or known.epoch == header.partition_leader_epoch or may_differ:
-                return
         values = tuple(
             (record.offset, record.value or b"")
             for record in ([] if header.is_control else decode_batch(batch.data, STORED_LIMITS))
@@ -304,6 +287,30 @@ class PartitionChecker:
             self.lost.update((key, *record) for record in lost)
         elif image is not None:
             self._require_isr_has_batch(node_id, name, key, batch, image)
+
+    def _may_differ(self, node_id: int, key: TopicIdPartition, header: BatchHeader) -> bool:
+        """Return whether a node's batch may differ from the one that the others have committed."""
+        log = self.log(key)
+        known = log.batches.get(header.base_offset)
+        if header.next_offset <= log.deleted_end:
+            # The leader has no epochs to compare below its log start offset, so a follower may keep
+            # diverging batches there, as in Kafka. No client can read those batches.
+            return True
+        if (
+            known is not None
+            and (known.next_offset, known.crc) == (header.next_offset, header.crc)
+            and header.partition_leader_epoch < known.epoch
+            and self._unclean_shutdowns.has_ever_lost_power(node_id)
+        ):
+            # The producer sent the batch again to the next leader, which stored it at the same
+            # offset. Then a power loss undid the truncation of the first copy. The two copies
+            # differ only in the leader epoch, which the CRC does not cover.
+            return True
+        if header.base_offset < log.end_offset and key[0] in self.ever_compacted:
+            # Compaction changes a batch's records, which the workload checks, but not its epoch.
+            is_at_risk = log.was_at_risk or self._unclean_shutdowns.has_ever_lost_power(node_id)
+            return known is None or known.epoch == header.partition_leader_epoch or is_at_risk
+        return False
 
     def _note_policies(self, image: MetadataImage) -> None:
         for name, topic in image.topics.items():

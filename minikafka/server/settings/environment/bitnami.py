@@ -123,14 +123,7 @@ def derive_tls(draft: Draft) -> None:
     kind = draft.take("KAFKA_TLS_TYPE").upper() or "JKS"
     if kind not in ("JKS", "PEM"):
         raise VariableError("KAFKA_TLS_TYPE", f"must be JKS or PEM, not {kind}")
-    if "ssl.client.auth" not in draft.values:
-        draft.values["ssl.client.auth"] = draft.take("KAFKA_TLS_CLIENT_AUTH") or "required"
-    for listener in listeners:
-        key = f"listener.name.{listener.name.lower()}.ssl.client.auth"
-        if key not in draft.values and (
-            text := draft.take(f"KAFKA_TLS_{listener.name}_CLIENT_AUTH")
-        ):
-            draft.values[key] = text
+    _client_auth(draft, [each.name for each in listeners])
     if not _has_store(draft, "ssl.keystore.location", "ssl.keystore.key"):
         _key_store(draft, kind)
     if not _has_store(draft, "ssl.truststore.location", "ssl.truststore.certificates"):
@@ -138,6 +131,21 @@ def derive_tls(draft: Draft) -> None:
         _store(
             draft, "ssl.truststore", kind, path or _certificate(draft, f"truststore.{kind.lower()}")
         )
+    _store_passwords(draft, kind)
+
+
+def _client_auth(draft: Draft, listener_names: list[str]) -> None:
+    """Decide whether clients need a certificate, where the settings do not. By default they do."""
+    if "ssl.client.auth" not in draft.values:
+        draft.values["ssl.client.auth"] = draft.take("KAFKA_TLS_CLIENT_AUTH") or "required"
+    for name in listener_names:
+        key = f"listener.name.{name.lower()}.ssl.client.auth"
+        if key not in draft.values and (text := draft.take(f"KAFKA_TLS_{name}_CLIENT_AUTH")):
+            draft.values[key] = text
+
+
+def _store_passwords(draft: Draft, kind: str) -> None:
+    """Use the certificate's password for the key and for each JKS store that has none."""
     if password := draft.take("KAFKA_CERTIFICATE_PASSWORD"):
         draft.values.setdefault("ssl.key.password", password)
         for store in ("ssl.keystore", "ssl.truststore") if kind == "JKS" else ():
