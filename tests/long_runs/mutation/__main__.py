@@ -19,6 +19,9 @@ that such a guard is missing, add a test, and pass its file to this program to s
 delete a guard because it is listed. A run continues the previous one, and repeats a trial only if
 the guard's function or the selection's files have changed. Delete `build/mutation` to start over.
 
+A guard's trial starts no further test after one second of tests. A guard that most tests reach can
+therefore survive although some test needs it. `--cpu-per-guard 20` gives the survivors more time.
+
 Two maintained tools were considered. Cosmic Ray changes the files in place and starts the test
 command for each mutant, which costs seconds of imports. mutmut 3 forks as this program does, but it
 changes every literal, operator and argument, and chooses tests by the functions that they call.
@@ -154,7 +157,9 @@ def say(line: str) -> None:
     sys.stdout.flush()
 
 
-def try_guards(source: SwitchedSource, selections: list[list[Path]], deadline_s: float) -> int:
+def try_guards(
+    source: SwitchedSource, selections: list[list[Path]], cpu_per_guard_s: float, deadline_s: float
+) -> int:
     """Try the selections of tests in turn, and return how many of them remain unfinished."""
 
     def is_open(selection: str) -> bool:
@@ -163,10 +168,11 @@ def try_guards(source: SwitchedSource, selections: list[list[Path]], deadline_s:
 
     unfinished_count = 0
     for paths in selections:
-        selection = digest(paths)
+        selection = f"{digest(paths)} {cpu_per_guard_s:g}"
         if (left_s := deadline_s - time.monotonic()) > 0 and is_open(selection):
             say(f"{left_s / 60:.0f} minutes left: starting with {paths[0]}")
-            run_selection(paths, Trials(source, Results(RESULTS), selection, deadline_s))
+            trials = Trials(source, Results(RESULTS), selection, cpu_per_guard_s, deadline_s)
+            run_selection(paths, trials)
         unfinished_count += is_open(selection)
     return unfinished_count
 
@@ -175,6 +181,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--minutes", type=float, default=30, help="0 only prints the results")
     parser.add_argument("--only", choices=SUBJECTS, help="remove only the guards of this subject")
+    parser.add_argument("--cpu-per-guard", type=float, default=1, help="in seconds")
     parser.add_argument("tests", nargs="*", type=Path, help="try only these files or directories")
     options = parser.parse_args()
     deadline_s = time.monotonic() + 60 * options.minutes
@@ -184,7 +191,7 @@ def main() -> None:
     for subject in [options.only] if options.only else SUBJECTS:
         source, listed = SUBJECTS[subject]()
         selections = [options.tests] if options.tests else [expand(TESTS, each) for each in listed]
-        unfinished_count += try_guards(source, selections, deadline_s)
+        unfinished_count += try_guards(source, selections, options.cpu_per_guard, deadline_s)
         guards += source.guards
     results = Results(RESULTS)
     unnoticed = [describe(guard, results) for guard in guards if results.is_unnoticed(guard)]

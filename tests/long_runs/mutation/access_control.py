@@ -39,7 +39,7 @@ SELECTIONS = [
     """
     unit/security/test_costs_of_many_acls.py unit/security/test_option_audit.py
     unit/security/test_secrets.py unit/api/test_dispatch.py simulation/security/test_*.py
-    unit/controller_runtime/test_node_to_controller.py
+    unit/api/test_transactions.py unit/controller_runtime/test_node_to_controller.py
     """,
 ]
 """The paths in `tests`, nearest first."""

@@ -203,6 +203,7 @@ class SwitchedSource(MetaPathFinder):
         self.guards: list[Guard] = []
         self.switches = Switches()
         self._code: dict[Path, CodeType] = {}
+        self._imported: set[str] = set()
         for area, paths in files_by_area.items():
             rewriter = (rewriters or {}).get(area, Rewriter)
             for path in paths:
@@ -214,6 +215,13 @@ class SwitchedSource(MetaPathFinder):
         """Apply to all later imports. None of the files may have been imported yet."""
         sys.meta_path.insert(0, self)
 
+    def clear_caches(self) -> None:
+        """Make cached functions run their guards again, in place of repeating earlier results."""
+        for name in self._imported & sys.modules.keys():
+            for value in vars(sys.modules[name]).values():
+                if hasattr(value, "cache_clear") and value.__module__ == name:
+                    value.cache_clear()
+
     def find_spec(
         self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
@@ -222,6 +230,7 @@ class SwitchedSource(MetaPathFinder):
             return None
         if (code := self._code.get(Path(spec.origin).resolve())) is None:
             return None
+        self._imported.add(name)
         spec.loader = _Loader(name, code, self.switches)
         return spec
 

@@ -15,9 +15,6 @@ from harness.waiting import WaitTimedOut
 from long_runs.mutation.guards import SwitchedSource
 from long_runs.mutation.results import Outcome, Results
 
-CPU_PER_GUARD_S = 1.0
-"""A guard's trial starts no further test after tests that usually take this long."""
-
 _CRASHES = (TypeError, AttributeError, NameError)
 _REAL_TIMEOUT_MIN_S = 1.0
 _CAUGHT_STATUS, _CRASHED_STATUS, _TIMED_OUT_STATUS = 10, 11, 12
@@ -39,11 +36,20 @@ class _Test:
 
 
 class Trials:
-    """Tries one selection of tests on every guard that no test has noticed yet."""
+    """Tries one selection of tests on every guard that no test has noticed yet.
+
+    A guard's trial starts no further test after tests that usually take `cpu_per_guard_s`.
+    """
 
     def __init__(
-        self, source: SwitchedSource, results: Results, selection: str, deadline_s: float
+        self,
+        source: SwitchedSource,
+        results: Results,
+        selection: str,
+        cpu_per_guard_s: float,
+        deadline_s: float,
     ) -> None:
+        self._cpu_per_guard_s = cpu_per_guard_s
         self._source, self._results = source, results
         self._selection, self._deadline_s = selection, deadline_s
         self._is_trial = self._has_failed = False
@@ -81,6 +87,7 @@ class Trials:
             if time.monotonic() > self._deadline_s:
                 pytest.exit("the time is up", returncode=0)
             reached.clear()
+            self._source.clear_caches()
             self._has_failed = False
             cpu_s, start_s = time.process_time(), time.monotonic()
             item.ihook.pytest_runtest_protocol(item=item, nextitem=following)
@@ -105,7 +112,7 @@ class Trials:
     def _cheapest(self, tests: list[_Test]) -> Iterator[_Test]:
         cpu_s = 0.0
         for test in sorted(tests, key=lambda test: test.cpu_s):
-            if cpu_s < CPU_PER_GUARD_S and self._passes_alone.get(test, True):
+            if cpu_s < self._cpu_per_guard_s and self._passes_alone.get(test, True):
                 cpu_s += test.cpu_s
                 yield test
 
@@ -114,6 +121,7 @@ class Trials:
         reading, writing = os.pipe()
         if not (child := os.fork()):
             self._source.switches.removed = removed
+            self._source.clear_caches()
             self._run_and_exit(tests, writing)
         os.close(writing)
         status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
