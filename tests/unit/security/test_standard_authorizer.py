@@ -137,6 +137,8 @@ def test_hosts_are_compared_in_java_notation(in_acl, address, matches):
         (["ALLOW alice WRITE sh…", "DENY alice WRITE shop…"], True),
         (["ALLOW alice WRITE *", "DENY alice WRITE h…", "DENY alice WRITE *…"], True),
         (["ALLOW alice WRITE shop", "DENY alice WRITE *"], False),
+        (["ALLOW alice WRITE shop…", "DENY alice WRITE *"], False),
+        ([acl("ALLOW alice WRITE job", resource_type=ResourceType.TRANSACTIONAL_ID)], False),
     ],
 )
 def test_permission_on_any_topic(acls, expected):

@@ -78,6 +78,22 @@ def creating(*topics):
     )
 
 
+def deleting(*acls):
+    filters = [
+        DeleteAclsFilter(
+            resource_type_filter=each.resource_type,
+            resource_name_filter=each.resource_name,
+            pattern_type_filter=each.resource_pattern_type,
+            principal_filter=each.principal,
+            host_filter=each.host,
+            operation=each.operation,
+            permission_type=each.permission_type,
+        )
+        for each in acls
+    ]
+    return DeleteAclsRequest(filters=filters)
+
+
 class Client:
     def __init__(self, channel):
         self.channel = channel
@@ -124,19 +140,7 @@ class Stage:
         assert [result.error_code for result in response.results] == [ErrorCode.NONE] * len(acls)
 
     async def revoke(self, *acls):
-        filters = [
-            DeleteAclsFilter(
-                resource_type_filter=each.resource_type,
-                resource_name_filter=each.resource_name,
-                pattern_type_filter=each.resource_pattern_type,
-                principal_filter=each.principal,
-                host_filter=each.host,
-                operation=each.operation,
-                permission_type=each.permission_type,
-            )
-            for each in acls
-        ]
-        response = await self.operate(DeleteAclsRequest(filters=filters))
+        response = await self.operate(deleting(*acls))
         assert [len(result.matching_acls) for result in response.filter_results] == [1] * len(acls)
 
     def image(self, machine="b1"):

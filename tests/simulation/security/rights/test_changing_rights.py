@@ -13,6 +13,7 @@ from simulation.security.rights.stage import acl, creating, producing, simulated
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import alter_client_quotas as quotas
+from minikafka.protocol.messages import share_fetch as share
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from minikafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
@@ -27,9 +28,11 @@ from minikafka.protocol.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest
+from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
 from minikafka.server.security.authorizer.permissions import Permission
+from minikafka.server.settings.presets import ALONE
 
 
 async def fetch(client, *topics, session=0, epoch=0, **fields):
@@ -77,6 +80,50 @@ async def test_acl_change_applies_to_next_request_of_fetch_session(stage):
 
 
 @simulated()
+async def test_revocation_applies_to_a_consumer_that_opens_no_fetch_session(stage):
+    await stage.operate(creating("wages"))
+    await stage.grant(own := acl("alice", Permission.READ_TOPIC, "wages"))
+    alice, topics = await stage.connect("alice"), ("wages", *(f"new-{n}" for n in range(20)))
+    assert (await fetch(alice, *topics, epoch=-1))[1]["wages"] == (ErrorCode.NONE, False)
+    await stage.revoke(own)
+    await stage.operate(producing("wages"), 12)
+    found = (await fetch(alice, *topics, epoch=-1))[1]
+    assert found["wages"] == (ErrorCode.TOPIC_AUTHORIZATION_FAILED, False)
+
+
+@simulated(settings=ALONE)
+async def test_revocation_applies_to_an_open_share_session(stage):
+    await stage.operate(creating("wages"))
+    await stage.operate(FindCoordinatorRequest(coordinator_keys=["g"]))
+    own = acl("alice", Permission.READ_TOPIC, "wages")
+    await stage.grant(own, acl("alice", Permission.READ_GROUP, "g"))
+    alice, member = await stage.connect("alice"), {"group_id": "g", "member_id": "m"}
+    await alice.ask(ShareGroupHeartbeatRequest(**member, subscribed_topic_names=["wages"]))
+    await asyncio.sleep(5)  # The share partition's state is initialized meanwhile.
+    topic_id, epochs = stage.image().topics["wages"].topic_id, count()
+
+    async def acquire(*topics):
+        request = share.ShareFetchRequest(
+            **member,
+            share_session_epoch=next(epochs),
+            max_wait_ms=500,
+            max_records=9,
+            topics=list(topics),
+        )
+        answer = await alice.ask(request)
+        return [
+            (each.error_code, bool(each.records)) for t in answer.responses for each in t.partitions
+        ]
+
+    await acquire(share.FetchTopic(topic_id=topic_id, partitions=[share.FetchPartition()]))
+    await stage.operate(producing("wages"), 12)
+    assert await acquire() == [(ErrorCode.NONE, True)]
+    await stage.revoke(own)
+    await stage.operate(producing("wages"), 12)
+    assert await acquire() == [(ErrorCode.TOPIC_AUTHORIZATION_FAILED, False)]
+
+
+@simulated()
 async def test_denied_topic_does_not_complete_a_waiting_fetch(stage):
     await stage.operate(creating("own", "other"))
     await stage.grant(acl("alice", Permission.READ_TOPIC, "own"))
@@ -103,6 +150,32 @@ async def test_only_its_owner_can_use_a_fetch_session(stage):
     answer, found = await fetch(alice, session=session, epoch=1, replica_id=2)
     assert (answer.error_code, found) == (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, {})
     assert (await fetch(alice, session=session, epoch=1))[1] == {"wages": (ErrorCode.NONE, True)}
+
+
+@simulated()
+async def test_fetch_session_cannot_be_used_from_another_host(stage):
+    await stage.operate(creating("wages"))
+    await stage.operate(producing("wages"), 12)
+    await stage.grant(acl("alice", Permission.READ_TOPIC, "wages"))
+    session = (await fetch(await stage.connect("alice"), "wages"))[0].session_id
+
+    async def resume():
+        return await fetch(await stage.connect("alice"), session=session, epoch=1)
+
+    answer, found = await asyncio.get_running_loop().machine("elsewhere").start(resume)
+    assert (answer.error_code, found) == (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, {})
+
+
+@simulated()
+async def test_consumer_cannot_resume_a_replicas_fetch_session(stage):
+    await stage.operate(creating("wages"))
+    await stage.grant(acl("bob", Permission.CLUSTER_ACTION))
+    bob = await stage.connect("bob")
+    session = (await fetch(bob, "wages", replica_id=2))[0].session_id
+    assert session
+    await stage.operate(producing("wages"), 12)
+    answer, found = await fetch(bob, session=session, epoch=1)
+    assert (answer.error_code, found) == (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, {})
 
 
 @pytest.mark.parametrize("version", [8, 13])

@@ -7,12 +7,20 @@ import logging
 
 import pytest
 from harness.protocol.any_message import error_codes
-from simulation.security.rights.stage import acl, creating, producing, simulated
+from harness.waiting import eventually
+from simulation.security.rights.stage import acl, creating, deleting, producing, simulated
 
+from minikafka.channel.errors import ChannelError
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_acls import CreateAclsRequest
+from minikafka.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from minikafka.protocol.messages.offset_for_leader_epoch import (
+    OffsetForLeaderEpochRequest,
+    OffsetForLeaderPartition,
+    OffsetForLeaderTopic,
+)
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT
 from minikafka.sim.rights.scenario import BRANCHES, run_rights
@@ -56,6 +64,13 @@ async def test_topic_auto_creation_uses_the_clients_permissions(stage):
     assert await ask_for("second") == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, False)
 
 
+@simulated("1+3")
+async def test_broker_does_not_forward_an_anonymous_request_for_a_token(stage):
+    stage.nodes["c1"].crash(power=False)  # Apache Kafka's controller would not refuse the request.
+    answer = await (await stage.connect()).ask(CreateDelegationTokenRequest())
+    assert answer.error_code == ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
+
+
 @simulated("1+3", {"metadata.log.max.record.bytes.between.snapshots": "300"})
 async def test_restarted_broker_does_not_use_stale_acls(stage):
     await stage.operate(creating("wages"))
@@ -67,6 +82,43 @@ async def test_restarted_broker_does_not_use_stale_acls(stage):
     for user, is_denied in (("alice", True), ("bob", False)):
         answer = await (await stage.connect(user, "b2")).ask(producing("wages"), 12)
         assert (ErrorCode.TOPIC_AUTHORIZATION_FAILED in error_codes(answer)) == is_denied
+
+
+@simulated("3")
+async def test_new_controller_authorizes_with_the_acl_changes_that_it_inherits(stage):
+    await stage.grant(own := acl("alice", Permission.CREATE_TOPIC, "*"))
+    network = asyncio.get_running_loop().network
+    quorums = {name: node.broker.quorum for name, node in stage.nodes.items()}
+    (old,) = (name for name, quorum in quorums.items() if quorum.is_leader)
+    one, other = sorted(quorums.keys() - {old})
+    # The followers receive the revocation, but never learn whether it has been committed.
+    for follower in (one, other):
+        network.cut(follower, old, both=False)
+    operator = await stage.connect(host=old)
+    revoking = asyncio.ensure_future(operator.ask(deleting(own)))
+    await asyncio.sleep(0.1)
+    revoking.cancel()
+    stage.nodes[old].crash(power=False)
+    for follower in (one, other):
+        quorums[follower].on_elected(lambda epoch: network.cut(one, other))
+    (new,) = await eventually(lambda: [name for name in (one, other) if quorums[name].is_leader])
+    assert stage.image(new).acls
+    answer = asyncio.ensure_future((await stage.connect("alice", new)).ask(creating("late")))
+    await asyncio.sleep(0.3)
+    network.heal(one, other)
+    assert error_codes(await answer) == {ErrorCode.TOPIC_AUTHORIZATION_FAILED}
+
+
+@simulated(settings={"minikafka.max.request.elements": "20000"})
+async def test_only_a_nodes_own_requests_may_exceed_the_limit_on_elements(stage):
+    await stage.grant(acl("bob", Permission.CLUSTER_ACTION))
+    partitions = [OffsetForLeaderPartition()] * 20_001
+    of_a_node = OffsetForLeaderEpochRequest(topics=[OffsetForLeaderTopic(partitions=partitions)])
+    of_a_client = MetadataRequest(topics=[MetadataRequestTopic(name="t")] * 20_001)
+    assert (await (await stage.connect("bob")).ask(of_a_node)).topics
+    for user, request in (("alice", of_a_node), ("bob", of_a_client)):
+        with pytest.raises(ChannelError, match="closed"):
+            await (await stage.connect(user)).ask(request)
 
 
 @simulated("3+3", NO_SUPER_USERS | {"allow.everyone.if.no.acl.found": "true"}, started=False)

@@ -2,8 +2,8 @@
 each.
 
 A new API is covered automatically. The test sends its request for resources named `r`, as a user
-who has every permission except one of the declared ones. `CASES` has the APIs that need more
-specific requests.
+who has every permission except one of the declared ones on `r`. `CASES` has the APIs that need
+more specific requests.
 """
 
 import asyncio
@@ -58,7 +58,7 @@ class Case(NamedTuple):
 
     `fields` are set wherever the request has a field of that name. A denial is recognized by the
     error `code`, which defaults to that of the first permission, or by `shows(response)` being
-    false.
+    false. The permissions are denied on the resource `denied_on`, if the type has names.
     """
 
     rights: tuple[Permission, ...]
@@ -66,10 +66,15 @@ class Case(NamedTuple):
     version: int | None
     code: int | None
     shows: Callable | None
+    denied_on: str
 
 
-def case(*rights, version=None, code=None, shows=None, **fields):
-    return Case(rights, {"timeout_ms": 1000} | fields, version, code, shows)
+def case(*rights, version=None, code=None, shows=None, denied_on="r", **fields):
+    return Case(rights, {"timeout_ms": 1000} | fields, version, code, shows, denied_on)
+
+
+def lists_the_topic(answer):
+    return any(topic.name == "r" for topic in answer.topics)
 
 
 def of_configs(topic, group, cluster):
@@ -81,10 +86,19 @@ def of_configs(topic, group, cluster):
     ]
 
 
-_ALTERED = of_configs(
-    Permission.ALTER_TOPIC_CONFIGS, Permission.ALTER_GROUP_CONFIGS, Permission.ALTER_CLUSTER_CONFIGS
-)
+_ALTERED = [
+    *of_configs(
+        Permission.ALTER_TOPIC_CONFIGS,
+        Permission.ALTER_GROUP_CONFIGS,
+        Permission.ALTER_CLUSTER_CONFIGS,
+    ),
+    # A node must not validate this invalid change, because that opens files and reveals details.
+    case(
+        Permission.ALTER_CLUSTER_CONFIGS, resource_type=4, resource_name="1", name="num.io.threads"
+    ),
+]
 _NEW = {
+    "denied_on": "new",
     "name": "new",
     "num_partitions": 1,
     "replication_factor": 1,
@@ -118,6 +132,20 @@ _JOINS_STREAMS = {
 }
 CASES = {
     ApiKey.SHARE_GROUP_DESCRIBE: [case(Permission.DESCRIBE_TOPIC, group_ids=["share"])],
+    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: [
+        case(Permission.DESCRIBE_TOPIC),
+        case(
+            Permission.DESCRIBE_TOPIC,
+            group_id="share",
+            topics=None,
+            shows=lambda answer: answer.groups[0].topics,
+        ),
+    ],
+    ApiKey.CREATE_PARTITIONS: [
+        case(Permission.ALTER_TOPIC),
+        # An error about the count would reveal that the topic exists.
+        case(Permission.ALTER_TOPIC, count=2**31 - 1),
+    ],
     ApiKey.ALTER_SHARE_GROUP_OFFSETS: [case(Permission.READ_TOPIC, group_id="idle")],
     ApiKey.DELETE_SHARE_GROUP_OFFSETS: [case(Permission.READ_TOPIC, group_id="idle")],
     ApiKey.STREAMS_GROUP_DESCRIBE: [case(Permission.DESCRIBE_TOPIC, group_ids=["streams"])],
@@ -127,6 +155,7 @@ CASES = {
             Permission.CREATE_TOPIC,
             Permission.CREATE_IN_CLUSTER,
             **_JOINS_STREAMS,
+            denied_on="log",
             shows=lambda answer: "Unauthorized to CREATE" not in answer.status[-1].status_detail,
         ),
     ],
@@ -148,10 +177,22 @@ CASES = {
     ],
     ApiKey.METADATA: [
         case(Permission.DESCRIBE_TOPIC),
-        case(Permission.DESCRIBE_TOPIC, version=9, name="missing", allow_auto_topic_creation=False),
-        case(Permission.DESCRIBE_TOPIC, topics=None, shows=lambda answer: answer.topics),
+        case(
+            Permission.DESCRIBE_TOPIC,
+            version=9,
+            name="missing",
+            denied_on="missing",
+            allow_auto_topic_creation=False,
+        ),
+        case(Permission.DESCRIBE_TOPIC, topics=None, shows=lists_the_topic),
         case(Permission.DESCRIBE_CLUSTER, version=9, **_CLUSTER_OPERATIONS),
-        case(Permission.CREATE_TOPIC, Permission.CREATE_IN_CLUSTER, version=9, name="new"),
+        case(
+            Permission.CREATE_TOPIC,
+            Permission.CREATE_IN_CLUSTER,
+            version=9,
+            name="new",
+            denied_on="new",
+        ),
     ],
     ApiKey.OFFSET_FOR_LEADER_EPOCH: [case(Permission.DESCRIBE_TOPIC, Permission.CLUSTER_ACTION)],
     ApiKey.FIND_COORDINATOR: [
@@ -183,12 +224,18 @@ CASES = {
             Permission.DELETE_IN_CLUSTER,
             version=5,
             topic_names=["missing"],
+            denied_on="missing",
         ),
         case(Permission.DELETE_TOPIC, Permission.DELETE_IN_CLUSTER, version=5),
     ],
     ApiKey.INIT_PRODUCER_ID: [
         case(Permission.WRITE_TRANSACTIONAL_ID),
-        case(Permission.IDEMPOTENT_WRITE, Permission.WRITE_TOPIC, transactional_id=None),
+        case(
+            Permission.IDEMPOTENT_WRITE,
+            Permission.WRITE_TOPIC,
+            transactional_id=None,
+            denied_on="*",
+        ),
     ],
     ApiKey.ADD_PARTITIONS_TO_TXN: [
         case(Permission.CLUSTER_ACTION),
@@ -212,11 +259,13 @@ CASES = {
         *_ALTERED,
         case(Permission.ALTER_CLUSTER_CONFIGS, resource_type=8, resource_name="1"),
     ],
+    ApiKey.CREATE_DELEGATION_TOKEN: [case(Permission.CREATE_TOKENS_OF_USER, denied_on="r:r")],
     ApiKey.DESCRIBE_DELEGATION_TOKEN: [
         case(
             Permission.DESCRIBE_DELEGATION_TOKEN,
             Permission.DESCRIBE_TOKENS_OF_USER,
             owners=None,
+            denied_on="*",
             shows=lambda answer: answer.tokens,
         )
     ],
@@ -249,7 +298,7 @@ CASES = {
     ApiKey.SHARE_ACKNOWLEDGE: [case(Permission.READ_TOPIC, share_session_epoch=-1)],
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: [
         case(Permission.DESCRIBE_TOPIC),
-        case(Permission.DESCRIBE_TOPIC, topics=[], shows=lambda answer: answer.topics),
+        case(Permission.DESCRIBE_TOPIC, topics=[], shows=lists_the_topic),
     ],
 }
 
@@ -347,7 +396,7 @@ async def test_each_declared_permission_is_enforced(stage, key, at_controller):
     alice = await stage.connect("alice", port=CONTROLLER_SASL_PORT if at_controller else None)
 
     async def is_refused(each, lacking):
-        denials = [acl("alice", right, "*", deny=True) for right in lacking]
+        denials = [acl("alice", right, each.denied_on, deny=True) for right in lacking]
         version = each.version or APIS[key, at_controller].max_version
         request = request_of(key, version)
         name_everything(request, version, topic_id, each.fields)

@@ -117,6 +117,58 @@ def test_token_authenticates_as_its_owner_until_it_expires():
     with_broker(TOKENS, check)
 
 
+def test_token_that_is_not_renewed_expires_before_its_maximum_lifetime():
+    async def check(node):
+        alice = await logged_in("alice")
+        token = await create(alice)
+        await asyncio.sleep(61)
+        client, scram = await Client.connect(), Scram(SHA_256, token.token_id, password_of(token))
+        code = await client.exchange(SHA_256, scram.exchange("nonce", is_token=True))
+        assert code == ErrorCode.SASL_AUTHENTICATION_FAILED
+        assert (await renew(alice, token)).error_code == ErrorCode.DELEGATION_TOKEN_EXPIRED
+
+    with_broker(TOKENS, check)
+
+
+def test_token_lives_no_longer_than_requested_or_configured():
+    async def check(node):
+        alice = await logged_in("alice")
+        for requested_ms, expiry_ms, max_ms in [(5000, 5000, 5000), (10**9, 60_000, 100_000)]:
+            token = await create(alice, lifetime_ms=requested_ms)
+            assert token.expiry_timestamp_ms - token.issue_timestamp_ms == expiry_ms
+            assert token.max_timestamp_ms - token.issue_timestamp_ms == max_ms
+        for change, period_ms, expiry_ms in [(renew, 10**9, 60_000), (expire, 5000, 5000)]:
+            changed = await change(alice, token, period_ms)
+            assert 0 <= changed.expiry_timestamp_ms - token.issue_timestamp_ms - expiry_ms < 1000
+
+    with_broker(TOKENS, check)
+
+
+def test_controller_also_refuses_to_change_tokens_for_an_anonymous_client():
+    async def check(node):
+        token = await create(await logged_in("alice"), renewer="User:ANONYMOUS")
+        client = await Client.connect(PORT + 1)
+        calls = create(client), renew(client, token), expire(client, token)
+        assert [(await call).error_code for call in calls] == [
+            ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
+        ] * 3
+
+    with_broker(TOKENS, check)
+
+
+def test_stored_token_is_unusable_once_the_secret_key_is_empty():
+    async def check(node):
+        token = await create(await logged_in("alice"))
+        node.crash(power=False)
+        node.settings.delegation_token_secret_key = ""
+        node.start()
+        await until_serving(node)
+        token.hmac = hmac.digest(b"", token.token_id.encode(), "sha512")
+        assert not await (await holder(token)).is_served()
+
+    with_broker(TOKENS, check)
+
+
 def test_only_owner_and_renewers_with_own_credentials_can_change_a_token():
     async def check(node):
         alice, bob, carol = [await logged_in(name) for name in ("alice", "bob", "carol")]

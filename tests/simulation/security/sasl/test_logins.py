@@ -143,6 +143,41 @@ def test_plain_returns_kafkas_error_messages_and_logs_no_secret(token, message, 
     assert "hush" not in caplog.text
 
 
+def test_other_jaas_options_are_not_users():
+    async def check(node):
+        assert await login_code("username", "broker") == ErrorCode.SASL_AUTHENTICATION_FAILED
+        assert await login_code("alice") == ErrorCode.NONE
+
+    entry = f'{PLAIN} username="broker" password="hush" user_alice="alice-secret";'
+    with_broker({"listener.name.client.plain.sasl.jaas.config": entry}, check)
+
+
+@pytest.mark.parametrize(
+    ("mechanism", "first", "is_accepted"),
+    [
+        (SHA_256, "n,a=alice,n=alice,r=own", True),
+        (SHA_256, "n,a=bob,n=alice,r=own", False),
+        (SHA_256, "n,,n=alice,r=own,x=ï", False),
+        (SHA_256, "n,,n=alice,r=" + "x" * 4096, False),
+        (SHA_256, "n,,n=alice", False),
+        ("OAUTHBEARER", "auth=Bearer x", False),
+        ("OAUTHBEARER", "n,,\x01auth=Basic x\x01\x01", False),
+    ],
+    ids=["own id", "other id", "not ASCII", "too long", "no nonce", "no header", "no bearer"],
+)
+def test_invalid_first_message_fails_the_authentication(mechanism, first, is_accepted):
+    async def check(node):
+        await set_password(await Client.connect(PORT), "alice", "secret", SHA_256)
+        client = await Client.connect()
+        await client.call(SaslHandshakeRequest(mechanism=mechanism))
+        answer = await client.call(SaslAuthenticateRequest(auth_bytes=first.encode()))
+        assert answer.error_code == (
+            ErrorCode.NONE if is_accepted else ErrorCode.SASL_AUTHENTICATION_FAILED
+        )
+
+    with_broker({}, check)
+
+
 @pytest.mark.parametrize("request_", [RIGHT, WRONG])
 def test_sasl_tokens_are_unwrapped_after_handshake_v0(request_):
     async def check(node):
@@ -272,6 +307,23 @@ def test_authentication_has_time_and_size_limits():
     with_broker({"sasl.server.max.receive.size": "1000"}, check)
 
 
+def test_requests_before_authentication_must_be_small_apart_from_their_token():
+    def padded(request, version):
+        frame = framed(request, version)[4:] + bytes(5000)
+        return struct.pack(">i", len(frame)) + frame
+
+    async def check(node):
+        asking, authenticating = await Client.connect(), await Client.connect()
+        asking.send(
+            ApiVersionsRequest(client_software_name="x" * 5000, client_software_version="1")
+        )
+        await authenticating.call(HANDSHAKE)
+        authenticating.transport.write(padded(RIGHT, 2))
+        assert [await each.ends() for each in (asking, authenticating)] == [True, True]
+
+    with_broker({}, check)
+
+
 def test_stalled_authentications_leave_memory_for_authenticated_clients():
     async def check(node):
         alice, beginner = await logged_in("alice"), await Client.connect()
@@ -334,6 +386,16 @@ def test_session_expires_unless_the_same_user_reauthenticates(key):
         assert [await each.is_served() for each in (again, late)] == [True, True]
 
     with_broker({key: "20000"}, check)
+
+
+def test_reauthentication_cannot_continue_after_a_change_of_mechanism():
+    async def check(node):
+        alice = await logged_in("alice")
+        await alice.call(SaslHandshakeRequest(mechanism=SHA_256))
+        alice.send(HANDSHAKE, RIGHT)
+        assert await alice.ends()
+
+    with_broker({"connections.max.reauth.ms": "20000"}, check)
 
 
 def test_altered_users_and_mechanisms_apply_to_next_authentication():
