@@ -8,8 +8,7 @@ records is dropped when the next epoch starts.
 from bisect import bisect_right
 from collections.abc import Iterable
 
-from minikafka.protocol.ids import NO_EPOCH as NO_EPOCH
-from minikafka.protocol.ids import NO_OFFSET
+from minikafka.protocol.ids import NO_EPOCH, NO_OFFSET
 
 
 class LeaderEpochs:

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, groupby, pairwise
 from typing import NamedTuple
 
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.records.batch import NO_PRODUCER_ID, NO_TIMESTAMP, BatchHeader
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.runtime.disk import Disk, FileStatus
@@ -25,7 +26,7 @@ from minikafka.server.log.formats.segment_files import (
     SWAP_SUFFIX,
     TIME_INDEX_SUFFIX,
 )
-from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
+from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.recovery.cut_files import CutBytes, CutFiles, examine_range
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
 from minikafka.server.log.recovery.losses.loss_detection import (

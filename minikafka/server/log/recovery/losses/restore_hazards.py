@@ -15,13 +15,13 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing, suppress
 from typing import NamedTuple
 
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.records.batch import NO_TIMESTAMP, BatchHeader, walk
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.indexes import OffsetIndex
 from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
-from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.segments.scan_past_damage import Damage, WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.segment import Segment
 
