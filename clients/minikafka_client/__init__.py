@@ -66,7 +66,8 @@ _LAZY_NAMES: Final = {
     "offsets": ("FoundOffset EARLIEST LATEST MAX_TIMESTAMP"),
     "options.files": ("load_config"),
     "producer": (
-        "Delivery FailureHook HeadersLike Partitioner Producer RecordMetadata SentBatch Transaction"
+        "Delivery FailureHook HeadersLike Partitioner Producer RecordMetadata SentBatch "
+        "Transaction TransactionHandle"
     ),
     "service": ("Handler Health Retry Service ShareService run"),
     "share": ("ShareConsumer ShareRecord"),
@@ -130,6 +131,7 @@ if TYPE_CHECKING:
         RecordMetadata,
         SentBatch,
         Transaction,
+        TransactionHandle,
     )
     from minikafka_client.service import Handler, Health, Retry, Service, ShareService, run
     from minikafka_client.share import ShareConsumer, ShareRecord
@@ -245,6 +247,7 @@ __all__ = [
     "TransactionAborted",
     "TransactionDescription",
     "TransactionError",
+    "TransactionHandle",
     "TransactionListing",
     "TransactionOutcomeUnknown",
     "TransactionStateError",

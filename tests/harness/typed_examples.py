@@ -18,13 +18,18 @@ from harness.guides import blocks
 INFERENCE = """
 from typing import assert_type
 
-from minikafka_client import Consumer, Producer
+from minikafka_client import Consumer, Producer, Transaction, TransactionHandle, blocking
 from minikafka_client.serializers import deserialize_int, serialize_str
 
 
 async def inferred(bootstrap: str) -> None:
     assert_type(Producer(bootstrap), Producer[bytes, bytes])
     assert_type(Producer(bootstrap, key_serializer=serialize_str), Producer[str, bytes])
+    async with Producer(bootstrap, key_serializer=serialize_str).transaction() as handle:
+        assert_type(handle, TransactionHandle[str, bytes])
+    with blocking.Producer(bootstrap, key_serializer=serialize_str).transaction() as threaded:
+        assert_type(threaded, blocking.TransactionHandle[str, bytes])
+    _: Transaction = Producer(bootstrap, key_serializer=serialize_str).transaction()
     async for record in Consumer(bootstrap, value_deserializer=deserialize_int):
         assert_type(record.key, bytes | None)
         assert_type(record.value, int | None)

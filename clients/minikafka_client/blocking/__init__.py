@@ -12,6 +12,16 @@ from minikafka_client.blocking.consumer import Consumer
 from minikafka_client.blocking.producer import Producer
 from minikafka_client.blocking.service import Service, run
 from minikafka_client.blocking.share_consumer import ShareConsumer
+from minikafka_client.blocking.transaction_handle import TransactionHandle
 from minikafka_client.blocking.undelivered import UndeliveredRecord
 
-__all__ = ["Admin", "Consumer", "Producer", "Service", "ShareConsumer", "UndeliveredRecord", "run"]
+__all__ = [
+    "Admin",
+    "Consumer",
+    "Producer",
+    "Service",
+    "ShareConsumer",
+    "TransactionHandle",
+    "UndeliveredRecord",
+    "run",
+]

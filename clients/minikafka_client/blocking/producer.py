@@ -16,9 +16,9 @@ from minikafka_client.blocking.client import (
 from minikafka_client.blocking.consumer import Consumer
 from minikafka_client.blocking.outbox import Outbox, then_report
 from minikafka_client.blocking.transaction import TransactionBlock
+from minikafka_client.blocking.transaction_handle import TransactionHandle
 from minikafka_client.blocking.undelivered import UndeliveredRecord, UndeliveredReporter
 from minikafka_client.config import ConnectionOptions, at_least
-from minikafka_client.errors import ConfigError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.options import accepts_aliases
 from minikafka_client.options.calls import warns_of_seconds
@@ -181,20 +181,10 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         See `minikafka_client.Producer.send_many` for the details and the errors.
         """
         outbox = self._driver
-        if isinstance(values, str | bytes):
-            raise TypeError("values must be a sequence of values: use send() for one record")
         # Another thread may end the transaction while this one prepares the records.
         pipeline = outbox.client._pipeline
         transaction = pipeline.check_accepting() if pipeline and pipeline.is_open else None
-        outbox.prepare(topic)
-        # Iterating may run the application's code, such as a database query, so it happens here.
-        raw_values: list[Any] = list(values)
-        raw_keys: list[Any] | None = None if keys is None else list(keys)
-        if (serializer := outbox.serializer) is not None:
-            raw_values = [serializer.serialize(topic, None, each)[1] for each in raw_values]
-            raw_keys = raw_keys and [
-                serializer.serialize(topic, each, None)[0] for each in raw_keys
-            ]
+        raw_keys, raw_values = outbox.serialize_all(topic, keys, values)
         send = partial(outbox.client.send_many, topic, raw_values, keys=raw_keys, headers=headers)
 
         def send_in_same_transaction() -> object:
@@ -217,11 +207,12 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
 
     def transaction(
         self, consumer: Consumer[Any, Any] | None = None, *, timeout_ms: float | None = None
-    ) -> TransactionBlock:
+    ) -> TransactionBlock[TransactionHandle[K, V]]:
         """Run a `with` block as one transaction, which is aborted if the block raises.
 
-        The transactions of different threads take turns. An interrupt such as Ctrl-C aborts the
-        transaction, unless its commit is already on its way.
+        The block receives a `minikafka_client.blocking.TransactionHandle`. The transactions of
+        different threads take turns. An interrupt such as Ctrl-C aborts the transaction, unless its
+        commit is already on its way.
 
         Args:
             consumer: A consumer whose offsets are committed with the transaction. It is rewound to
@@ -231,7 +222,7 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         Raises:
             ClientError: The errors of `begin_transaction` and `commit_transaction`.
         """
-        return TransactionBlock(self, consumer and _blocking(consumer), timeout_ms)
+        return TransactionBlock(self, consumer, timeout_ms, TransactionHandle)
 
     def send_offsets(
         self,
@@ -244,7 +235,7 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
 
         See `minikafka_client.Producer.send_offsets` for the details and the errors.
         """
-        self._driver.transactions.send_offsets(_blocking(consumer), offsets, timeout_ms)
+        self._driver.transactions.send_offsets(consumer, offsets, timeout_ms)
 
     def begin_transaction(self, timeout_ms: float | None = None) -> None:
         """Begin a transaction for the calling thread.
@@ -268,9 +259,3 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         See `minikafka_client.Producer.abort_transaction` for the details and the errors.
         """
         self._driver.transactions.abort(timeout_ms)
-
-
-def _blocking(consumer: object) -> Consumer[Any, Any]:
-    if not isinstance(consumer, Consumer):
-        raise ConfigError("a blocking producer needs a consumer from minikafka_client.blocking")
-    return consumer

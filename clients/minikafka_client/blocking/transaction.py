@@ -12,18 +12,26 @@ import weakref
 from collections.abc import Callable, Mapping
 from contextlib import ContextDecorator, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from minikafka.runtime.loop_thread import CallerTask
 from minikafka_client.blocking.client import BlockingClient, Driver
+from minikafka_client.blocking.consumer import Consumer
 from minikafka_client.blocking.consumer_driver import ConsumerDriver
-from minikafka_client.errors import ClientError, TransactionAborted, TransactionStateError
+from minikafka_client.errors import (
+    ClientError,
+    ConfigError,
+    TransactionAborted,
+    TransactionStateError,
+)
 from minikafka_client.fetched import TopicPartition
-from minikafka_client.producer import Producer
-from minikafka_client.producer.callers import Caller
+from minikafka_client.producer import Producer, TransactionHandle
+from minikafka_client.producer.callers import Caller, ThreadMarker
 from minikafka_client.producer.transaction import Transaction
 from minikafka_client.producer.transaction_manager import TransactionManager
 from minikafka_client.producer.transaction_state import Block, TransactionState
+
+H = TypeVar("H")
 
 
 class ThreadTransactions:
@@ -33,9 +41,9 @@ class ThreadTransactions:
         self.driver = driver
         self._was_commit_interrupted = False
 
-    def call(self, function: Callable[[], object]) -> None:
+    def call(self, function: Callable[[], object]) -> Any:
         self.driver.register()
-        self.caller_task().call(partial(self.driver.perform, function))
+        return self.caller_task().call(partial(self.driver.perform, function))
 
     def caller_task(self) -> CallerTask:
         thread = self.driver.thread
@@ -43,7 +51,7 @@ class ThreadTransactions:
         # It is created late, because gevent may patch `threading` after the producer is created.
         local = vars(self).setdefault("_local", threading.local())
         if not hasattr(local, "task"):
-            local.task, local.marker = CallerTask(thread), _Marker()
+            local.task, local.marker = CallerTask(thread), ThreadMarker()
             weakref.finalize(local.marker, local.task.end).atexit = False
         task: CallerTask = local.task
         return task
@@ -81,10 +89,12 @@ class ThreadTransactions:
         consumer: BlockingClient[ConsumerDriver],
         offsets: Mapping[TopicPartition, int] | None,
         timeout_ms: float | None,
+        handle: TransactionHandle[Any, Any] | None = None,
     ) -> None:
         def send() -> object:
             reader.synchronize()
-            return self.driver.client.send_offsets(reader.client, offsets, timeout_ms=timeout_ms)
+            sender = handle or self.driver.client
+            return sender.send_offsets(reader.client, offsets, timeout_ms=timeout_ms)
 
         reader = _Input(consumer, self.driver)
         reader.ensure_started()
@@ -152,6 +162,8 @@ class _Input:
     """
 
     def __init__(self, consumer: BlockingClient[ConsumerDriver], producer: Driver[Any]) -> None:
+        if not isinstance(consumer, Consumer):
+            raise ConfigError("a blocking producer needs a consumer from minikafka_client.blocking")
         self._driver = driver = consumer._driver
         self.client: Any = driver.client if driver.thread is producer.thread else consumer
 
@@ -163,10 +175,6 @@ class _Input:
         self._driver.synchronize_fully()
 
 
-class _Marker:
-    """An object that is finalized when its thread ends."""
-
-
 class _WatchedExit:
     """An `__exit__` method that also cleans up if an interrupt keeps it from running.
 
@@ -174,7 +182,9 @@ class _WatchedExit:
     before it enters, and drops the result when it ends in any way, which a weak reference detects.
     """
 
-    def __get__(self, block: TransactionBlock | None, owner: type[TransactionBlock]) -> Any:
+    def __get__(
+        self, block: TransactionBlock[Any] | None, owner: type[TransactionBlock[Any]]
+    ) -> Any:
         if block is None:
             return owner._exit
         method = partial(block._exit)
@@ -183,16 +193,21 @@ class _WatchedExit:
         return method
 
 
-class TransactionBlock(ContextDecorator):
-    """The context manager that the blocking `Producer.transaction` returns."""
+class TransactionBlock(ContextDecorator, Generic[H]):
+    """The context manager that the blocking `Producer.transaction` returns.
+
+    `create_handle` receives the producer, its driver and the asyncio handle.
+    """
 
     def __init__(
         self,
         producer: BlockingClient[Any],
         consumer: BlockingClient[ConsumerDriver] | None,
         timeout_ms: float | None,
+        create_handle: Callable[[Any, Any, TransactionHandle[Any, Any]], H],
     ) -> None:
         self._clients = producer, consumer
+        self._create_handle = create_handle
         self._calls: ThreadTransactions = producer._driver.transactions
         self._producer = self._calls.driver
         self._consumer = None if consumer is None else _Input(consumer, self._producer)
@@ -204,12 +219,13 @@ class TransactionBlock(ContextDecorator):
         self._open: Transaction | None = None
         self._block: Block | None = None
 
-    def __enter__(self) -> None:
+    def __enter__(self) -> H:
         try:
             self._is_entered = True
             if self._consumer is not None:
                 self._consumer.ensure_started()
-            self._calls.call(self._begin)
+            handle = self._calls.call(self._begin)
+            return self._create_handle(self._clients[0], self._producer, handle)
         except BaseException:
             self._abandon()
             raise
@@ -235,20 +251,22 @@ class TransactionBlock(ContextDecorator):
         if self._is_entered and not self._producer.process.is_inherited:
             self._calls.caller_task().call(self._clean_up)
 
-    def _recreate_cm(self) -> TransactionBlock:
+    def _recreate_cm(self) -> TransactionBlock[H]:
         """Give each call of a decorated function its own transaction."""
-        return TransactionBlock(*self._clients, self._timeout_ms)
+        return TransactionBlock(*self._clients, self._timeout_ms, self._create_handle)
 
     # --- in the loop thread
 
-    async def _begin(self) -> None:
+    async def _begin(self) -> TransactionHandle[Any, Any]:
         self._has_tried = True
         reader = None if self._consumer is None else self._consumer.client
         transaction = self._producer.client.transaction(reader, timeout_ms=self._timeout_ms)
         self._calls.manager.owners.sending_task = self._calls.sending_task
         self._synchronize()
-        await transaction.__aenter__()
+        handle: TransactionHandle[Any, Any] = await transaction.__aenter__()
         self._open, self._block = transaction, transaction._entered[0]
+        self._block.transaction.collect_records = self._producer.synchronize
+        return handle
 
     async def _end(self, error: BaseException | None) -> None:
         # From here on, the asyncio transaction ends by itself even if this call is cancelled.

@@ -93,6 +93,8 @@ class OffsetCommitter:
         self.coordinator = coordinator
         self.absence: str | None = None
         """Why the member has left its group until the application's next read, if it has."""
+        self.renewal_ended: asyncio.Event | None = None
+        """Exists while the OffsetCommit of a renewal is in flight. A transaction waits for it."""
         self._join_timeout_s = settings.group.join_timeout_s
         self._cluster = cluster
         self._subscriptions = subscriptions
@@ -317,8 +319,14 @@ class OffsetCommitter:
             if assigned.get(each) is state and state.topic_id == topic_ids[each.topic]
             if each not in failures and (offset := self._to_renew(state, stored.get(each)))
         }
-        if offsets and coordinator.is_in_generation(generation):
+        if not (offsets and coordinator.is_in_generation(generation)):
+            return
+        self.renewal_ended = ended = asyncio.Event()
+        try:
             raise_worst((await coordinator.commit_offsets(offsets, topic_ids, deadline)).values())
+        finally:
+            self.renewal_ended = None
+            ended.set()
 
     def _to_renew(
         self, state: PartitionState, stored: OffsetAndEpoch | None

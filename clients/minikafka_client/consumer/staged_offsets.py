@@ -14,6 +14,7 @@ from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.metadata import UNKNOWN_TOPIC_ERRORS
 from minikafka_client.consumer.deletions import TopicDeleted
 from minikafka_client.consumer.subscription_state import SubscriptionState
+from minikafka_client.errors import Timeout
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.group_coordinator import GroupMetadata, OffsetAndEpoch
 
@@ -28,10 +29,12 @@ class StagedOffsets:
         group: GroupMetadata,
         offsets: Mapping[TopicPartition, OffsetAndEpoch],
         check_ownership: Callable[[], None],
+        renewal_ended: asyncio.Event | None,
     ) -> None:
         self.group = group
         self.offsets = offsets
         self.check_ownership = check_ownership
+        self._renewal_ended = renewal_ended
         self._cluster = cluster
         self._subscriptions = subscriptions
         self._loop = asyncio.get_running_loop()
@@ -41,6 +44,24 @@ class StagedOffsets:
             each: (state, state.version, offsets[each].offset, state.position)
             for each, state in states.items()
         }
+
+    async def wait_for_renewal(self, deadline: float) -> None:
+        """Wait for the renewal of the old offsets, if one was in flight, or raise Timeout.
+
+        It uses another connection, so it could arrive after these offsets and overwrite them.
+        """
+        if (ended := self._renewal_ended) is None:
+            return
+        try:
+            async with asyncio.timeout_at(deadline):
+                if asyncio.get_running_loop() is self._loop:
+                    await ended.wait()
+                else:
+                    waiting = asyncio.run_coroutine_threadsafe(ended.wait(), self._loop)
+                    await asyncio.wrap_future(waiting)
+        except TimeoutError:
+            text = f"group {self.group.group_id}: a renewal of the committed offsets has not ended"
+            raise Timeout(text) from None
 
     def check_exists(self, topic: str) -> None:
         """Raise BrokerError if the consumer knows that a topic of the offsets was deleted."""

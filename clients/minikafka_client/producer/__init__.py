@@ -15,6 +15,7 @@ from minikafka_client.producer.partitioner import Partitioner
 from minikafka_client.producer.producer import Producer
 from minikafka_client.producer.record import HeadersLike, RecordMetadata, SentBatch
 from minikafka_client.producer.transaction import Transaction
+from minikafka_client.producer.transaction_handle import TransactionHandle
 
 __all__ = [
     "Delivery",
@@ -25,4 +26,5 @@ __all__ = [
     "RecordMetadata",
     "SentBatch",
     "Transaction",
+    "TransactionHandle",
 ]

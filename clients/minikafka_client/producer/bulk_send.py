@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from itertools import groupby, repeat
 from operator import attrgetter
@@ -13,7 +14,7 @@ from typing import Any, Final, TypeAlias
 from minikafka.records.builder import NO_HEADERS, encode_headers, encode_payload
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.cluster.lifetime import check_loop
-from minikafka_client.errors import ConfigError, DeliveryTimeout
+from minikafka_client.errors import BrokerError, ClientError, ConfigError, DeliveryTimeout, Timeout
 from minikafka_client.producer.accumulator import TopicQueues
 from minikafka_client.producer.callers import CALLER
 from minikafka_client.producer.delivery import ProduceResult, all_completed
@@ -26,6 +27,8 @@ from minikafka_client.producer.record import (
     check_headers,
     check_partition,
 )
+from minikafka_client.producer.spans import TracedSends
+from minikafka_client.producer.transaction_state import TransactionState
 
 _Record: TypeAlias = tuple[bytes | None, bytes | None]
 
@@ -61,15 +64,47 @@ class _Span:
             yield from _Span(batch, deliveries[0].index, len(deliveries)).sent_batches()
 
 
+async def send_many(
+    pipeline: Pipeline,
+    traced: TracedSends | None,
+    topic: str,
+    values: Sequence[Any],
+    keys: Sequence[Any] | None,
+    headers: HeadersLike,
+    partition: int | None,
+    timeout_ms: float | None,
+    own: TransactionState | None = None,
+) -> list[SentBatch]:
+    """Run a `send_many` call of the producer, or of the handle whose transaction is `own`."""
+    tracing = traced and traced.send_many(topic, values, headers)
+    with tracing or nullcontext(headers) as traced_headers:
+        call = BulkSend(pipeline, topic, partition, traced_headers, own)
+        try:
+            return await call.run(keys, values, pipeline.deadline(timeout_ms))
+        except ClientError as error:
+            if own is not None and call.has_queued:
+                pipeline.require_transactions().fail(error, own)
+            elif call.transaction is not None and isinstance(error, BrokerError | Timeout):
+                # The call can give up before any of its records has failed.
+                call.transaction.errors.add(error)
+            raise
+
+
 class BulkSend:
     """Sends the records of one `Producer.send_many` call and collects their offsets."""
 
     def __init__(
-        self, pipeline: Pipeline, topic: str, partition: int | None, headers: HeadersLike
+        self,
+        pipeline: Pipeline,
+        topic: str,
+        partition: int | None,
+        headers: HeadersLike,
+        own: TransactionState | None,
     ) -> None:
-        self.transaction = pipeline.check_accepting(CALLER.get())
+        self.transaction = own or pipeline.check_accepting(CALLER.get())
         check_loop(pipeline.loop)
         self._pipeline = pipeline
+        self._own = own
         self._topic = topic
         self._partition = None if partition is None else check_partition(partition)
         self._headers = encode_headers(check_headers(headers)) if headers else NO_HEADERS
@@ -79,6 +114,11 @@ class BulkSend:
         """For each partition, the last run of consecutive records that this `send_many` call has
         added to a batch.
         """
+
+    @property
+    def has_queued(self) -> bool:
+        """Whether the call has added a record to a batch."""
+        return bool(self._last_spans)
 
     async def run(
         self, keys: Sequence[Any] | None, values: Sequence[Any], deadline: float
@@ -144,7 +184,10 @@ class BulkSend:
         if partition >= topic.partition_count:
             raise no_such_partition(self._topic, topic.partition_count, partition)
         self._collect_completed()
-        self._pipeline.check_still_accepting(self.transaction)
+        if self._own is None:
+            self._pipeline.check_still_accepting(self.transaction)
+        else:
+            self._pipeline.check_accepting(own=self._own)
         return topic
 
     def _append(self, topic: TopicQueues, records: Iterator[_Record]) -> int:

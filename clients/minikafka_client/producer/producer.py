@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Generic, Literal, Self, Unpack
 
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.lifetime import AsyncContext
 from minikafka_client.config import ClientConfig, ConnectionOptions
-from minikafka_client.errors import BrokerError, Closed, Timeout
+from minikafka_client.errors import Closed
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
-from minikafka_client.producer.bulk_send import BulkSend
+from minikafka_client.producer.bulk_send import send_many
 from minikafka_client.producer.callers import CALLER, sets_caller
 from minikafka_client.producer.config import ACKS_ALL, ProducerConfig
 from minikafka_client.producer.delivery import Delivery
@@ -163,7 +162,7 @@ class Producer(AsyncContext, Generic[K, V]):
         """Deliver the pending records and disconnect. An open transaction is aborted.
 
         Records that are not acknowledged in time fail with Closed and are passed to `on_failure`.
-        This method does not raise for them.
+        This method does not raise for them. It logs a warning if it aborts records.
 
         Args:
             timeout_ms: How long to keep delivering. Defaults to `close_timeout_ms`.
@@ -286,17 +285,8 @@ class Producer(AsyncContext, Generic[K, V]):
             ConfigError: `keys` and `values` differ in length, or the partition does not exist.
             Exception: The exceptions of `send`, except BufferFull.
         """
-        pipeline = self._open()
-        tracing = self._traced and self._traced.send_many(topic, values, headers)
-        with tracing or nullcontext(headers) as traced_headers:
-            call = BulkSend(pipeline, topic, partition, traced_headers)
-            try:
-                return await call.run(keys, values, pipeline.deadline(timeout_ms))
-            except (BrokerError, Timeout) as error:
-                # The call can give up before any of its records has failed.
-                if call.transaction is not None:
-                    call.transaction.errors.add(error)
-                raise
+        call = topic, values, keys, headers, partition, timeout_ms
+        return await send_many(self._open(), self._traced, *call)
 
     async def ready(self, timeout_ms: float | None = None) -> None:
         """Wait until the producer can take more records.
@@ -358,14 +348,14 @@ class Producer(AsyncContext, Generic[K, V]):
 
     def transaction(
         self, consumer: Consumer[Any, Any] | None = None, *, timeout_ms: float | None = None
-    ) -> Transaction:
+    ) -> Transaction[K, V]:
         """Return an async context manager that runs its block as one transaction.
 
-        The records that are sent inside the block are committed together or not at all. If the
-        block raises an exception, the transaction is aborted and the exception propagates. An error
-        of the transaction's own records or offsets is replaced by TransactionAborted, or by the
-        producer's fatal error. Entering and leaving raise the exceptions of `begin_transaction` and
-        `commit_transaction`.
+        The block receives a `TransactionHandle`, whose records are committed together or not at
+        all. If the block raises an exception, the transaction is aborted and the exception
+        propagates. An error of the transaction's own records or offsets is replaced by
+        TransactionAborted, or by the producer's fatal error. Entering and leaving raise the
+        exceptions of `begin_transaction` and `commit_transaction`.
 
         Args:
             consumer: A consumer whose offsets are committed with the transaction. It is rewound to
@@ -377,7 +367,7 @@ class Producer(AsyncContext, Generic[K, V]):
             ConfigError: The producer has no `transactional_id`.
             Closed: The producer is closed or has not been started.
         """
-        return Transaction(self._open(), consumer, timeout_ms)
+        return Transaction(self._open(), consumer, timeout_ms, self._traced)
 
     @sets_caller
     async def send_offsets(
@@ -431,7 +421,8 @@ class Producer(AsyncContext, Generic[K, V]):
 
         If the call raises or is cancelled, the caller's next commit or abort refers to the same
         transaction, even if another task has begun one since. That holds until one of these calls
-        succeeds, or the caller begins again.
+        succeeds, or the caller begins again. After TransactionAborted, it also ends when the task
+        or thread that began the failed transaction begins another.
 
         Args:
             timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.

@@ -16,6 +16,7 @@ from minikafka_client.observability.tracing import (
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.pipeline import Pipeline
 from minikafka_client.producer.record import HeadersLike, check_headers
+from minikafka_client.producer.transaction_state import TransactionState
 
 
 class TracedSends:
@@ -36,6 +37,7 @@ class TracedSends:
         headers: HeadersLike,
         partition: int | None,
         timestamp_ms: int | None,
+        own: TransactionState | None = None,
     ) -> Delivery:
         """Queue a record for sending, with the calling task's trace context added to its headers.
 
@@ -45,11 +47,11 @@ class TracedSends:
         pairs = list(check_headers(headers or ()))
         if self._spans is None:
             headers = with_trace_headers(pairs, self._tracer.inject(topic))
-            return pipeline.accept(topic, key, value, headers, partition, timestamp_ms)
+            return pipeline.accept(topic, key, value, headers, partition, timestamp_ms, own)
         span = self._spans.start_send(topic, pairs, key=key, is_tombstone=value is None)
         with _ending_on_error(span):
             headers = with_trace_headers(pairs, span.headers)
-            delivery = pipeline.accept(topic, key, value, headers, partition, timestamp_ms)
+            delivery = pipeline.accept(topic, key, value, headers, partition, timestamp_ms, own)
 
         def end_when_done(_: object = None) -> None:
             if not delivery.done:  # This wait repeats if the record is forwarded to another batch.

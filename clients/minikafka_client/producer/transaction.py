@@ -9,42 +9,58 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Generic
 
 from minikafka_client.errors import ClientError, Closed, TransactionStateError
 from minikafka_client.producer.callers import Caller, note_caller
 from minikafka_client.producer.pipeline import Pipeline
+from minikafka_client.producer.spans import TracedSends
+from minikafka_client.producer.transaction_handle import TransactionHandle
 from minikafka_client.producer.transaction_state import Block
 
 if TYPE_CHECKING:  # A program that only produces should not load the consumer.
+    from typing_extensions import TypeVar
+
     from minikafka_client.consumer import Consumer
+
+    # With these defaults, a plain `Transaction` annotation fits the block of any producer.
+    K = TypeVar("K", default=Any)
+    V = TypeVar("V", default=Any)
+else:
+    from minikafka_client.serialization.records import K, V
 
 logger = logging.getLogger(__name__)
 
 
-class Transaction:
+class Transaction(Generic[K, V]):
     """An async context manager that begins a transaction, and commits or aborts it on exit.
 
-    The transaction is committed if the block finishes normally. Create an instance with
-    `Producer.transaction`.
+    Entering it returns a `TransactionHandle`. The transaction is committed if the block finishes
+    normally. Create an instance with `Producer.transaction`.
 
     Args:
         pipeline: The internal state of the running producer.
         consumer: The consumer whose offsets are committed with the transaction, or None.
         timeout_ms: The time limit for entering and for leaving, or None for the default.
+        traced: The producer's tracing, or None.
     """
 
     def __init__(
-        self, pipeline: Pipeline, consumer: Consumer[Any, Any] | None, timeout_ms: float | None
+        self,
+        pipeline: Pipeline,
+        consumer: Consumer[Any, Any] | None,
+        timeout_ms: float | None,
+        traced: TracedSends | None = None,
     ) -> None:
         self._pipeline = pipeline
+        self._traced = traced
         self._manager = pipeline.require_transactions()
         self._consumer = consumer
         self._timeout_ms = timeout_ms
         self._entered: list[Block] = []
         """The running blocks. Several tasks may use one instance in turn."""
 
-    async def __aenter__(self) -> None:
+    async def __aenter__(self) -> TransactionHandle[K, V]:
         if self._consumer is not None:
             # Leaving the block reports a consumer that is closed or has no group.
             with contextlib.suppress(ClientError):
@@ -61,6 +77,7 @@ class Transaction:
             self._rewind()
             raise
         self._entered.append(block)
+        return TransactionHandle(self._pipeline, self._traced, block.transaction)
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
         caller, deadline = note_caller(), self._pipeline.deadline(self._timeout_ms)
@@ -72,7 +89,7 @@ class Transaction:
             else:
                 await self._abort(caller, block, error, deadline)
         finally:
-            self._manager.owners.leave(block)
+            self._manager.owners.leave(caller, block)
 
     async def _commit(self, caller: Caller, block: Block, deadline: float) -> None:
         if self._consumer is None:  # Otherwise the child's records need this block's offsets.
@@ -81,6 +98,7 @@ class Transaction:
         try:
             if self._consumer is not None:
                 self._manager.check_still_open(own)
+                self._manager.seal(own)
                 await self._pipeline.send_offsets(caller, self._consumer, None, deadline)
         except BaseException as failure:
             await self._abort(caller, block, failure, deadline)

@@ -1,5 +1,6 @@
 """Threads that share a blocking producer end only the transactions that they mean."""
 
+import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -7,6 +8,7 @@ import pytest
 from harness.sdk.blocking_clients import Stage
 from harness.sdk.held_threads import Holds, in_thread
 
+from minikafka_client import Producer as AsyncProducer
 from minikafka_client import TransactionAborted
 from minikafka_client.blocking import Producer
 from minikafka_client.blocking.transaction import ThreadTransactions
@@ -81,14 +83,26 @@ def test_a_bulk_send_that_is_aborted_while_it_prepares_its_records(stage, produc
     assert values(stage) == []
 
 
-def test_a_thread_that_leaves_its_failed_commit_to_another_is_warned(
-    stage, producer, elsewhere, caplog
-):
-    producer.begin_transaction()
+def fail_to_commit_elsewhere(stage, producer, elsewhere):
     producer.post(stage.topic, bytes(2 << 20))
     with pytest.raises(TransactionAborted):
         elsewhere(producer.commit_transaction)
-    producer.abort_transaction()
+
+
+def test_a_failed_commit_is_forgotten_when_its_beginner_begins_again(stage, producer, elsewhere):
+    producer.begin_transaction()
+    fail_to_commit_elsewhere(stage, producer, elsewhere)
+    producer.begin_transaction()
+    producer.post(stage.topic, b"next")
+    elsewhere(producer.commit_transaction)
+    assert values(stage) == [b"next"]
+
+
+def test_a_thread_that_leaves_its_failed_commit_to_another_is_warned(
+    stage, producer, elsewhere, caplog
+):
+    in_thread(producer.begin_transaction).result()
+    fail_to_commit_elsewhere(stage, producer, elsewhere)
     producer.begin_transaction()
     producer.post(stage.topic, b"next")
     with pytest.raises(TransactionAborted):
@@ -96,6 +110,38 @@ def test_a_thread_that_leaves_its_failed_commit_to_another_is_warned(
     assert "does not commit the newer transaction" in caplog.text
     elsewhere(producer.abort_transaction)
     elsewhere(producer.commit_transaction)
+    assert values(stage) == [b"next"]
+
+
+def test_a_block_commits_the_last_chunk_of_its_worker_thread(stage, producer, elsewhere):
+    def export():
+        producer.post(stage.topic, b"first")
+        producer.commit_transaction()
+        producer.begin_transaction()
+        producer.post(stage.topic, b"last")
+
+    with producer.transaction():
+        elsewhere(export)
+    assert values(stage) == [b"first", b"last"]
+
+
+async def test_threads_that_call_an_asyncio_producer_are_told_apart(stage):
+    def call(method):
+        return asyncio.run_coroutine_threadsafe(method(), loop).result()
+
+    def fail_and_abort():
+        with pytest.raises(TransactionAborted):
+            call(shared.commit_transaction)
+        in_thread(lambda: call(shared.begin_transaction)).result()
+        call(lambda: shared.send_many(stage.topic, [b"next"]))
+        call(shared.abort_transaction)
+
+    loop = asyncio.get_running_loop()
+    async with AsyncProducer(stage.bootstrap, transactional_id=stage.topic) as shared:
+        await shared.begin_transaction()
+        shared.post(stage.topic, bytes(2 << 20))
+        await asyncio.wrap_future(in_thread(fail_and_abort))
+        await shared.commit_transaction()
     assert values(stage) == [b"next"]
 
 

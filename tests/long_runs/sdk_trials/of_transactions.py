@@ -70,6 +70,23 @@ async def send_offsets(world: World, timeout_ms: float) -> AsyncIterator[Call]:
         yield lambda: producer.send_offsets(consumer, timeout_ms=timeout_ms)
 
 
+@trial("TransactionHandle.send", "TransactionHandle.send_many", "TransactionHandle.send_offsets")
+async def use_handle(world: World, timeout_ms: float) -> AsyncIterator[Call]:
+    name = world.fresh("trials-transaction")
+    options = {**SHORT_TIMEOUTS, "delivery_timeout_ms": timeout_ms}
+    async with (
+        world.member(auto_commit_ms=None) as consumer,
+        Producer(world.bootstrap, transactional_id=name, **options) as producer,
+    ):
+        handle = await producer.transaction(timeout_ms=20_000).__aenter__()
+        yield lambda: asyncio.gather(
+            handle.send(WRITTEN, b"x"),
+            handle.send_many(WRITTEN, [b"x"], timeout_ms=timeout_ms),
+            handle.send_offsets(consumer, timeout_ms=timeout_ms),
+            return_exceptions=True,
+        )
+
+
 @trial("Transaction.__aexit__")
 async def leave(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     async with in_transaction(world) as producer:

@@ -1,11 +1,14 @@
 """A worker that quits has its records delivered again, but a task for each record advances."""
 
 import asyncio
+from collections import Counter
 from contextlib import suppress
 
 import pytest
 from simulation.sdk.test_sdk_commit_races import INPUT, member, write
 from simulation.sdk_world import simulated
+
+from minikafka_client.consumer import leases
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -61,3 +64,27 @@ async def test_one_task_per_record_repeats_nothing(world, width):
         for _ in range(10 // width):
             await asyncio.gather(*(handle_one() for _ in range(width)))
     assert handled == [*range(11)]
+
+
+@pytest.mark.parametrize("is_miscounted", [False, True])
+@simulated(1)
+async def test_the_repeats_for_a_pending_cancellation_are_limited_where_python_miscounts(
+    world, monkeypatch, caplog, is_miscounted
+):
+    async def handle_one():
+        (record,) = await consumer.poll(max_records=1)
+        seen.append(record.offset)
+        if record.offset < 2 and seen.count(record.offset) < 15:
+            asyncio.current_task().cancel()
+        with suppress(asyncio.CancelledError):
+            await asyncio.sleep(0.1)
+
+    seen = []
+    monkeypatch.setattr(leases, "_MISCOUNTS_CANCELLATIONS", is_miscounted)
+    await write(world, b"0", b"1", b"2")
+    async with member(world) as consumer:
+        while 2 not in seen:
+            await asyncio.create_task(handle_one())
+    assert Counter(seen) == {**dict.fromkeys([0, 1], 11 if is_miscounted else 15), 2: 1}
+    errors = [each.getMessage()[:16] for each in caplog.records if each.levelname == "ERROR"]
+    assert errors == ["in-0 at offset 0", "in-0 at offset 1"] * is_miscounted
