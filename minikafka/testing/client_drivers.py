@@ -15,7 +15,7 @@ from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.unpatched import real_time_ns
 from minikafka.testing.client_hooks import HookThreads
 from minikafka.testing.client_loop import ClientLoop
-from minikafka_client import Delivery, HeadersLike, Producer
+from minikafka_client import Delivery, HeadersLike, Producer, TransactionHandle
 from minikafka_client.blocking.client import Driver
 from minikafka_client.blocking.outbox import Outbox
 from minikafka_client.blocking.process import ClientThread, Process
@@ -88,8 +88,15 @@ class KitOutbox(KitDriver, Outbox):
         super().release()
         self.transactions.end_tasks()
 
-    def put(
+    def put(self, *arguments: Any) -> None:
+        self._pass_to(self.client, *arguments)
+
+    def put_in(self, handle: TransactionHandle[Any, Any], *arguments: Any) -> None:
+        self._pass_to(handle, *arguments)
+
+    def _pass_to(
         self,
+        sender: Producer[Any, Any] | TransactionHandle[Any, Any],
         topic: str,
         key: Any,
         value: Any,
@@ -98,7 +105,7 @@ class KitOutbox(KitDriver, Outbox):
         timestamp_ms: int | None,
         observer: Callable[[Delivery], None] | None = None,
     ) -> None:
-        method = self.client.post if observer is None else self.client.send
+        method: Callable[..., Any] = sender.post if observer is None else sender.send
         send = partial(
             method,
             topic,

@@ -7,7 +7,14 @@ import pytest
 from testing.foreign_clients import PATIENCE_S
 
 from minikafka.testing import WaitTimeout, connect
-from minikafka_client import Admin, Consumer, Producer, ShareConsumer, blocking
+from minikafka_client import (
+    Admin,
+    Consumer,
+    Producer,
+    ShareConsumer,
+    TransactionStateError,
+    blocking,
+)
 
 GROUP = {"group": "g", "start": "earliest"}
 
@@ -64,6 +71,31 @@ def test_a_transaction_may_mix_both_kinds_of_client(one, producer, from_the_kit)
             copier.post("copies", next(iter(consumer)).value)
         assert consumer.committed([("t", 0)]) == {("t", 0): 1}
     one.assert_values("copies", [b"first"])
+
+
+def test_a_block_yields_a_blocking_handle(one):
+    with connect(Producer, one.bootstrap, transactional_id="x", value_serializer=str.encode) as p:
+        with p.transaction() as handle:
+            assert isinstance(handle, blocking.TransactionHandle)
+            handle.post("t", "post")
+            assert handle.send("t", "send").topic == "t"
+            handle.send_many("t", ["many"])
+        with p.transaction(), pytest.raises(TransactionStateError):
+            handle.post("t", "late")
+    one.assert_values("t", [b"post", b"send", b"many"])
+
+
+async def test_an_async_block_yields_a_handle_for_coroutines_and_threads(one):
+    async with connect(Producer, one.bootstrap, transactional_id="x") as p:
+        async with p.transaction() as handle:
+            handle.post("t", b"post")
+            assert (await handle.send("t", b"send")).topic == "t"
+            await handle.send_many("t", [b"many"])
+            await asyncio.to_thread(handle.send, "t", b"thread")
+        async with p.transaction():
+            with pytest.raises(TransactionStateError):
+                handle.post("t", b"late")
+    one.assert_values("t", [b"post", b"send", b"many", b"thread"])
 
 
 async def test_one_client_serves_a_fixture_a_coroutine_and_a_thread(one, producer):

@@ -11,7 +11,7 @@ from minikafka.sim.combined.readers import SESSION_MS, consumer_options
 from minikafka.sim.combined.world import API_TIMEOUT_MS, TIMEOUTS, World
 from minikafka.sim.transactions.parameters import random_workload
 from minikafka.sim.transactions.scenario import Transactions
-from minikafka_client import Consumer, Producer
+from minikafka_client import Consumer, Producer, TransactionHandle
 from minikafka_client.errors import ProducerFenced, TransactionAborted, TransactionOutcomeUnknown
 from minikafka_client.fetched import TopicPartition
 
@@ -40,7 +40,11 @@ def _producer(
 
 
 async def _write(
-    world: World, producer: Producer, name: str, random: Random, sent: dict[bytes, str]
+    world: World,
+    sender: Producer | TransactionHandle,
+    name: str,
+    random: Random,
+    sent: dict[bytes, str],
 ) -> None:
     """Write a few values and tombstones to one topic, and add their ids to `sent`."""
     topic, deliveries = pick(random, world.topics), {}
@@ -55,7 +59,7 @@ async def _write(
             key, value = pick(random, keys), None
         sent[record_id] = topic
         headers = [(ID_HEADER, record_id)]
-        deliveries[record_id] = producer.send(topic, value, key=key, headers=headers)
+        deliveries[record_id] = sender.send(topic, value, key=key, headers=headers)
     results = await asyncio.gather(*deliveries.values(), return_exceptions=True)
     for record_id, result in zip(deliveries, results, strict=True):
         if isinstance(result, BaseException):
@@ -91,9 +95,9 @@ async def transactor(world: World, name: str, random: Random) -> None:
             await world.wait_while_idle()
             world.ledger.transactions.append(transaction := Transaction())
             try:
-                async with producer.transaction(timeout_ms=API_TIMEOUT_MS):
+                async with producer.transaction(timeout_ms=API_TIMEOUT_MS) as handle:
                     for _ in range(1 + int(random() * 4)):
-                        await _write(world, producer, name, random, transaction.sent)
+                        await _write(world, handle, name, random, transaction.sent)
                     _sometimes_roll_back(world, random, 0.4)
             except (_RollbackError, TransactionAborted):
                 transaction.reported = "aborted"
@@ -149,10 +153,10 @@ async def copier(world: World, name: str, random: Random) -> None:
     ):
         async for batch in consumer.batches():
             with suppress(_RollbackError, TransactionAborted, TransactionOutcomeUnknown):
-                async with producer.transaction(consumer, timeout_ms=_COPY_TIMEOUT_MS):
+                async with producer.transaction(consumer, timeout_ms=_COPY_TIMEOUT_MS) as handle:
                     for record in batch:
                         ledger.read(name, record)
                         copy = copy_id(id_of(record), record.offset)
-                        producer.post(COPIES, b"", key=copy, headers=[(ID_HEADER, copy)])
+                        handle.post(COPIES, b"", key=copy, headers=[(ID_HEADER, copy)])
                     await world.pause(random)
                     _sometimes_roll_back(world, random, 0.15)
