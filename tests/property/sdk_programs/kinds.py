@@ -30,6 +30,11 @@ _CHANCES = {
     "helpers": 0.2,
     "latest": 0.2,
     "returns": 0.25,
+    "watchdog": 0.2,
+    # Each of these replaces the calls on the producer, which need their share of programs too.
+    "handle": 0.15,
+    "pool": 0.25,
+    "tasks": 0.3,
 }
 _SETTINGS = {
     "auto.create.topics.enable": "false",

@@ -13,9 +13,11 @@ from minikafka_client import Consumer, Producer, ProducerFenced, TransactionAbor
 
 FEATURES = groups.FEATURES | {
     "give_back": "Workers give their records back, inside a transaction or after it.",
+    "handle": "Blocks send through their handle.",
     "helpers": "Within one transaction, several tasks read, copy and return.",
     "pause": "Partitions are paused and resumed.",
     "restart": "Workers fail after a transaction, and are replaced.",
+    "tasks": "`gather` copies the records through the handle, and its tasks outlive a failure.",
     "workers": "Two tasks share the clients, and therefore read inside their transactions.",
 }
 EXCLUDES = groups.EXCLUDES | {
@@ -101,21 +103,22 @@ class Member:
 
     async def _transact(self, name, body, *arguments):
         async def block():
-            async with self._producer.transaction(self._consumer):
-                await body(name, *arguments)
+            async with self._producer.transaction(self._consumer) as handle:
+                sender = handle if self._program.has("handle", "tasks") else self._producer
+                await body(name, sender, *arguments)
 
         try:
             await self._program.impatiently(block(), steps=10)
         except* (ApplicationError, TransactionAborted, TimeoutError) as errors:
             self._program.note(f"the transaction of {name} raises {errors.exceptions[0]!r}")
 
-    async def _read_and_copy(self, name):
+    async def _read_and_copy(self, name, sender):
         async def copy_lists(count):
             for _ in range(count):
                 size = self._program.pick(1, 9)
                 if records := await self._consumer.poll(max_records=size, timeout_ms=400):
                     self._program.note(f"{name} reads {[each.value for each in records]}")
-                    await self._copy(name, records)
+                    await self._copy(name, sender, records)
 
         async def run_helpers():
             async with asyncio.TaskGroup() as tasks:
@@ -129,11 +132,18 @@ class Member:
         else:
             await copy_lists(1)
 
-    async def _copy(self, name, records):
+    async def _copy(self, name, sender, records):
+        async def enrich(record):
+            await self._program.work(failure_chance=0.04)
+            sender.post(_OUTPUT, record.value)
+
         if self._program.maybe("give_back", 0.1):
             self._program.note(f"{name} gives its records back")
             self._consumer.give_back()
             return
+        if self._program.has("tasks"):
+            await asyncio.gather(*map(enrich, records))
+            return
         for record in records:
-            self._producer.post(_OUTPUT, record.value)
+            sender.post(_OUTPUT, record.value)
             await self._program.work(failure_chance=0.04)

@@ -4,7 +4,7 @@ import pytest
 from property.sdk_programs.kinds import KINDS, draw_features, run_program
 from property.sdk_programs.program import BrokenPromise
 
-from minikafka_client import Consumer
+from minikafka_client import Consumer, TransactionHandle
 from minikafka_client.consumer.leases import Leases
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -33,6 +33,8 @@ def test_a_random_program_with_failovers(kind, seed):
         ("transactions", "workers gather fail"),
         ("pipeline", "recreate blocked"),
         ("pipeline", "restart"),
+        ("pipeline", "tasks fail"),
+        ("transactions", "tasks pool watchdog workers fail"),
     ],
 )
 def test_features_that_have_found_a_bug(kind, features, seed):
@@ -50,6 +52,20 @@ def test_a_planted_bug_that_skips_failed_records_is_found(kind, bug, monkeypatch
     monkeypatch.setattr(*bug)
     with pytest.raises(BrokenPromise):
         run_program(kind, 0, {"fail"})
+
+
+@pytest.mark.parametrize(
+    ("kind", "features"),
+    [("transactions", "tasks fail"), ("transactions", "pool workers"), ("pipeline", "tasks fail")],
+)
+def test_a_planted_handle_that_writes_to_the_open_transaction_is_found(kind, features, monkeypatch):
+    def latest(handle):
+        return handle._pipeline.require_transactions().owners.latest
+
+    planted = property(latest, lambda *_: None)
+    monkeypatch.setattr(TransactionHandle, "_transaction", planted, raising=False)
+    with pytest.raises(BrokenPromise):
+        run_program(kind, 0, set(features.split()))
 
 
 def test_a_seed_repeats_its_program():

@@ -1,6 +1,7 @@
 """Programs whose tasks write transactions through one `Producer`.
 
 A transaction is stored completely and once, or not at all, and its task learns the true outcome.
+A record of a handle is stored in that handle's transaction or nowhere, whoever sends it and when.
 """
 
 import asyncio
@@ -23,9 +24,16 @@ FEATURES = producers.ANY_PRODUCER_FEATURES | {
     "explicit": "Tasks also call begin, commit and abort, and repeat a cancelled commit.",
     "fail": "The application raises exceptions inside transactions.",
     "gather": "`send_many` runs in a task of its own, which outlives a failed transaction.",
+    "handle": "Blocks send through their handle. The next three features imply this one.",
+    "pool": "Jobs of a thread pool, which inherit nothing from the block, use its handle.",
+    "tasks": "A block's tasks use its handle. They outlive a failed `gather`, or are not awaited.",
+    "watchdog": "Another task aborts whichever transaction is open.",
     "workers": "Three tasks write instead of one.",
 }
-EXCLUDES = {}
+EXCLUDES = {
+    # After an abort, code without a block sends to the next transaction.
+    "watchdog": {"explicit"},
+}
 
 
 async def run(program):
@@ -39,7 +47,10 @@ async def run(program):
     await has_ended.wait()
     stored = Counter()
     for topic in topics:
-        stored.update(each.value for each in await program.simulation.records(topic))
+        records = await program.simulation.records(topic)
+        stored.update(each.value for each in records)
+        writers.check_order(records)
+    program.check(not writers.refused & stored.keys(), "a refused record was stored")
     program.check(max(stored.values()) == 1, "a record was stored twice")
     for number, values in writers.values.items():
         count, outcome = len(values & stored.keys()), writers.outcomes[number]
@@ -57,6 +68,11 @@ class Writers:
         self._program = program
         self.values = defaultdict(set)
         self.outcomes = {}
+        self.refused = set()
+        self._ranks = {}
+        """The position of each transaction in the order in which they began."""
+        self._running_blocks = set()
+        self._helpers = []
         self.late_topics = list("cdefgh") if program.has("gather") else []
         """The topics that are about to be created, so that `send_many` waits for their metadata."""
 
@@ -69,10 +85,28 @@ class Writers:
                 async with self._producer, asyncio.TaskGroup() as tasks:
                     for _ in range(3 if program.has("workers") else 1):
                         tasks.create_task(self._write())
+                    if program.has("watchdog"):
+                        tasks.create_task(self._watch())
                 return
             except* ProducerFenced:
                 # The manual allows this when the coordinator moves or restarts.
                 program.check(program.has("faults"), "the only producer was fenced")
+
+    def check_order(self, records):
+        """Notice a record in a later transaction even if both transactions were committed."""
+        latest = {}
+        for record in records:
+            rank = self._ranks[int(record.value.split()[0])]
+            is_in_order = rank >= latest.get(record.partition, 0)
+            self._program.check(is_in_order, f"{record.value[:20]} is in a later transaction")
+            latest[record.partition] = rank
+
+    async def _watch(self):
+        while not self._program.is_calm:
+            await asyncio.sleep(self._program.pick(0.01, 0.1, 0.5))
+            with suppress(ClientError):
+                if self._program.maybe("watchdog", 0.5):
+                    await self._producer.abort_transaction()
 
     async def _write(self):
         """Write transactions, until one shows that the calm program can still commit."""
@@ -99,13 +133,18 @@ class Writers:
             await program.work()
 
     async def _with_block(self, number):
-        async with self._producer.transaction():
-            await self._fill(number)
+        has_handle = self._program.has("handle", "pool", "tasks", "watchdog")
+        async with self._producer.transaction() as handle:
+            self._running_blocks.add(number)
+            try:
+                await self._fill(number, handle if has_handle else self._producer)
+            finally:
+                self._running_blocks.remove(number)
 
     async def _with_calls(self, number):
         await self._producer.begin_transaction()
         try:
-            await self._fill(number)
+            await self._fill(number, self._producer)
             await self._commit()
         except (ApplicationError, ClientError):
             await self._program.work()  # Another task may begin its transaction meanwhile.
@@ -120,8 +159,8 @@ class Writers:
             await self._program.work()
             await self._producer.commit_transaction()
 
-    async def _fill(self, number):
-        program, producer = self._program, self._producer
+    async def _fill(self, number, sender):
+        program, self._ranks[number] = self._program, len(self._ranks)
 
         def value(oversize_chance=0.003):
             self.values[number].add(new := new_value(program, number, oversize_chance))
@@ -132,13 +171,51 @@ class Writers:
             topic, call = program.pick(*TOPICS), program.pick("send", "post", "send_many")
             if program.maybe("gather", 0.3):
                 values = [value() for _ in range(program.pick(2, 70))]
-                sending = producer.send_many(program.pick(topic, *self.late_topics[:1]), values)
+                sending = sender.send_many(program.pick(topic, *self.late_topics[:1]), values)
                 await asyncio.gather(sending, program.work(failure_chance=0.6))
             elif call == "send_many":
-                await producer.send_many(topic, [value() for _ in range(program.pick(2, 70))])
+                await sender.send_many(topic, [value() for _ in range(program.pick(2, 70))])
             elif call == "send":
-                await producer.send(topic, value())
+                await sender.send(topic, value())
             else:
-                producer.post(topic, value(0.4))  # Only the commit may notice this failure.
+                sender.post(topic, value(0.4))  # Only the commit may notice this failure.
+            if number in self._running_blocks:
+                await self._delegate(number, sender)
             await program.work(failure_chance=0.15)
         self.outcomes[number] = "in doubt"
+
+    async def _delegate(self, number, handle):
+        """Perhaps pass the handle to tasks and to a thread pool, and perhaps wait for them."""
+        program, loop = self._program, asyncio.get_running_loop()
+
+        def job():
+            return asyncio.run_coroutine_threadsafe(self._help(number, handle), loop)
+
+        async def wait_for_job():
+            await asyncio.wrap_future(await loop.run_in_executor(None, job))
+
+        helpers = [self._help(number, handle) for _ in range(2) if program.maybe("tasks", 0.4)]
+        helpers += [wait_for_job() for _ in range(2) if program.maybe("pool", 0.4)]
+        self._helpers += (tasks := [asyncio.create_task(each) for each in helpers])
+        if tasks and program.pick(True, True, False):
+            await asyncio.gather(*tasks, program.work(failure_chance=0.3))
+
+    async def _help(self, number, handle):
+        """Send through a handle after a while, and ignore its errors, as a careless task would."""
+        program, topic = self._program, self._program.pick(*TOPICS)
+        await asyncio.sleep(program.pick(0, 0.003, 0.03, 0.3))
+        is_late, is_bulk = number not in self._running_blocks, program.pick(True, False)
+        values = [new_value(program, number, 0) for _ in range(program.pick(2, 70) * is_bulk or 1)]
+        try:
+            if is_bulk:
+                # Unless this call returns, the transaction must not commit.
+                (self.refused if is_late else self.values[number]).update(values)
+                await program.impatiently(handle.send_many(topic, values))
+            else:
+                handle.post(topic, *values)
+                self.values[number].update(values)
+        except (ClientError, TimeoutError):
+            if not is_bulk:
+                self.refused.update(values)
+        else:
+            program.check(not is_late, f"the handle of transaction {number} accepted a late call")
