@@ -67,7 +67,8 @@ async def test_topic_auto_creation_uses_the_clients_permissions(stage):
 @simulated("1+3")
 async def test_broker_does_not_forward_an_anonymous_request_for_a_token(stage):
     stage.nodes["c1"].crash(power=False)  # Apache Kafka's controller would not refuse the request.
-    answer = await (await stage.connect()).ask(CreateDelegationTokenRequest())
+    async with asyncio.timeout(1):
+        answer = await (await stage.connect()).ask(CreateDelegationTokenRequest())
     assert answer.error_code == ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
 
 
@@ -106,7 +107,8 @@ async def test_new_controller_authorizes_with_the_acl_changes_that_it_inherits(s
     answer = asyncio.ensure_future((await stage.connect("alice", new)).ask(creating("late")))
     await asyncio.sleep(0.3)
     network.heal(one, other)
-    assert error_codes(await answer) == {ErrorCode.TOPIC_AUTHORIZATION_FAILED}
+    assert (await answer).topics[0].error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    assert not stage.image(new).topics
 
 
 @simulated(settings={"minikafka.max.request.elements": "20000"})
