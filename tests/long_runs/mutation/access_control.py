@@ -79,9 +79,9 @@ class _PermissionRewriter(_AccessRewriter):
     """Keeps only the permission checks of a file, and the conditions under which they are made."""
 
     def visit(self, node: ast.AST) -> Any:
-        is_code = isinstance(node, ast.stmt | ast.expr)
-        if is_code and not _CONCERNS_PERMISSIONS.search(self._text(node)):
-            return node
+        match node:
+            case ast.stmt() | ast.expr() if not _CONCERNS_PERMISSIONS.search(self._text(node)):
+                return node
         return super().visit(node)
 
 
