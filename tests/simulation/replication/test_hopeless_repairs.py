@@ -5,12 +5,14 @@ See docs/design/replication.md#stepping-aside.
 
 import asyncio
 import errno
+from functools import partial
 
 import pytest
 from simulation.damage_world import CONFIGS, COUNT, NO_CHECK, VALUES, run
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.log.damage.background_check import SegmentCheck
+from minikafka.server.log.damage.lost_start import offset_after_missing_start
 from minikafka.server.log.damage.marked_segments import damage_of
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.replication.loop_time import loop_time_ms
@@ -273,7 +275,9 @@ def test_leader_that_reports_no_damage_is_tried_again_once_the_records_are_delet
     async def scenario(world, leader, follower, third):
         await world.stop(third)
         image = world.cluster.metadata.image
-        replica = DamagedReplica(world.replicas(follower).partition("t", 0), image, now_ms=0)
+        partition = world.replicas(follower).partition("t", 0)
+        find_start = partial(offset_after_missing_start, partition.log)
+        replica = DamagedReplica(partition, image, 0, find_start)
         replica.copy_failed(leader, offset=10, now_ms=0)
         replica.peer_reported(leader, image.brokers[leader].epoch, PeerReport(is_damaged=False))
         assert not replica.should_step_aside()

@@ -1,5 +1,6 @@
 """Tests of DescribeLogDirs and AlterReplicaLogDirs with real log directories."""
 
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -20,6 +21,7 @@ from minikafka.protocol.messages.describe_log_dirs import (
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
+from minikafka.server.log.damage.lost_start import offset_after_missing_start
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.metadata.image import MetadataImage
@@ -108,7 +110,12 @@ async def test_faults_are_described_in_the_versions_with_tags(
     replicas = two_directories.replicas
     log = replicas.log_manager.online_directories[0].logs["orders", 1]
     replicas.repairs.append(
-        DamagedReplica(Partition(1, "orders", DIRECTORY_ID, 1, log), MetadataImage(), now_ms=0)
+        DamagedReplica(
+            Partition(1, "orders", DIRECTORY_ID, 1, log),
+            MetadataImage(),
+            0,
+            partial(offset_after_missing_start, log),
+        )
     )
     replicas.uncleanable[log] = "no codec"
     answer = await two_directories.ask(DescribeLogDirsRequest(topics=None), version)
