@@ -125,6 +125,7 @@ class GroupMember:
             await self._send_leave(cluster.deadline(timeout_s))
             await returned.wait()
             await self.handover.lost()
+            await self._membership.confirm_instance_id()
             if not self.handover.is_leaving:
                 self._begin(type(self._membership))
                 await self._heartbeat()

@@ -46,7 +46,7 @@ from minikafka_client.group.consumer_protocol import (
     write_assignment,
     write_subscription,
 )
-from minikafka_client.group.membership import Membership, RebalanceListener
+from minikafka_client.group.membership import REMOVED_MEMBER_ERRORS, Membership, RebalanceListener
 from minikafka_client.group.settings import GroupSettings
 from minikafka_client.group_coordinator import GroupCoordinator
 
@@ -118,13 +118,7 @@ class ClassicMembership(Membership):
         generation = coordinator.generation
         if generation < 0 or coordinator.is_joining:
             return
-        request = HeartbeatRequest(
-            group_id=coordinator.group_id,
-            generation_id=generation,
-            member_id=coordinator.member_id,
-            group_instance_id=self._settings.instance_id,
-        )
-        answer = await coordinator.ask(request, HeartbeatResponse, deadline, 4)
+        answer = await self._send_heartbeat(deadline)
         if not coordinator.is_in_generation(generation):
             return  # The response belongs to a generation that the member has already left.
         if answer.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
@@ -132,6 +126,21 @@ class ClassicMembership(Membership):
         else:
             coordinator.check(answer.error_code)
         self._renew_session()
+
+    async def _send_heartbeat(self, deadline: float) -> HeartbeatResponse:
+        coordinator = self._coordinator
+        request = HeartbeatRequest(
+            group_id=coordinator.group_id,
+            generation_id=coordinator.generation,
+            member_id=coordinator.member_id,
+            group_instance_id=self._settings.instance_id,
+        )
+        return await coordinator.ask(request, HeartbeatResponse, deadline, 4)
+
+    async def _check_not_replaced(self, deadline: float) -> None:
+        code = (await self._send_heartbeat(deadline)).error_code
+        if code not in (*REMOVED_MEMBER_ERRORS, ErrorCode.REBALANCE_IN_PROGRESS):
+            self._coordinator.check(code)
 
     def _request_join(self) -> None:
         self._must_join = True

@@ -125,6 +125,29 @@ class Membership(ABC):
         again.
         """
 
+    @abstractmethod
+    async def _check_not_replaced(self, deadline: float) -> None:
+        """Raise `FENCED_INSTANCE_ID` if another process has taken over this member's instance id.
+
+        Raise another ClientError if the coordinator cannot say.
+        """
+
+    async def confirm_instance_id(self) -> None:
+        """Raise `FENCED_INSTANCE_ID` if this member is static, and was replaced while it was away.
+
+        If it joined as a new member without this check, it would evict its successor.
+        """
+        if self._settings.instance_id is None or not self._coordinator.member_id:
+            return
+        backoff = self._cluster.backoff()
+        while True:
+            try:
+                return await self._check_not_replaced(self._heartbeat_deadline())
+            except ClientError as error:
+                if not (error.retriable or self._tolerates(error)):
+                    raise
+            await asyncio.sleep(backoff.next_delay_s())
+
     def stop_reconciling(self) -> None:
         """Make the task that applies the group's assignments exit after its current step."""
         self._is_stopping = True

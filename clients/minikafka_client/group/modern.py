@@ -82,8 +82,9 @@ class ModernMembership(Membership):
             # Joining declares that the member owns nothing, so the listener must finish first.
             return
         coordinator = self._coordinator
-        is_rejoining = coordinator.generation < 0 < self._last_epoch
-        if is_rejoining and self._settings.instance_id is not None:
+        if coordinator.generation < 0 and self._settings.instance_id is not None:
+            # The coordinator cannot tell a member that joins again from a new process, and would
+            # let it evict a successor that uses the classic protocol.
             await self._check_not_replaced(deadline)
         # The target is reported as owned, because the member may adopt it during this request.
         state = (self._topics, self._target.union(self._owned))
@@ -106,11 +107,8 @@ class ModernMembership(Membership):
             self._reconciliation_due.set()
 
     async def _check_not_replaced(self, deadline: float) -> None:
-        """Raise `FENCED_INSTANCE_ID` if another process has taken over this member's instance id.
-
-        The coordinator cannot tell a member that joins again from a new process, and would let it
-        evict a successor that uses the classic protocol.
-        """
+        if self._last_epoch == _JOIN_EPOCH:
+            return
         coordinator, request = self._coordinator, self._request(None)
         request.member_epoch = self._last_epoch
         answer = await coordinator.ask(request, ConsumerGroupHeartbeatResponse, deadline)

@@ -244,3 +244,19 @@ async def test_a_kip_848_member_returns_from_an_outage_unless_it_was_replaced(
         await asyncio.sleep(30)
         assert (owned(old, *members), bool(old.assignment)) == ("a0 a1 a2 a3", not is_replaced)
         assert [each.failure for each in members] == [None] * len(members)
+
+
+@pytest.mark.parametrize("successor", [None, "range", "consumer"])
+@pytest.mark.parametrize("style", ["range", "consumer"])
+@simulated(1, SETTINGS)
+async def test_a_member_returns_from_a_hang_unless_it_was_replaced(world, style, successor):
+    async with Group(world) as group:
+        old, has_returned = await group.start("x", "a", style=style), asyncio.Event()
+        # The blocking consumer does this after `max_poll_interval_ms`.
+        old._runtime.subscriber.member.leave_until(has_returned)
+        await asyncio.sleep(1)
+        owner = old if successor is None else await group.start("x", "a", style=successor)
+        has_returned.set()
+        await asyncio.sleep(20)
+        assert (owned(owner), owner.failure) == ("a0 a1 a2 a3", None)
+        assert owner is old or old.failure.code == ErrorCode.FENCED_INSTANCE_ID
