@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Final, NamedTuple
 from uuid import UUID
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -32,6 +33,7 @@ from minikafka_client.offsets import raise_worst
 _NAMES_AT_MOST: Final = 9
 """The last version of OffsetCommit and OffsetFetch that identifies topics by name."""
 _IDS_AT_MOST: Final = 10
+_NEW_GENERATION: Final = (ErrorCode.ILLEGAL_GENERATION, ErrorCode.REBALANCE_IN_PROGRESS)
 
 
 class GroupMetadata(NamedTuple):
@@ -75,6 +77,8 @@ class GroupCoordinator(Coordinator):
         self.member_id = ""
         self.instance_id: str | None = None
         self.generation = -1
+        self.abandoned_join: Callable[[], Awaitable[object]] | None = None
+        """Repeats the join that a member has stopped waiting for, because it is leaving."""
         self._joined = asyncio.Event()
         self._joined.set()
         self._rejoining: tuple[float, float | None] = (0.0, None)
@@ -124,6 +128,20 @@ class GroupCoordinator(Coordinator):
         finally:
             self._rejoining = self.rejoining_s, None
             self._joined.set()
+
+    async def resume_abandoned_join(self, deadline: float) -> None:
+        """Enter the generation that a leaving member's abandoned JoinGroup request has started.
+
+        The coordinator counts that request although its connection is closed. The member keeps its
+        partitions in the new generation, but cannot commit until it has learned of it. If this
+        attempt fails, the member's next request reports that it has lost them.
+        """
+        join, self.abandoned_join = self.abandoned_join, None
+        if join is not None:
+            with suppress(ClientError, TimeoutError):
+                async with asyncio.timeout_at(deadline):
+                    with self.joining():
+                        await join()
 
     async def until_joined(self) -> None:
         """Wait until the consumer's current attempt to join its group, if any, has ended."""
@@ -214,6 +232,8 @@ class GroupCoordinator(Coordinator):
                         topic.name or names[topic.topic_id], each.partition_index
                     )
                     failures[topic_partition] = self._failure(each.error_code, topic_partition)
+                    if each.error_code in _NEW_GENERATION:
+                        await self.resume_abandoned_join(deadline)
         return failures
 
     async def fetch_offsets(

@@ -101,6 +101,7 @@ class ClassicMembership(Membership):
         A static member keeps its partitions until its session expires (KIP-345).
         """
         coordinator = self._coordinator
+        coordinator.abandoned_join = None
         if not coordinator.member_id or self._settings.instance_id is not None:
             return
         member = MemberIdentity(member_id=coordinator.member_id, reason="the consumer is closed")
@@ -119,6 +120,8 @@ class ClassicMembership(Membership):
         if generation < 0 or coordinator.is_joining:
             return
         answer = await self._send_heartbeat(deadline)
+        if answer.error_code == ErrorCode.ILLEGAL_GENERATION:
+            await coordinator.resume_abandoned_join(deadline)
         if not coordinator.is_in_generation(generation):
             return  # The response belongs to a generation that the member has already left.
         if answer.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
@@ -147,7 +150,7 @@ class ClassicMembership(Membership):
         self._reconciliation_due.set()
 
     def _reset(self, cause: ClientError) -> None:
-        self._coordinator.generation = -1
+        self._coordinator.generation, self._coordinator.abandoned_join = -1, None
         if isinstance(cause, BrokerError) and cause.code == ErrorCode.UNKNOWN_MEMBER_ID:
             self._coordinator.member_id = ""
         self._owned, self._claimed, self._has_assignment = [], [], False
@@ -163,6 +166,10 @@ class ClassicMembership(Membership):
         try:
             with self._coordinator.joining():
                 assignment = await self._join_and_sync()
+        except asyncio.CancelledError:
+            if self._owned:
+                self._coordinator.abandoned_join = self._join_and_sync
+            raise
         except ClientError as error:
             self._must_join = True
             if isinstance(error, Timeout):
