@@ -101,13 +101,18 @@ async def test_an_eager_member_restarts_in_a_kip_848_group_without_revoking(worl
         assert (len(restarted.assignment), group.revoked) == (2, [])
 
 
+@pytest.mark.parametrize("style", STYLES)
 @simulated(1, SETTINGS)
-async def test_a_restarted_leader_assigns_partitions_that_were_added_meanwhile(world):
-    async with Group(world, "range") as group:
-        leader, other = await group.start("x", "a"), await group.start(None, "a")
+async def test_a_restarted_leader_reads_a_partition_that_was_added_meanwhile(world, style):
+    async with Group(world, style) as group:
+        leader = await group.start("x", "a")
+        await group.start(None, "b")
         await leader.close()
         await group.admin.create_partitions("a", 5)
-        assert owned(await group.start("x", "a"), other) == "a0 a1 a2 a3 a4"
+        leader = await group.start("x", "a", wait_s=0)
+        await group.producer.send("a", b"", partition=4)
+        await asyncio.sleep(20)
+        assert (owned(leader), await topics_read(leader)) == ("a0 a1 a2 a3 a4", "a")
 
 
 @pytest.mark.parametrize("style", STYLES)
@@ -204,6 +209,30 @@ async def test_a_restart_between_two_cooperative_rounds_leaves_no_partition_out(
         await is_revoking.wait()
         members.append(await group.restart(follower, "y", *follower.subscription))
         assert owned(*members).startswith("a0 a1 a2 a3")
+
+
+@pytest.mark.parametrize("heartbeat_ms", [500, 14_000])
+@pytest.mark.parametrize("leads", [False, True])
+@simulated(1, SETTINGS)
+async def test_a_member_that_closes_during_a_rebalance_commits(world, leads, heartbeat_ms):
+    """The last member joins while the closing one, which has stopped waiting, runs `on_revoked`."""
+    slow = {"heartbeat_interval_ms": 10_000}
+    options = {"on_revoked": lambda _: asyncio.sleep(2), "auto_commit_ms": 100_000}
+    async with Group(world) as group:
+        if not leads:
+            await group.start(None, "b", wait_s=0.1, **slow)
+        member = await group.start(
+            None, "a", wait_s=0.1, heartbeat_interval_ms=heartbeat_ms, **options
+        )
+        if leads:
+            await group.start(None, "b", wait_s=0.1, **slow)
+        await asyncio.sleep(15.5)
+        await group.write("a")
+        assert await topics_read(member) == "aaaa"
+        await member.subscribe("a", "missing")
+        await member.close()
+        offsets = await group.admin.list_group_offsets("g")
+        assert [offsets.get(("a", index)) for index in range(4)] == [1] * 4
 
 
 @pytest.mark.parametrize("broker", ["minikafka", "kafka"])
