@@ -1,0 +1,62 @@
+"""A few random deployments keep the SDK's promises. `make search` replaces their seeds."""
+
+from dataclasses import replace
+
+import pytest
+from property.sdk_deployments.deployment import run_plan
+from property.sdk_deployments.plans import draw_plan
+from property.sdk_programs.program import BrokenPromise
+
+from minikafka_client.consumer.topics import TopicTracker
+from minikafka_client.group.classic import ClassicMembership
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+
+@pytest.mark.parametrize(
+    "seed", [0, 1, *(pytest.param(each, marks=pytest.mark.slow) for each in range(2, 8))]
+)
+def test_a_random_deployment(seed):
+    run_plan(draw_plan(seed))
+
+
+def claim_revoked_partitions(self, assignor, original=ClassicMembership._protocol):
+    return original(self, replace(assignor, cooperative=False))
+
+
+async def trust_inherited_assignment(_, inherited):
+    return inherited
+
+
+async def forget_start_offsets(self, deadline, original=TopicTracker.start):
+    await original(self, deadline)
+    self._added_topics, self._may_inherit = set(), False
+
+
+@pytest.mark.parametrize(
+    ("bug", "plan", "complaint"),
+    [
+        (
+            (ClassicMembership, "_protocol", claim_revoked_partitions),
+            draw_plan(21).only([1]),
+            r"has the owners \[\]",
+        ),
+        (
+            (ClassicMembership, "_check_inherited", trust_inherited_assignment),
+            draw_plan(5).only([4]),
+            "of a foreign topic",
+        ),
+        ((TopicTracker, "start", forget_start_offsets), draw_plan(149).only([5]), "was skipped"),
+    ],
+    ids=["claims", "inherited assignment", "start offsets"],
+)
+def test_a_planted_bug_is_found(bug, plan, complaint, monkeypatch):
+    run_plan(plan)
+    monkeypatch.setattr(*bug)
+    with pytest.raises(BrokenPromise, match=complaint):
+        run_plan(plan)
+
+
+def test_a_seed_repeats_its_deployment():
+    plan = draw_plan(4).only([0, 1])
+    assert run_plan(plan) == run_plan(plan)
