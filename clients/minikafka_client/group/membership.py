@@ -142,7 +142,8 @@ class Membership(ABC):
         backoff = self._cluster.backoff()
         while True:
             try:
-                return await self._check_not_replaced(self._heartbeat_deadline())
+                await self._check_not_replaced(self._heartbeat_deadline())
+                return
             except ClientError as error:
                 if not (error.retriable or self._tolerates(error)):
                     raise
