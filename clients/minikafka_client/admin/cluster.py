@@ -376,6 +376,11 @@ def _log_dir(result: describe_log_dirs.DescribeLogDirsResult) -> LogDirDescripti
         _replica_sizes(result),
     )
     directory.is_cordoned = result.is_cordoned
+    directory.failed_replicas = frozenset(
+        TopicPartition(topic.name, index)
+        for topic in result.failed_topics
+        for index in topic.partitions
+    )
     return directory
 
 

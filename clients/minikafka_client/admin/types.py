@@ -205,9 +205,14 @@ class LogDirDescription(_LogDirFields):
         replicas: The replicas in the directory, by partition.
         is_cordoned: Whether the directory accepts no new replicas (KIP-1066). This attribute is not
             an element of the tuple.
+        failed_replicas: The partitions whose replicas a minikafka broker has taken out of service
+            after an unexpected exception, and keeps retrying. They still have their records, but
+            are missing from `replicas` while their logs are closed. This attribute is not an
+            element of the tuple.
     """
 
     is_cordoned: bool = False
+    failed_replicas: frozenset[TopicPartition] = frozenset()
 
 
 class _QuorumReplicaFields(NamedTuple):

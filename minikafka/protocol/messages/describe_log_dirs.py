@@ -47,6 +47,14 @@ class DescribeLogDirsResult(Struct):
     total_bytes: Annotated[Int64, since(4), ignorable] = -1
     usable_bytes: Annotated[Int64, since(4), ignorable] = -1
     is_cordoned: Annotated[Bool, since(5), ignorable] = False
+    # Only minikafka has this field. A closed log is not in `topics`, where it would look empty.
+    # See docs/design/replication.md#failed-replicas.
+    failed_topics: Annotated[list[DescribeLogDirsFailedTopic], tag(7906, 2), ignorable] = FRESH
+
+
+class DescribeLogDirsFailedTopic(Struct):
+    name: String = ""
+    partitions: list[Int32] = FRESH
 
 
 class DescribeLogDirsTopic(Struct):

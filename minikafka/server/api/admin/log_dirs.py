@@ -8,6 +8,8 @@ as a future replica in the target directory.
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import groupby
+from operator import itemgetter
 from pathlib import Path
 
 from minikafka.protocol.apis import ApiKey
@@ -20,6 +22,7 @@ from minikafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirTopicResult,
 )
 from minikafka.protocol.messages.describe_log_dirs import (
+    DescribeLogDirsFailedTopic,
     DescribeLogDirsPartition,
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
@@ -32,6 +35,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.loss_notes import describe_losses
+from minikafka.server.metadata.directory_ids import FAILED
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
 from minikafka.server.security.authorizer.permissions import Permission
 
@@ -105,6 +109,9 @@ def _describe(
     """Describe one log directory. Raises `OSError` if its disk fails."""
     topics: dict[str, DescribeLogDirsTopic] = {}
     replicas = context.services.replicas
+    failed = {
+        key for key in replicas.failed if replicas.log_manager.directory_of(*key) is directory
+    }
     damaged_logs = {each.partition.log: each for each in replicas.repairs}
     for (topic, index), log in directory.logs.copy().items():
         if wanted is not None and (topic, index) not in wanted:
@@ -112,6 +119,8 @@ def _describe(
         described = topics.setdefault(topic, DescribeLogDirsTopic(name=topic))
         damaged = damaged_logs.get(log)
         state = context.services.image.partition(topic, index)
+        if state and state.directory_of(context.services.settings.node_id) == FAILED:
+            failed.add((topic, index))  # It has recovered, but the metadata still shows it offline.
         # Before an unclean election, the tools compare the ends of the replicas.
         end_offset = log.log_end_offset if state and state.leader == NO_LEADER else -1
         described.partitions.append(
@@ -149,7 +158,15 @@ def _describe(
         total_bytes=total_bytes,
         usable_bytes=usable_bytes,
         is_cordoned=may_cordon and replicas.log_manager.is_cordoned(directory),
+        failed_topics=_by_topic(failed if wanted is None else failed & wanted),
     )
+
+
+def _by_topic(failed: set[tuple[str, int]]) -> list[DescribeLogDirsFailedTopic]:
+    return [
+        DescribeLogDirsFailedTopic(name=topic, partitions=[index for _, index in keys])
+        for topic, keys in groupby(sorted(failed), itemgetter(0))
+    ]
 
 
 def _offset_lag(context: RequestContext, topic: str, index: int) -> int:

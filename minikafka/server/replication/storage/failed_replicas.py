@@ -15,7 +15,7 @@ from minikafka.runtime.retries import RetryDelay
 from minikafka.runtime.slices import Steps, run_in_slices
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from minikafka.protocol.types import TopicPartition
     from minikafka.server.metadata.image import PartitionImage
@@ -42,6 +42,9 @@ class FailedReplicas:
 
     def __contains__(self, key: object) -> bool:
         return key in self._partition_epochs
+
+    def __iter__(self) -> Iterator[TopicPartition]:
+        return iter(self._partition_epochs)
 
     def add(self, key: TopicPartition, partition_epoch: int = -1) -> None:
         """Schedule a replica's restart, which also waits until the metadata has `partition_epoch`.
