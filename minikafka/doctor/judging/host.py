@@ -235,8 +235,9 @@ def _strays(directory: Directory) -> Iterator[Finding]:
             f"{path} holds {size(sum(count for _, count in directory.strays))} in "
             f"{counted(len(names), '-stray folder')}, which retention never deletes: "
             f"{some(names)}.",
-            f"{cause} Inspect their contents with `minikafka dump-log`, and move them out of the "
-            "log directory instead of deleting them.",
+            f"{cause} A move also leaves a replica's saved records (.cut files) in such a folder. "
+            "Inspect their contents with `minikafka dump-log`, and move them out of the log "
+            "directory instead of deleting them.",
             tuple(f"{path}/{name}" for name in names),
         )
 

@@ -171,7 +171,8 @@ def _cut_segment(
     file, kept = segment.open_file(), "only zeros"
     if cut.end > segment.size:
         try:
-            path = yield from cut_files.keep_bytes(file, segment.size, cut.end, end_offset)
+            saving = cut_files.for_tail(cut).keep_bytes(file, segment.size, cut.end, end_offset)
+            path = yield from saving
             kept = f"{cut}, kept in {path}"
         except OSError as error:
             if not is_shortage(error):
@@ -202,7 +203,7 @@ def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: st
         cut = yield from examine_cut(segment.open_file(), 0, segment.base_offset)
         segment.close()
         if cut.end:
-            kept = f"{cut}, kept in {cut_files.keep_file(path, segment.base_offset)}"
+            kept = f"{cut}, kept in {cut_files.for_tail(cut).keep_file(path, segment.base_offset)}"
         _LOG.warning("%s: deleted because %s; the segment contained %s", path, reason, kept)
         segment.files.remove()
     del segments[at:]

@@ -7,7 +7,8 @@ time of its removal in milliseconds:
 
 Neither minikafka nor Apache Kafka loads these files, and retention does not count them. The files
 of the last five removals are kept. So are all restored files that could not be taken back, which
-have `restored-` before the time. `minikafka dump-log` can read them.
+have `restored-` before the time. If crash recovery has found no complete batch in the data, the
+name ends in `.torn.cut`. `minikafka dump-log` can read them all.
 
 See docs/design/replication.md#offline-repair.
 """
@@ -26,6 +27,7 @@ from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.scan_past_damage import Read, WholeBatch, scan_for_damage
 
 CUT_SUFFIX: Final = ".cut"
+_TORN_SUFFIX: Final = f".torn{CUT_SUFFIX}"
 _CUTS_KEPT: Final = 5
 _COPY_BYTES: Final = 1 << 20
 
@@ -48,6 +50,11 @@ class CutBytes(NamedTuple):
             return "no complete batch"
         offsets = f"offsets {self.first_offset} to {self.last_offset}"
         return f"{self.record_count} readable records at {offsets}"
+
+
+def may_hold_records(name: str) -> bool:
+    """Return whether a file name is that of a saved copy, other than a harmless torn tail."""
+    return name.endswith(CUT_SUFFIX) and not name.endswith(_TORN_SUFFIX)
 
 
 def examine_cut(file: DataFile, position: int, base_offset: int) -> Steps[CutBytes]:
@@ -112,12 +119,24 @@ class CutFiles:
     """Saves the data that one recovery or repair removes from the log in `directory`."""
 
     def __init__(
-        self, disk: Disk, directory: str, wall_ms: int, *, is_permanent: bool = False
+        self,
+        disk: Disk,
+        directory: str,
+        wall_ms: int,
+        *,
+        is_permanent: bool = False,
+        suffix: str = CUT_SUFFIX,
     ) -> None:
+        self._suffix = suffix
         self._is_permanent = is_permanent
         self._disk = disk
         self._directory = directory
         self._wall_ms = wall_ms
+
+    def for_tail(self, cut: CutBytes) -> "CutFiles":
+        """Return the files in which crash recovery saves `cut`."""
+        suffix = CUT_SUFFIX if cut.record_count else _TORN_SUFFIX
+        return CutFiles(self._disk, self._directory, self._wall_ms, suffix=suffix)
 
     def keep_file(self, source: str, offset: int) -> str:
         """Rename a whole segment file to a `.cut` file and return the new path.
@@ -189,4 +208,4 @@ class CutFiles:
         for name, cut_ms in times.items():
             if cut_ms in earlier[_CUTS_KEPT - 1 :]:
                 self._disk.unlink(f"{self._directory}/{name}")
-        return f"{self._directory}/{offset:020d}.{self._wall_ms}{CUT_SUFFIX}"
+        return f"{self._directory}/{offset:020d}.{self._wall_ms}{self._suffix}"
