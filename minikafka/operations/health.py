@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.operations.cluster import ClusterOverview, cluster_overview
-from minikafka.operations.sizes import log_dirs
+from minikafka.operations.sizes import failed_replicas, log_dirs
 from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka.operations.topics import describe_topics, partition_states
 from minikafka.protocol.types import ZERO_UUID
@@ -38,7 +38,8 @@ class Health(NamedTuple):
     lists partitions that are not led by their first replica. The partitions in `not_preferred`
     and `reassigning` do not count as faults. Neither do `nearly_full_log_dirs`. Log directories are
     given as (broker id, path) pairs. `faulty_replicas` holds the replicas that are damaged or whose
-    compaction has failed, by (broker id, partition).
+    compaction has failed, by (broker id, partition). `failed_replicas` holds the brokers whose
+    replicas an unexpected exception has taken out of service, by partition.
     """
 
     overview: ClusterOverview
@@ -53,6 +54,7 @@ class Health(NamedTuple):
     full_log_dirs: Sequence[tuple[int, str]] = ()
     nearly_full_log_dirs: Sequence[tuple[int, str]] = ()
     faulty_replicas: Mapping[tuple[int, TopicPartition], ReplicaSize] = {}
+    failed_replicas: Mapping[TopicPartition, set[int]] = {}
 
     @property
     def fenced_brokers(self) -> list[int]:
@@ -61,13 +63,14 @@ class Health(NamedTuple):
     @property
     def is_healthy(self) -> bool:
         """Whether the cluster has no offline or under-replicated partitions, fenced brokers,
-        lagging voters, failed or full log directories, or faulty replicas.
+        lagging voters, failed or full log directories, or faulty or failed replicas.
 
         Checks that could not be run do not affect the result.
         """
-        partitions = self.offline or self.under_replicated or self.faulty_replicas
+        partitions = self.offline or self.under_replicated
+        replicas = self.faulty_replicas or self.failed_replicas
         nodes = self.fenced_brokers or self.lagging_voters or self.failed_log_dirs
-        return not (partitions or nodes or self.full_log_dirs)
+        return not (partitions or replicas or nodes or self.full_log_dirs)
 
 
 async def cluster_health(survey: Survey) -> Health:
@@ -102,6 +105,7 @@ async def cluster_health(survey: Survey) -> Health:
             if is_nearly_full(each.total_bytes, each.usable_bytes) and not is_full(each)
         ],
         faulty_replicas=_faulty_replicas(disks),
+        failed_replicas=failed_replicas(directories),
     )
 
 

@@ -1,12 +1,13 @@
-"""Reports what the log directories contain: disk usage by topic, and damaged replicas."""
+"""Reports what the log directories contain: disk usage by topic, and damaged or failed replicas."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
 from minikafka.operations.cluster import list_brokers
 from minikafka.operations.survey import Survey
+from minikafka.operations.topics import partition_name
 from minikafka_client import LogDirDescription, TopicPartition
 
 LogDirs = Mapping[int, list[LogDirDescription]]
@@ -53,6 +54,31 @@ def damaged_replicas(directories: LogDirs) -> dict[TopicPartition, set[int]]:
                 if replica.repair_state:
                     damaged.setdefault(topic_partition, set()).add(broker_id)
     return damaged
+
+
+def failed_replicas(directories: LogDirs) -> dict[TopicPartition, set[int]]:
+    """Return the brokers that report their replica as failed, by partition.
+
+    Such a replica is offline and lists no log, like a lost one, but it has all its records.
+    """
+    failed: dict[TopicPartition, set[int]] = {}
+    for broker_id, of_broker in directories.items():
+        for directory in of_broker:
+            for topic_partition in sorted(directory.failed_replicas):
+                failed.setdefault(topic_partition, set()).add(broker_id)
+    return failed
+
+
+def record_unknown_sizes(
+    survey: Survey, directories: LogDirs, is_wanted: Callable[[TopicPartition], bool]
+) -> None:
+    """Record each wanted replica that has no size because it has failed as a gap in `survey`."""
+    for broker_id, of_broker in directories.items():
+        for directory in of_broker:
+            for each in sorted(directory.failed_replicas.difference(directory.replicas)):
+                if is_wanted(each):
+                    subject = f"{partition_name(each)} on broker {broker_id}"
+                    survey.record_gap(subject, "the replica has failed, and is being retried")
 
 
 def topic_sizes(directories: LogDirs) -> list[TopicSize]:

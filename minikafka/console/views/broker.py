@@ -60,7 +60,7 @@ def _directory(directory: LogDirDescription) -> Json:
     return {
         "path": directory.path,
         "error": None if is_online else directory.error_code.name,
-        "replicas": len(directory.replicas) if is_online else None,
+        "replicas": len({*directory.replicas, *directory.failed_replicas}) if is_online else None,
         "bytes": long(size_bytes) if is_online else None,
         "isFull": is_full(directory),
         "isNearlyFull": is_nearly_full(directory.total_bytes, directory.usable_bytes),

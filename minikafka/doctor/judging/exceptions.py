@@ -1,12 +1,31 @@
-"""Diagnoses a node that has recently survived an unexpected exception."""
+"""Diagnoses recent unexpected exceptions, and the replicas that have failed because of one."""
 
 from collections.abc import Iterator
 from typing import Final
 
 from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import named, partition_names
+from minikafka.operations import Health
 from minikafka.text.wording import counted
 
 _RECENT_S: Final = 3600
+
+
+def judge_failed_replicas(health: Health) -> Iterator[Finding]:
+    """Yield a finding for each broker with replicas that an exception has taken out of service."""
+    failed = health.failed_replicas
+    for broker_id in sorted(set[int]().union(*failed.values())):
+        names = partition_names(each for each, brokers in failed.items() if broker_id in brokers)
+        yield Finding(
+            "replica-failed",
+            f"The replica of {named('partition', names)} on broker {broker_id} has failed after an "
+            "unexpected exception, and is being retried. It keeps its records.",
+            "The broker tries again at least every 30 s, so wait. If the replica keeps failing, "
+            'search that broker\'s log for "Traceback". For a MemoryError, give the node more '
+            "memory. Anything else is a bug, so please report it. Do not delete the replica's "
+            "files.",
+            names,
+        )
 
 
 def judge_exceptions(count: int, age_s: float) -> Iterator[Finding]:

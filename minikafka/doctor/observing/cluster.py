@@ -124,9 +124,9 @@ async def _leaders_without_log(
 def _missing_logs(
     topics: Mapping[str, TopicDescription], directories: Mapping[int, list[LogDirDescription]]
 ) -> dict[TopicPartition, int]:
-    # An offline directory lists no logs, and has its own finding.
+    # An offline directory and a failed replica list no logs, and have their own findings.
     logs = {
-        broker_id: {topic_partition for each in found for topic_partition in each.replicas}
+        broker_id: {p for each in found for p in (*each.replicas, *each.failed_replicas)}
         for broker_id, found in directories.items()
         if found and not any(each.error_code for each in found)
     }
@@ -188,11 +188,16 @@ async def _record_times(
     """Return the first and the largest record timestamp of each non-empty partition of the named
     topics. Also return the partitions whose records have all been deleted.
 
-    Internal topics and offline or damaged partitions are skipped. At most 2,000 are checked.
+    Internal topics and partitions that cannot be read are skipped. At most 2,000 are checked.
     """
     topics = {name: health.topics[name] for name in names if not health.topics[name].is_internal}
     damaged = (key[1] for key, each in health.faulty_replicas.items() if each.repair_state)
-    skipped = {*health.offline, *damaged, *without_log}
+    failed = (
+        each
+        for each, state in partition_states(topics)
+        if state.leader in health.failed_replicas.get(each, ())
+    )
+    skipped = {*health.offline, *damaged, *failed, *without_log}
     topic_partitions = [
         topic_partition
         for topic_partition in partitions_of(topics)

@@ -25,6 +25,8 @@ class Locations:
         self.future: dict[Replica, str] = {}
         for broker_id, of_broker in directories.items():
             for directory in of_broker:
+                for topic_partition in directory.failed_replicas:
+                    self.current[broker_id, topic_partition] = directory.path
                 for topic_partition, replica in directory.replicas.items():
                     paths = self.future if replica.is_future else self.current
                     paths[broker_id, topic_partition] = directory.path

@@ -186,6 +186,21 @@ def test_running_replica_that_may_have_the_records_is_saved_first() -> None:
     assert "on the running broker 3," in finding.remedy, "it has not reported its replica"
 
 
+def test_failed_replica_may_have_the_records_that_the_damaged_ones_lack() -> None:
+    replica = ReplicaSize(1, 0, False)
+    replica.repair_state, replica.first_remaining_offset = "no_copy", 30
+    disk = LogDirDescription("/data", ErrorCode.NONE, -1, -1, {})
+    partition = PartitionInfo(0, 2, 0, (1, 2), (2,), (1,))
+    health = {
+        "topics": {"orders": TopicDescription("orders", ZERO_UUID, False, {0: partition})},
+        "faulty_replicas": {(2, PARTITION): replica},
+        "failed_replicas": {PARTITION: {1}},
+    }
+    lost, failed = judge_replication(cluster(2, health=health, log_dirs={1: [disk]}))
+    assert (lost.code, failed.code) == ("no-intact-copy", "replica-failed")
+    assert "may still be on the running broker 1," in lost.remedy
+
+
 def test_full_disk_is_relieved_without_a_loss_if_other_brokers_have_room() -> None:
     roomy = [LogDirDescription("/data", ErrorCode.NONE, 100 * GIB, 90 * GIB, {})]
     full = [FULL[1][0]._replace(replicas={PARTITION: ReplicaSize(GIB, 0, False)})]

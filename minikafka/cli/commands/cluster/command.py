@@ -27,6 +27,7 @@ from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.terminal.output import print_json, print_message, print_table
 from minikafka.operations import Broker, Survey, cluster_overview, list_brokers, log_dirs
 from minikafka.operations.cluster import describe_quorum
+from minikafka.operations.sizes import record_unknown_sizes
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -151,8 +152,12 @@ def _replica_json(replica: QuorumReplica) -> dict[str, Any]:
 async def _log_dirs(survey: Survey, options: Namespace) -> None:
     for broker in options.brokers or ():
         await require_broker(survey, broker)
+    reported = await log_dirs(survey, options.brokers)
+    record_unknown_sizes(
+        survey, reported, lambda p: not options.topics or p.topic in options.topics
+    )
     documents = []
-    for broker, directories in (await log_dirs(survey, options.brokers)).items():
+    for broker, directories in reported.items():
         for directory in directories:
             replicas = [
                 {

@@ -84,7 +84,7 @@ def _unknown_checks(health: Health, survey: Survey) -> set[str]:
     affected = {
         "quorum": ("laggingVoters", "reassigning"),
         "reassignments": ("reassigning",),
-        "broker": (*directories, "damagedReplicas", "failedCompactions"),
+        "broker": (*directories, "damagedReplicas", "failedReplicas", "failedCompactions"),
         "configs of ": ("underMinIsr",),
     }
     return {
@@ -98,12 +98,14 @@ def _unknown_checks(health: Health, survey: Survey) -> set[str]:
 def _faults(health: Health) -> list[_Check]:
     faulty = {(id_, partition_name(p)): each for (id_, p), each in health.faulty_replicas.items()}
     damaged = sorted(key for key, each in faulty.items() if each.repair_state)
+    failed = [(id_, partition_name(p)) for p, ids in health.failed_replicas.items() for id_ in ids]
     return [
         ("brokers down", "fencedBrokers", health.fenced_brokers),
         ("lagging voters", "laggingVoters", health.lagging_voters),
         ("failed log directories", "failedLogDirs", health.failed_log_dirs),
         ("full log directories", "fullLogDirs", list(health.full_log_dirs)),
         ("damaged replicas", "damagedReplicas", damaged),
+        ("failed replicas", "failedReplicas", sorted(failed)),
         ("failed compactions", "failedCompactions", sorted(faulty.keys() - damaged)),
         ("without a leader", "offline", health.offline),
         ("under min ISR", "underMinIsr", health.under_min_isr),

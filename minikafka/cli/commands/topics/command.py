@@ -32,6 +32,7 @@ from minikafka.operations import (
     partitions_of,
     topic_sizes,
 )
+from minikafka.operations.sizes import failed_replicas, record_unknown_sizes
 from minikafka.operations.topic_changes import delete_topics
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.ids import uuid_text
@@ -239,13 +240,16 @@ async def _offsets(survey: Survey, options: Namespace) -> None:
 
 
 async def _sizes(survey: Survey, options: Namespace) -> None:
-    sizes = {size.topic: size for size in topic_sizes(await log_dirs(survey))}
-    is_partial = bool(survey.gaps)
+    reported = await log_dirs(survey)
+    sizes = {size.topic: size for size in topic_sizes(reported)}
+    is_partial = bool(survey.gaps or failed_replicas(reported))
     # This call also reports the named topics that do not exist.
     topics = await describe_topics(survey, None if options.regex else options.topics or None)
     names = dict.fromkeys([*sizes, *(topics if is_partial else ())])
+    selected = dict.fromkeys(select_names(names, options.topics, regex=options.regex))
+    record_unknown_sizes(survey, reported, lambda each: each.topic in selected)
     rows: list[tuple[Any, ...]] = []
-    for name in select_names(names, options.topics, regex=options.regex):
+    for name in selected:
         size = sizes.get(name, TopicSize(name, 0, 0, 0, 0))
         if name in topics and size.partitions < len(topics[name].partitions) and is_partial:
             rows.append((name, *(count or None for count in size[1:])))
