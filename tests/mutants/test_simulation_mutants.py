@@ -17,6 +17,7 @@ FOUND_SOON = (
     "cluster: loaded again after a refused write",
     "transactions: late v2 EndTxn ends the next transaction",
     "transactions: InitProducerId keeps the epoch",
+    "transactions: InitProducerId aborts before it checks the epoch",
     "transactions: aborts written as commits",
     "transactions: timeouts 400 ms late",
     "transactions: v1 writes not verified",

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from mutants.mutant import Mutant, Plant
 
+from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from minikafka.protocol.topic_names import (
     CONSUMER_OFFSETS_TOPIC,
     INTERNAL_TOPICS,
@@ -42,6 +43,7 @@ from minikafka.sim.transactions.stable_offset_checker import ADVANCES
 from minikafka.sim.transactions.transaction_checker import (
     ATOMIC,
     FENCED,
+    HARMLESS,
     ISOLATED,
     REMEMBERED,
     UNDISTURBED,
@@ -69,6 +71,21 @@ def wrap(owner: object, name: str) -> Callable[[Callable[..., Any]], Plant]:
 @wrap(ending, "_is_new_end_v2")
 def ignore_the_epoch_of_end_txn(original: Any, transaction: Any, *args: Any) -> Any:
     return transaction.state == TransactionState.ONGOING or original(transaction, *args)
+
+
+@wrap(ending, "_is_new_end_v2")
+def ignore_the_client_version(original: Any, transaction: Any, *args: Any) -> Any:
+    return original(transaction._replace(client_version=2), *args)
+
+
+@wrap(initialization, "init_producer_id")
+def abort_before_the_epoch_check(original: Any, state: Any, request: Any, *args: Any) -> None:
+    known = state.transactions.get(request.transactional_id)
+    if known and known.state == TransactionState.ONGOING:
+        request = InitProducerIdRequest(
+            transactional_id=request.transactional_id, transaction_timeout_ms=known.timeout_ms
+        )
+    original(state, request, *args)
 
 
 @wrap(initialization, "_next_epoch")
@@ -168,6 +185,10 @@ GROWTH = ("grow internal topics",)
 MUTANTS: dict[str, Mutant] = {
     "late v2 EndTxn ends the next transaction": mutant(ignore_the_epoch_of_end_txn, ATOMIC, FENCED),
     "InitProducerId keeps the epoch": mutant(keep_the_epoch, FENCED, ATOMIC),
+    "InitProducerId aborts before it checks the epoch": mutant(
+        abort_before_the_epoch_check, HARMLESS, faults=()
+    ),
+    "a zombie's EndTxn counts as a retry": mutant(ignore_the_client_version, HARMLESS, faults=()),
     "aborts written as commits": mutant(commit_every_transaction, ATOMIC),
     "timeouts 400 ms late": mutant(time_out_late, ADVANCES, faults=()),
     "new coordinator sends no markers": mutant(

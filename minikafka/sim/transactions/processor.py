@@ -6,7 +6,7 @@ two output records, and commits the offset. The input records themselves are nev
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -139,6 +139,8 @@ class Processor:
                 self._check_error(error)
                 self._needs_epoch = True
                 await asyncio.sleep(_RETRY_DELAY_S)
+                if self._is_zombie and error.code in _PRODUCER_FENCED:
+                    await self._try_to_return()
         self._client.close()
 
     async def heartbeat(self) -> None:
@@ -168,7 +170,8 @@ class Processor:
 
     def _version(self) -> int:
         level = self._service.cluster.metadata.image.features.get(TRANSACTION_VERSION, 0)
-        return min(self._service.workload.versions[self._slot], max(1, level))
+        versions = self._service.workload.versions
+        return min(versions[(self._slot + self._generation) % len(versions)], max(1, level))
 
     async def _initialize(self) -> None:
         resume = self._producer.epoch >= 0
@@ -283,6 +286,22 @@ class Processor:
             else:
                 self._log_event(f"stray {kind}: accepted")
                 self._findings.reach(f"stray {kind} accepted")
+
+    async def _try_to_return(self) -> None:
+        """Send each request that could give a fenced producer a new epoch, as a zombie does that
+        hopes it has only timed out.
+        """
+        producer, before = self._producer, self._producer.epoch
+        for commit in (True, False):
+            with suppress(KafkaError):
+                if producer.version == 2 and producer.epoch == before:
+                    await producer.end(commit=commit)
+        with suppress(KafkaError):
+            if producer.epoch == before:
+                await producer.initialize(resume=True)
+        # Below level 2, the coordinator cannot tell whose end has raised the epoch.
+        if "change transaction version" not in self._service.cluster.fault_injector.injected:
+            self._service.transactions.returned(producer)
 
     async def _maybe_fail(self) -> None:
         """At random, make this instance of the simulated application crash or hang.

@@ -22,7 +22,7 @@ from typing import Any, Final
 from minikafka.protocol.coordinator_records import GROUP as GROUP_RECORDS
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.server.coordinators.transaction import initialization
-from minikafka.server.coordinators.transaction.transaction import Transaction
+from minikafka.server.coordinators.transaction.transaction import Transaction, TransactionState
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
@@ -51,7 +51,7 @@ from minikafka.sim.transactions.parameters import (
 )
 from minikafka.sim.transactions.processor import Processor, Service
 from minikafka.sim.transactions.stable_offset_checker import StableOffsetChecker
-from minikafka.sim.transactions.transaction_checker import TransactionChecker
+from minikafka.sim.transactions.transaction_checker import HARMLESS, TransactionChecker
 
 _AIM_S: Final = 0.2
 _POLL_S: Final = 0.15
@@ -79,8 +79,9 @@ class Transactions(Part):
         self.machines = [f"p{slot}" for slot in range(len(workload.versions))]
 
     def patches(self) -> Patches:
-        """Start new transactional ids at a high epoch, because no run could exhaust 32,767, and
-        report the producer snapshots that replicas load to the checker.
+        """Start new transactional ids at a high epoch, because no run could exhaust 32,767,
+        check which InitProducerId requests abort a transaction, and report the producer snapshots
+        that replicas load to the checker.
         """
         epoch = self._service.workload.first_epoch
 
@@ -91,9 +92,21 @@ class Transactions(Part):
 
         return [
             wrap(initialization, "_next_epoch", aged),
+            wrap(initialization, "init_producer_id", self._check_initialization),
             wrap(ProducerSnapshots, "restore", self._restore),
             *pause_assignments(self._cluster),
         ]
+
+    def _check_initialization(self, original: Any, state: Any, request: Any, *args: Any) -> None:
+        _, decision, _ = args
+        count, known = len(decision.records), state.transactions.get(request.transactional_id)
+        original(state, request, *args)
+        if known and known.state == TransactionState.ONGOING and len(decision.records) > count:
+            self._cluster.findings.require(
+                request.producer_epoch in (-1, known.producer_epoch),
+                HARMLESS,
+                f"epoch {request.producer_epoch} aborted a transaction of a later epoch",
+            )
 
     def _restore(self, restore: Any, snapshots: Any, states: Any, *args: Any, **named: Any) -> Any:
         offset = yield from restore(snapshots, states, *args, **named)

@@ -11,6 +11,8 @@ These guarantees are checked:
 - At each marker and offset commit: A fenced producer commits nothing, and a removed member commits
   no offsets.
 - At each error: A version 2 transaction gets `INVALID_TXN_STATE` only if its epoch is outdated.
+- At each request of a fenced producer: It neither aborts its successor's transaction nor learns its
+  successor's epoch.
 - At each state change: A transactional id keeps its producer id until its epochs are exhausted.
 - At each fetch: `read_committed` returns exactly the committed records.
 
@@ -47,6 +49,7 @@ from minikafka.sim.transactions.producer import TransactionalProducer
 
 ATOMIC: Final = "a transaction is visible completely or not at all"
 FENCED: Final = "a fenced producer commits nothing"
+HARMLESS: Final = "a fenced producer cannot harm its successor"
 UNDISTURBED: Final = "a v2 transaction fails only if its producer epoch is outdated"
 REMEMBERED: Final = "a transactional id keeps its producer id"
 ISOLATED: Final = "read_committed returns exactly the committed records"
@@ -103,6 +106,7 @@ class TransactionChecker:
         self._logs: dict[str, dict[int, _Write]] = defaultdict(dict)
         self._open: dict[tuple[str, int], list[_Write]] = defaultdict(list)
         self._committed: set[str] = set()
+        self._owners: dict[tuple[int, int], TransactionalProducer] = {}
         # This maps each transactional id to its last state record and the epoch of the coordinator
         # that wrote the record.
         self._states: dict[str, tuple[TransactionLogValue, int]] = {}
@@ -118,9 +122,16 @@ class TransactionChecker:
         The request fences all earlier transactions of the same transactional id that have not begun
         to commit.
         """
+        self._owners[producer.producer_id, producer.epoch] = producer
         for each in self.transactions:
             if each.transactional_id == producer.transactional_id and not each.wants_commit:
                 each.is_fenced = True
+
+    def returned(self, producer: TransactionalProducer) -> None:
+        """Check that the epoch which a zombie has obtained belongs to no other producer."""
+        owner = self._owners.get((producer.producer_id, producer.epoch), producer)
+        message = f"two producers of {producer.transactional_id} have epoch {producer.epoch}"
+        self._findings.require(owner is producer, HARMLESS, message)
 
     def begin(self, producer: TransactionalProducer) -> Transaction:
         """Record that a producer begins a transaction, and return the new transaction."""
