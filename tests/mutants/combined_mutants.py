@@ -39,6 +39,7 @@ from minikafka.server.replication.leader import isr_manager
 from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka.server.replication.repair.log_checker import LogChecker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
+from minikafka.server.replication.storage.creation_queue import LogCreationQueue
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.server.security.node import NodeSecurity
 from minikafka.sim.cluster.coordinator_checker import EXPECTED_CODES
@@ -57,6 +58,7 @@ from minikafka.sim.combined.gateway import NOBODY_FENCED
 from minikafka.sim.combined.idle import WHILE_IDLE
 from minikafka.sim.combined.lasting_faults import WRITABLE
 from minikafka.sim.combined.ledger import ACKNOWLEDGED, NONE_SKIPPED, ONCE, ONLY_COMMITTED
+from minikafka.sim.combined.pauses import FIRST_BATCH
 from minikafka.sim.combined.readers import BOUNDED
 from minikafka.sim.combined.returned_files import SERVED_AGAIN
 from minikafka.sim.combined.workload import run_combined
@@ -86,6 +88,10 @@ def trust_the_replaced_member(patch: pytest.MonkeyPatch) -> None:
         return all(each.has_reached(group.epoch) for each in others)
 
     patch.setattr(migration, "_is_assignment_complete", have_others_reached)
+
+
+def leave_the_log_queued(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(LogCreationQueue, "create_now", lambda *_: None)
 
 
 def finish_instead_of_giving_back(patch: pytest.MonkeyPatch) -> None:
@@ -492,6 +498,9 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "filler hides restored records": mutant(
         keep_filler, "put files back", SERVED_AGAIN, NO_FALSE_ALARM
+    ),
+    "first batch waits for its log": mutant(
+        leave_the_log_queued, "writer, second topic, recreate topic, slow log creation", FIRST_BATCH
     ),
     "stale segments are damage": mutant(
         keep_stale_segments, "compaction, many keys, backup over backup", NO_FALSE_ALARM

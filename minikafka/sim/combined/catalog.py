@@ -27,7 +27,7 @@ from minikafka.sim.combined import (
     writers,
 )
 from minikafka.sim.combined.lasting_faults import afterwards, on_one_node
-from minikafka.sim.combined.pauses import ShortSlices, SlowMoves
+from minikafka.sim.combined.pauses import ShortSlices, SlowLogCreation, SlowMoves
 from minikafka.sim.combined.redeployments import one_at_a_time
 from minikafka.sim.combined.storage_faults import aim, coordinator_write, log_change, shortage
 from minikafka.sim.combined.world import POWER_LOSSES, Action, ClientMain, Clients, Settings, World
@@ -231,6 +231,7 @@ PARTS: Final = {
     "bootstrap names": PartSpec(0.7, prepare=redeployments.name_bootstrap_servers),
     "short slices": PartSpec(0.5, ShortSlices),
     "slow moves": PartSpec(0.5, SlowMoves),
+    "slow log creation": PartSpec(0.15, SlowLogCreation),
     **{
         name: PartSpec(0.25, partial(thresholds.LoweredThresholds, values))
         for name, values in thresholds.LOWERED.items()
