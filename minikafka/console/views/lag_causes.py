@@ -99,13 +99,6 @@ def lag_causes(
         )
     if trend is not None:
         yield from _speed(group, trend)
-    yield from _skew(group, behind, waiting)
-
-
-def _skew(
-    group: GroupLag, behind: Sequence[PartitionProgress], waiting: Collection[PartitionProgress]
-) -> Iterator[Cause]:
-    """Yield a cause if one partition has most of the lag, and no other cause explains that."""
     worst = max(behind, key=lambda each: each.lag or 0)
     share = (worst.lag or 0) / group.total_lag
     if (

@@ -76,16 +76,6 @@ def propose(
     if flaw is not None and not same and validates is not False:
         raise RegistryError(Code.INVALID_SCHEMA, flaw)
     content = _with_contract(latest[0].content if latest else schema, schema, request, config)
-    return Proposal(content, _matches(request, same, plain, content))
-
-
-def _matches(
-    request: SchemaRequest, same: list[Version], plain: Content, content: Content
-) -> list[Version]:
-    """Return the versions in `same` that have the request's metadata and rule set, best first.
-
-    Each of these may match either as it was sent (`plain`) or as it would be stored (`content`).
-    """
     metadata = {plain.metadata, content.metadata}
     matches = [
         each
@@ -96,7 +86,7 @@ def _matches(
         )
     ]
     matches.sort(key=lambda each: (each.is_deleted, each.content != plain, -each.version))
-    return matches
+    return Proposal(content, matches)
 
 
 def _identify(

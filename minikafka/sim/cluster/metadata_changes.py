@@ -110,15 +110,6 @@ class MetadataChangeChecker:
             self._findings.violate(_FROM_THE_ISR, message)
         if after.leader == before.leader:
             return
-        self._note_election(name, before, after)
-        if after.leader not in (NO_LEADER, *before.isr, *before.elr) and not reported:
-            self._elected_from_outside(image, name, before, after)
-
-    def _note_election(
-        self, name: TopicPartition, before: PartitionImage, after: PartitionImage
-    ) -> None:
-        """Count the situations that a change of the leader has reached."""
-        reach = self._findings.reach
         if after.leader == NO_LEADER:
             reach("partition without a leader")
             return
@@ -127,6 +118,8 @@ class MetadataChangeChecker:
             reach("preferred leader elected")
         if after.leader in before.elr:
             reach("eligible leader replica elected")
+        if after.leader not in (*before.isr, *before.elr) and not reported:
+            self._elected_from_outside(image, name, before, after)
 
     def _joined(self, image: MetadataImage, name: TopicPartition, members: set[int]) -> None:
         key = (image.topics[name[0]].topic_id, name[1])
