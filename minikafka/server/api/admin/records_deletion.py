@@ -15,6 +15,7 @@ from functools import partial
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import NO_OFFSET
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsPartitionResult,
@@ -33,8 +34,6 @@ from minikafka.server.replication.partition import Partition
 from minikafka.server.security.authorizer.permissions import Permission
 
 logger = logging.getLogger("minikafka.changes")
-
-_NO_OFFSET = -1
 
 Wait = tuple[Partition, int, DeleteRecordsPartitionResult]
 """A tuple of a partition, the log start offset that its replicas must reach, and the partition's
@@ -85,7 +84,7 @@ async def delete_records(
         except OSError as error:
             replicas.storage_failed(partition, error)
             done.error_code = int(ErrorCode.KAFKA_STORAGE_ERROR)
-            done.low_watermark = _NO_OFFSET
+            done.low_watermark = NO_OFFSET
     waits = [wait for wait in deleted if not wait[2].error_code]
     pending = PendingDeletion(context, request, response, waits)
     if pending.is_complete():
@@ -181,7 +180,7 @@ class PendingDeletion:
             partition, required_offset, done = wait
             if not partition.is_leader:
                 done.error_code = int(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-                done.low_watermark = _NO_OFFSET
+                done.low_watermark = NO_OFFSET
             else:
                 done.low_watermark = _low_watermark(self.context.services, partition)
                 if done.low_watermark < required_offset:
@@ -227,6 +226,6 @@ class PendingDeletion:
 def _failed(wanted: DeleteRecordsPartition, error: KafkaError) -> DeleteRecordsPartitionResult:
     return DeleteRecordsPartitionResult(
         partition_index=wanted.partition_index,
-        low_watermark=_NO_OFFSET,
+        low_watermark=NO_OFFSET,
         error_code=int(error.code),
     )

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import NO_OFFSET
 from minikafka.protocol.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
@@ -36,7 +37,6 @@ if TYPE_CHECKING:
 _TOPIC_IDS_SINCE = 10
 _SEVERAL_GROUPS_SINCE = 8
 _GROUP_ERROR_SINCE = 2
-_NO_OFFSET = -1
 
 
 def refuse_fetch(
@@ -135,7 +135,7 @@ def _name_of(context: RequestContext, topic: OffsetFetchRequestTopics) -> str:
 def _refuse_topic(topic: OffsetFetchRequestTopics, error: KafkaError) -> OffsetFetchResponseTopics:
     partitions = [
         OffsetFetchResponsePartitions(
-            partition_index=index, committed_offset=_NO_OFFSET, error_code=int(error.code)
+            partition_index=index, committed_offset=NO_OFFSET, error_code=int(error.code)
         )
         for index in topic.partition_indexes
     ]
@@ -196,7 +196,7 @@ def _error_at_partitions(request: OffsetFetchRequest, code: int) -> list[OffsetF
             name=topic.name,
             partitions=[
                 OffsetFetchResponsePartition(
-                    partition_index=index, committed_offset=_NO_OFFSET, error_code=code
+                    partition_index=index, committed_offset=NO_OFFSET, error_code=code
                 )
                 for index in topic.partition_indexes
             ],

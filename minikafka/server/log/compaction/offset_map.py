@@ -31,7 +31,6 @@ _KEYS_PER_BUCKET = 48
 _DIGEST = Struct("<I14s")  # The first part selects the bucket, and the second part is stored.
 _ENTRY = Struct("<14sq")
 
-
 _KEYS_PER_STEP = 100
 _KEY_LENGTH = [-1 if byte & 1 else byte >> 1 for byte in range(128)]
 _DIGEST_BYTES = 47  # This is the largest bytes object that fits into an 80-byte allocation.
