@@ -80,10 +80,8 @@ class FlushedDamage:
                 self.has_lost_tail = next_base is None
                 end, fault = self._skip_offsets(end, lost_end), None
             else:
-                segment.size, end = (
-                    found.position,
-                    self._skip_offsets(end, found.header.base_offset),
-                )
+                segment.size = found.position
+                end = self._skip_offsets(end, found.header.base_offset)
                 end, fault = yield from accept(end)
         if segment.damage and segment.base_offset < self._flushed_end:
             yield from self._restore_aborts(segment)
