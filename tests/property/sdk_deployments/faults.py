@@ -54,7 +54,8 @@ class Faults:
 
     async def disturb_links(self, random, instances):
         """Reset, slow down or cut an instance's links, for much less than a session."""
-        name, network = random.choice(list(instances.values())).name, self._world.network
+        victim, network = random.choice(list(instances.values())), self._world.network
+        name, victim.disturbed_until = victim.name, inf
         hosts = [node.host for node in self._world.nodes]
         way = random.choice(["reset", "slow", "cut", "cut for responses"])
         self._promises.note(f"the links of {name} are {way}")
@@ -75,6 +76,7 @@ class Faults:
             link.latency_s = usual_s
             if link.cuts:
                 link.heal()
+        victim.disturbed_until = self._loop.now
 
     async def cut_off(self, random, instances):
         with self.unreachable(random.choice(list(instances.values())), random):
@@ -102,6 +104,9 @@ class Faults:
         way = random.choice(["stopped", "killed"] + ["replaced"] * (len(nodes) - 1))
         self._promises.note(f"the coordinator {node.host} is {way}")
         moves.append(inf)
+        victims = [each for each in self._promises.instances if each.ended_at == inf]
+        for victim in victims:
+            victim.disturbed_until = inf
         if way == "replaced":
             replicas = sorted(partition.replicas, key=lambda each: each == partition.leader)
             await admin.alter_partition_reassignments({_OFFSETS: replicas})
@@ -113,4 +118,6 @@ class Faults:
             node.start()
             await until(lambda: node.is_serving)
         moves[-1] = self._loop.now
+        for victim in victims:
+            victim.disturbed_until = self._loop.now
         self._promises.note("the coordinator is back")

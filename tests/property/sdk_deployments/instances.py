@@ -16,7 +16,9 @@ class Instance:
     Attributes:
         owned: The partitions that the rebalance hooks have announced.
         started_at: When the process started, or last subscribed to other topics.
+        stopping_at: When the process began to shut down gracefully.
         ended_at: When the process stopped or crashed.
+        disturbed_until: The end of the last shorter fault of its links or its coordinator.
         cut_off_until: When the member will have noticed its last outage of a whole session.
         successor: The instance that was started with the same instance id while this one ran.
     """
@@ -27,7 +29,8 @@ class Instance:
         self.name = f"pod{slot}-{len(promises.instances)}"
         self.owned = set()
         self.started_at, self.ended_at, self.cut_off_until = self._loop.now, inf, -inf
-        self.is_stopping = self.is_revoking = self.has_crashed = False
+        self.stopping_at, self.disturbed_until = inf, -inf
+        self.is_revoking = self.has_crashed = False
         self.successor = None
         self._promises = promises
         self._bootstrap = bootstrap
@@ -36,6 +39,10 @@ class Instance:
         promises.note(f"{self.name} starts as {release.style} with {release.topics}")
         self._machine = self._loop.machine(self.name)
         self._task = self._machine.start(self._supervise)
+
+    @property
+    def is_stopping(self):
+        return self.stopping_at < inf
 
     @property
     def is_replaced(self):
@@ -50,7 +57,7 @@ class Instance:
         if self.ended_at < inf:
             return
         self._promises.note(f"{self.name} stops")
-        self.is_stopping = True
+        self.stopping_at = self._loop.now
         while not self._task.done():
             if self._client is not None:
                 self._loop.call_soon(self._client.stop, context=self._machine.process.context)

@@ -10,6 +10,8 @@ from minikafka.protocol.errors import ErrorCode
 _FORGOTTEN_AFTER_S = 2 * SESSION_S
 """How long a group may keep a member that has not left. A new coordinator restarts its session."""
 _STARTUP_S = 0.1
+_FINAL_COMMIT_S = 4
+"""The part of the default `close_timeout_ms` after which a consumer gives up its last commit."""
 
 
 def is_shut_out(instance, at):
@@ -22,7 +24,7 @@ def is_shut_out(instance, at):
 
 def excuses_repeat(first, first_at, second, now, instances):
     """Return whether `second` may receive a record that `first` has received at `first_at`."""
-    if first.has_crashed or is_shut_out(first, first_at) or is_shut_out(second, now):
+    if _has_vanished(first, now) or is_shut_out(first, first_at) or is_shut_out(second, now):
         return True
     # A classic member can lose its generation when the last KIP-848 members leave.
     return not first.release.is_modern and any(
@@ -39,7 +41,9 @@ def excuses_failure(instance, error, now, instances, coordinator_moves):
             return instance.successor is not None
         case ErrorCode.UNRELEASED_INSTANCE_ID:  # A KIP-848 predecessor has not left the group.
             return any(
-                each.successor or each.has_crashed or is_shut_out(each, min(each.ended_at, now))
+                each.successor
+                or _has_vanished(each, now)
+                or is_shut_out(each, min(each.ended_at, now))
                 for each in others
                 if each.slot == instance.slot and each.release.is_modern
             )
@@ -59,6 +63,14 @@ def first_owed_at(reader):
     the group was running.
     """
     return reader.started_at + _STARTUP_S
+
+
+def _has_vanished(instance, now):
+    """Return whether an instance has crashed, or a fault has used up its time for closing."""
+    return instance.has_crashed or (
+        instance.stopping_at < instance.disturbed_until
+        and instance.stopping_at + _FINAL_COMMIT_S < min(instance.ended_at, now)
+    )
 
 
 def _members_since(at, instances):
