@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 METADATA_TOPIC_ID: Final = UUID(int=1)
 METADATA_PARTITION: Final = 0
 
+_EPOCHS_IN_RESERVE: Final = 1 << 24
+_STEP_IN_RESERVE: Final = 1000
+
 _NODE_ENDPOINTS: Final[dict[type[Message], Callable[..., object]]] = {
     vote.VoteResponse: vote.NodeEndpoint,
     begin_quorum_epoch.BeginQuorumEpochResponse: begin_quorum_epoch.NodeEndpoint,
@@ -58,6 +61,13 @@ def leader_of(response: Message) -> LeaderAndEpoch:
     data = partition_of(response) or response
     named = getattr(data, "current_leader", data)
     return LeaderAndEpoch(getattr(named, "leader_id", -1), getattr(named, "leader_epoch", -1))
+
+
+def exhausts_epochs(epoch: int, own_epoch: int) -> bool:
+    """Return whether a peer's `epoch` leaps to the end of the 32-bit range, which elections alone
+    never reach. A node that stored it could not encode its next one, even after a restart.
+    """
+    return epoch > max((1 << 31) - _EPOCHS_IN_RESERVE, own_epoch + _STEP_IN_RESERVE)
 
 
 def leader_address_of(response: Message) -> Address | None:

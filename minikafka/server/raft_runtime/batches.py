@@ -9,7 +9,8 @@ from minikafka.protocol.metadata_records import decode_record
 from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
 from minikafka.protocol.records.raft.voters_record import VotersRecord
 from minikafka.protocol.topic_names import METADATA_TOPIC
-from minikafka.records.batch import read_header, walk
+from minikafka.records.batch import has_valid_crc, read_header, walk
+from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
 from minikafka.server.log.damage.marked_segments import missing_offset_error
@@ -70,6 +71,20 @@ class BatchIdentity(NamedTuple):
     def of(cls, header: BatchHeader) -> BatchIdentity:
         epoch, wall_ms = header.partition_leader_epoch, header.max_timestamp
         return cls(header.base_offset, header.next_offset, epoch, wall_ms, header.crc)
+
+    @classmethod
+    def first_in(cls, records: Buffer) -> BatchIdentity | None:
+        """Identify the first batch that a peer has sent, or return None if it has sent nothing.
+
+        Raises `CorruptRecordError` if that batch is incomplete or corrupt, and thus no evidence.
+        """
+        if not records:
+            return None
+        for _, header in walk(records):
+            if has_valid_crc(memoryview(records)[: header.size_bytes]):
+                return cls.of(header)
+            break
+        raise CorruptRecordError("the first batch is incomplete or has a wrong CRC")
 
     @classmethod
     def last_of_snapshot(cls, end_offset: int, epoch: int, wall_ms: int) -> BatchIdentity:

@@ -24,10 +24,12 @@ See docs/design/quorum.md#history-check.
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
-from minikafka.records.batch import HEADER_BYTES, read_header, walk
+from minikafka.records.batch import HEADER_BYTES, walk
+from minikafka.records.errors import CorruptRecordError
 from minikafka.server.raft_core.events import RequestFailed, ResponseReceived
 from minikafka.server.raft_core.fetch_messages import fetch_request
 from minikafka.server.raft_core.leader_and_epoch import partition_of
@@ -45,6 +47,8 @@ if TYPE_CHECKING:
     from minikafka.server.raft_core.node import RaftNode
     from minikafka.server.raft_core.voters import Address
     from minikafka.server.raft_runtime.log import RaftLog
+
+_LOG = logging.getLogger("minikafka.quorum")
 
 
 class HistoryConflictError(Exception):
@@ -168,10 +172,15 @@ class HistoryCheck:
                 self._check_epoch(outcome, data, fetch.committed)
             elif fetch.compared is None:
                 self._check_position(node_id, data, fetch)
-            elif isinstance(result := self._compare(node_id, response, fetch), _Fetch):
-                self._send_fetch(node_id, result)
-                return None
             else:
+                try:
+                    result = self._compare(node_id, response, fetch)
+                except CorruptRecordError as error:
+                    _LOG.error("node %d has sent corrupt metadata: %s", node_id, error)
+                    return RequestFailed(node_id, fetch.request, outcome.address)
+                if isinstance(result, _Fetch):
+                    self._send_fetch(node_id, result)
+                    return None
                 response = result
         return ResponseReceived(node_id, fetch.request, response, outcome.address)
 
@@ -251,7 +260,7 @@ class HistoryCheck:
             if last is not None and last.offset > data.log_start_offset:
                 return fetch._replace(compared=last, snapshot_offer=response)
             return response
-        theirs = BatchIdentity.of(read_header(records)) if len(records) >= HEADER_BYTES else None
+        theirs = BatchIdentity.first_in(records)
         if theirs is not None and theirs.is_same_batch(ours):
             self._checked_leader = node_id, fetch.epoch
             return fetch._replace(compared=None)

@@ -19,6 +19,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.raft_core.effects import ReplicatedBatches
 from minikafka.server.raft_core.events import RequestFailed, ResponseReceived
+from minikafka.server.raft_core.leader_and_epoch import exhausts_epochs, leader_of
 from minikafka.server.raft_runtime.history_check import (
     HistoryCheck,
     HistoryConflictError,
@@ -78,6 +79,11 @@ class PeerChecks:
         """
         if not isinstance(event, (ResponseReceived, RequestFailed)):
             return event
+        if isinstance(event, ResponseReceived):
+            epoch = leader_of(event.response).epoch
+            if exhausts_epochs(epoch, self._node.epoch):
+                _LOG.error("node %d has sent the impossible epoch %d", event.node_id, epoch)
+                event = RequestFailed(event.node_id, event.request, event.address)
         with self.failing_on_conflict():
             if isinstance(event, ResponseReceived):
                 self._require_same_cluster(event)

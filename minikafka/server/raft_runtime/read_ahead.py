@@ -21,10 +21,10 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.channel.errors import ChannelError
-from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.protocol.errors import ErrorCode, KafkaError, UnsupportedVersion, error_code
 from minikafka.protocol.messages.fetch import FetchResponse
 from minikafka.protocol.messages.fetch_snapshot import FetchSnapshotResponse
-from minikafka.records.batch import HEADER_BYTES, read_header, walk
+from minikafka.records.batch import HEADER_BYTES, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.raft_core.fetch_messages import fetch_request, fetch_snapshot_request
@@ -167,7 +167,7 @@ class ReadAhead:
         except CorruptRecordError as error:
             _LOG.error("node %d has sent corrupt metadata: %s", leader_id, error)
             await asyncio.sleep(_CORRUPT_RETRY_S)
-        except (ChannelError, KafkaError) as error:
+        except (ChannelError, KafkaError, UnsupportedVersion) as error:
             _LOG.debug("cannot read the metadata of node %d: %s", leader_id, error)
 
     async def _follow(self, leader: _Leader) -> None:
@@ -203,8 +203,8 @@ class ReadAhead:
         data = await leader.fetch(ours.offset, -1, HEADER_BYTES)
         if await self._load_offered_snapshot(leader, data):
             return
-        records = _received(data.records)
-        if not (records and BatchIdentity.of(read_header(records)).is_same_batch(ours)):
+        theirs = BatchIdentity.first_in(_received(data.records))
+        if theirs is None or not theirs.is_same_batch(ours):
             raise HistoryConflictError(
                 f"the leader of epoch {leader.epoch} lacks the batch that this node has at offset "
                 f"{ours.offset} in epoch {ours.epoch}"

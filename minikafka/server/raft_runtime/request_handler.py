@@ -23,7 +23,7 @@ from minikafka.runtime.slices import in_slices
 from minikafka.server.raft_core.effects import RecordsResponse, SnapshotResponse
 from minikafka.server.raft_core.events import RequestReceived
 from minikafka.server.raft_core.fetch_messages import is_for_metadata
-from minikafka.server.raft_core.leader_and_epoch import add_leader_address
+from minikafka.server.raft_core.leader_and_epoch import add_leader_address, exhausts_epochs
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -40,6 +40,12 @@ _NODE_ENDPOINTS_SINCE: dict[int, int] = {
     ApiKey.FETCH: 16,
     ApiKey.FETCH_SNAPSHOT: 1,
 }
+_ADOPTED_EPOCHS: dict[int, str] = {
+    ApiKey.VOTE: "replica_epoch",
+    ApiKey.BEGIN_QUORUM_EPOCH: "leader_epoch",
+    ApiKey.END_QUORUM_EPOCH: "leader_epoch",
+}
+"""The field of each request whose epoch the receiver adopts if it is newer."""
 _PREFETCH_BYTES = 1 << 20
 _RECENT_RECORDS = 50  # A fetch this close to the log end is answered without a pause.
 _VOTER_CHANGES = (ApiKey.ADD_RAFT_VOTER, ApiKey.REMOVE_RAFT_VOTER, ApiKey.UPDATE_RAFT_VOTER)
@@ -116,6 +122,10 @@ class RaftRequestHandler:
         if not is_update and request.cluster_id not in (None, self._cluster_id):
             return ErrorCode.INCONSISTENT_CLUSTER_ID
         if request.api_key not in _VOTER_CHANGES and not _is_for_metadata_partition(request):
+            return ErrorCode.INVALID_REQUEST
+        if (field := _ADOPTED_EPOCHS.get(request.api_key)) and exhausts_epochs(
+            getattr(request.topics[0].partitions[0], field), self._node.epoch
+        ):
             return ErrorCode.INVALID_REQUEST
         return ErrorCode.NONE
 

@@ -59,15 +59,19 @@ class ChannelBuilder:
 
         Each step after the lookup of the name may take up to `timeout_s`. Raises `ConnectFailed` if
         any step fails, or if another node than the `expected` one answers. If only a later response
-        shows that, the channel calls `on_wrong_node` and closes.
+        shows that, the channel calls `on_wrong_node` and closes. The channel is still open when
+        this method returns, so the caller can submit requests at once.
         """
         try:
-            return await self._open((host, port), client_id, timeout_s, expected, on_wrong_node)
+            channel = await self._open((host, port), client_id, timeout_s, expected, on_wrong_node)
         except ConnectFailed:
             raise
         except Exception as error:  # An address or a peer's bytes must not stop this node.
             connection_logger.exception("connection to %s:%d failed", host, port)
             raise ConnectFailed(f"{host}:{port}: {error!r}") from error
+        if channel.closed is not None:  # Bad bytes can arrive together with the last response.
+            raise ConnectFailed(str(channel.closed))
+        return channel
 
     async def _open(
         self,
