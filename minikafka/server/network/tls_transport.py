@@ -129,7 +129,7 @@ class TlsTransport(asyncio.BufferedProtocol):
     def begin(self) -> None:
         """Start the TLS handshake, now that the connection limits have admitted the connection."""
         self._state = _State.HANDSHAKE
-        self._handshakes.add(self)
+        self._handshakes.add(self, self.listener)
         if self._session.handshake_bytes:
             self._handshakes.wait_for_turn(self)
 

@@ -12,7 +12,7 @@ from unit.network import rig
 from unit.network.rig import PRODUCE, framed, on_both_loops, run
 from unit.security.tls.listeners import BROKER, ROOT, TlsClient, listening
 
-from minikafka.server.network.handshakes import Handshakes
+from minikafka.server.network.handshakes import BEGUN_MAX, Handshakes
 
 
 @pytest.mark.parametrize(
@@ -41,6 +41,44 @@ async def test_newest_clients_go_first_only_while_others_give_up(departures, ord
 
     assert await burst(departures) == order
     assert await burst(0) == [*range(30)]
+
+
+class Peer:
+    """A client whose handshake takes `step_count` steps. It leaves a trace in `events`."""
+
+    def __init__(self, handshakes, listener, events, step_count=1):
+        self.handshakes, self.listener, self.events = handshakes, listener, events
+        self.step_count = step_count
+        handshakes.add(self, listener)
+        handshakes.wait_for_turn(self)
+
+    def step(self):
+        self.events.append(self.listener)
+        self.step_count -= 1
+        if not self.step_count:
+            self.handshakes.remove(self)
+
+    def give_up(self, reason):
+        self.events.append(f"{self.listener} aborted")
+
+
+async def test_listeners_take_turns():
+    handshakes, events = Handshakes(asyncio.get_running_loop(), 1), []
+    storm = [Peer(handshakes, "CLIENT", events) for _ in range(500)]
+    for listener in ["BROKER"] * 100 + ["OTHER"]:
+        Peer(handshakes, listener, events)
+    for peer in storm[:50]:
+        handshakes.remove(peer)
+    await eventually(lambda: len(events) == 551)
+    assert events[:201] == ["CLIENT", "BROKER", "OTHER", *["CLIENT", "BROKER"] * 99]
+
+
+async def test_storm_aborts_only_the_handshakes_of_its_own_listener():
+    handshakes, events = Handshakes(asyncio.get_running_loop(), 10 / BEGUN_MAX), []
+    for listener in ["BROKER"] * 2 + ["CLIENT"] * 50:
+        Peer(handshakes, listener, events, step_count=2)
+    await eventually(lambda: events.count("CLIENT") == 50)
+    assert (events.count("BROKER aborted"), events.count("CLIENT aborted")) == (0, 42)
 
 
 @on_both_loops
