@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import named
+from minikafka.server.settings.listener_protection import HOW_TO_OPEN
 
 if TYPE_CHECKING:
     from minikafka.server.node.dynamic_config import NodeConfigs
@@ -37,15 +38,18 @@ def judge_dynamic_configs(
     """
     problems = {reason: text for reason, text in _REPORTED.items() if reported.get(reason)}
     keys: dict[str, tuple[str, ...]] = {}
+    remedies = dict(_REMEDIES)
     if stored is not None:
         problems.update(_describe_ignored(stored))
+        if stored.closed:
+            remedies["dropped"] = f"{HOW_TO_OPEN}. Then correct or delete the ignored configs."
         keys = {"dropped": stored.ignored, "suspended": tuple(stored.suspended)}
     if load_error is not None:
         problems["failed"] = (
             f"The node's dynamic configs cannot be loaded: {load_error.rstrip('.')}."
         )
     for reason, problem in problems.items():
-        yield Finding("configs-unapplied", problem, _REMEDIES[reason], keys.get(reason, ()))
+        yield Finding("configs-unapplied", problem, remedies[reason], keys.get(reason, ()))
     is_ignoring = stored and stored.settings.minikafka_ignore_dynamic_network_configs
     if is_ignoring and "suspended" not in problems:
         problem = f"With {_IGNORE}=true, a change to TLS, SASL or listeners will have no effect."
@@ -62,4 +66,6 @@ def _describe_ignored(stored: NodeConfigs) -> Iterator[tuple[str, str]]:
     if stored.ignored:
         configs = named("dynamic config", stored.ignored)
         why = "; ".join(stored.reasons) or "not changeable at run time, or not for all brokers"
+        if stored.closed:
+            exposed = f" These listeners stay closed: {'; '.join(stored.closed.values())}.{exposed}"
         yield "dropped", f"With these settings, the node ignores the {configs} ({why}).{exposed}"

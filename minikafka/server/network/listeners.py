@@ -246,7 +246,7 @@ class Listeners:
                     )
             if advertised is not None:
                 host, port = reachable_host(advertised.host), advertised.port or bound_port
-                endpoints.append((name, host, port, advertised.security_protocol))
+                endpoints.append((name, host, port, self.configured[name].security_protocol))
         return endpoints
 
     def of_controller(self) -> list[Endpoint]:

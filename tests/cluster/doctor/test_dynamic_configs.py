@@ -6,7 +6,7 @@ import pytest
 from harness.brokers.broker import RunningBroker, free_port
 from harness.brokers.metrics import Samples
 from harness.security.certificates import Identity
-from harness.tools.examinations import codes, examine_at_home, found
+from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
 from harness.waiting import wait_until
 
 from minikafka_client import Admin, ResourceType
@@ -15,6 +15,7 @@ pytestmark = pytest.mark.own_broker
 
 CODE = "configs-unapplied"
 IGNORE = "minikafka.ignore.dynamic.network.configs"
+SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
 STORE = "listener.name.ssl.ssl.keystore.location"
 
 
@@ -69,3 +70,37 @@ async def test_dropped_suspended_and_failed_configs_are_reported(tmp_path: Path)
         await alter(None)
         wait_until(lambda: not reasons())
         assert not (await examine_at_home(node)).findings
+
+
+async def test_closed_listener_is_named_and_the_advice_opens_it(tmp_path: Path) -> None:
+    node, key = RunningBroker(tmp_path), "listener.security.protocol.map"
+    inner, outside = f"PLAINTEXT://{node.bootstrap}", f"127.0.0.1:{free_port()}"
+    controller = f"CONTROLLER://127.0.0.1:{node.controller_port}"
+    protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OUT:"
+    node.configure({"listeners": f"{inner},{controller}", "advertised.listeners": inner})
+
+    async def alter(configs: dict[str, str | None]) -> None:
+        async with Admin(node.bootstrap) as admin:
+            await admin.alter_configs(ResourceType.BROKER, node.node_id, configs)
+
+    with node:
+        await alter({"listeners": f"{inner},{controller}", key: f"{protocols}PLAINTEXT"})
+        node.stop()
+        node.configure(
+            {
+                "listeners": f"OUT://{outside},{inner},{controller}",
+                "advertised.listeners": f"OUT://{outside},{inner}",
+                key: f"{protocols}SASL_PLAINTEXT",
+                "sasl.enabled.mechanisms": "SCRAM-SHA-256",
+                "listener.name.out.scram-sha-256.sasl.jaas.config": SCRAM_MODULE,
+            }
+        )
+        node.start()
+        assert codes(await examine(outside)) == ["refused"]
+        (finding,) = (await examine_at_home(node)).findings
+        assert "stay closed: OUT would use PLAINTEXT" in finding.problem
+        assert key in finding.remedy
+        await alter({key: f"{protocols}SASL_PLAINTEXT"})
+        await until_found(lambda: examine(outside), "wants-login")
+        await alter({"listeners": None})
+        await until_found(lambda: examine_at_home(node))

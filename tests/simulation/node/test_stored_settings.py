@@ -13,6 +13,7 @@ from harness.waiting import eventually
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ChannelError
+from minikafka.server.api.admin import alter_configs
 from minikafka.sim.cluster.metadata_checker import DIRECTORY
 from minikafka.sim.cluster.topologies import (
     CONTROLLER_PORT,
@@ -24,7 +25,7 @@ from minikafka.sim.cluster.topologies import (
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import PORT
 from minikafka.sim.process import Process
-from minikafka_client import Admin, ResourceType
+from minikafka_client import Admin, ClientError, ResourceType
 
 IGNORE = "minikafka.ignore.dynamic.network.configs"
 HINT = f"restart the node with {IGNORE}=true"
@@ -336,21 +337,98 @@ def test_tuning_change_that_contradicts_one_file_does_not_bring_the_old_password
     assert "less protected" not in caplog.text
 
 
-def test_node_warns_of_a_listener_that_an_edited_file_has_opened(caplog):
-    key = "listener.security.protocol.map"
-    secured = {
-        key: PROTOCOLS.replace("NEW:", "NEW:SASL_"),
-        "listener.name.new.sasl.enabled.mechanisms": "PLAIN",
-        "listener.name.new.plain.sasl.jaas.config": only_user("bert")[USERS_JAAS],
-    }
+MAP = "listener.security.protocol.map"
+SECURED = {
+    MAP: PROTOCOLS.replace("NEW:", "NEW:SASL_"),
+    "listener.name.new.sasl.enabled.mechanisms": "PLAIN",
+    "listener.name.new.plain.sasl.jaas.config": only_user("bert")[USERS_JAAS],
+}
+WITH_NEW = listeners(SASL_PORT, "NEW://b1:7001")
 
+
+def registered(node):
+    return {each.name for each in node.broker.quorum.image.brokers[node.settings.node_id].endpoints}
+
+
+async def assert_new_is_closed(node):
+    assert not await answers(node, 7001)
+    assert "NEW" not in registered(node)
+    assert unapplied(node) == ["dropped"]
+    assert await users_of(node) == {"anna"}
+
+
+async def assert_new_is_secured(node):
+    assert await users_of(node, 7001) == {"bert"}
+    assert node.broker.quorum.image.brokers[1].endpoint("NEW").security_protocol == 2  # SASL
+    assert "failed" not in unapplied(node)
+
+
+@pytest.mark.parametrize("remedy", ["file", "configs"])
+def test_listener_that_only_dropped_configs_secure_stays_closed(remedy, caplog):
     async def scenario(nodes):
         (node,) = nodes
-        await alter(node, listeners(SASL_PORT, "NEW://b1:7001") | secured)
+        await alter(node, WITH_NEW | SECURED)
         edited = listeners(SASL_PORT, "NEW://b1:7001", "MORE://b1:7002")
-        edited |= {key: f"{PROTOCOLS},MORE:PLAINTEXT", "inter.broker.listener.name": "MORE"}
-        kill(node, settings=edited)
+        edited |= {MAP: f"{PROTOCOLS},MORE:PLAINTEXT", "inter.broker.listener.name": "MORE"}
+        kill(node, settings=edited | {"advertised.listeners": edited["listeners"]})
         await start(node)
+        await assert_new_is_closed(node)
+        await alter(node, {"log.retention.ms": "77000"})
+        await assert_new_is_closed(node)
+        corrected = {MAP: f"{SECURED[MAP]},MORE:PLAINTEXT"}
+        if remedy == "file":
+            kill(node, settings=SECURED | corrected)
+            await start(node)
+        else:
+            await alter(node, corrected)
+        await assert_new_is_secured(node)
+
+    run(scenario, "1")
+    assert "closed: NEW would use PLAINTEXT, but the dynamic configs specify SASL_PL" in caplog.text
+
+
+def test_listener_that_only_the_file_secures_stays_closed_until_the_stored_map_agrees(caplog):
+    async def scenario(nodes):
+        (node,) = nodes
+        await alter(node, listeners(SASL_PORT) | {MAP: PROTOCOLS})
+        kill(node, settings=WITH_NEW | SECURED | {"advertised.listeners": WITH_NEW["listeners"]})
+        await start(node)
+        await assert_new_is_closed(node)
+        with pytest.raises(ClientError, match=f"delete the dynamic config {MAP} first"):
+            await alter(node, {"listeners": None})
+        await alter(node, {MAP: SECURED[MAP]})
+        await assert_new_is_secured(node)
+        await alter(node, {"listeners": None})
+        await assert_new_is_secured(node)
+        assert not unapplied(node)
+
+    run(scenario, "1")
+    assert "closed: NEW would use PLAINTEXT, but the static settings specify SASL_PL" in caplog.text
+
+
+def test_conflict_that_arrives_while_the_broker_runs_closes_the_listener(monkeypatch):
+    async def scenario(nodes):
+        (node,) = nodes
+        await alter(node, WITH_NEW | SECURED)
+        await assert_new_is_secured(node)
+        # A controller stores a map that this broker's validation would have refused.
+        unusable = SECURED[MAP].replace("LOGIN:", "OTHER:")
+        monkeypatch.setattr(alter_configs, "validate_broker_config_change", lambda *_, **__: None)
+        await alter(node, {MAP: unusable})
+        await assert_new_is_closed(node)
+
+    run(scenario, "1")
+
+
+def test_inter_broker_listener_opens_with_a_warning(caplog):
+    async def scenario(nodes):
+        (node,) = nodes
+        await alter(node, WITH_NEW | SECURED)
+        edited = listeners(SASL_PORT, "NEW://b1:7001", "MORE://b1:7002")
+        edited |= {MAP: f"{PROTOCOLS},MORE:PLAINTEXT", "inter.broker.listener.name": "NEW"}
+        kill(node, settings=edited | {"advertised.listeners": edited["listeners"]})
+        await start(node)
+        assert await answers(node, 7001)
         assert unapplied(node) == ["dropped"]
 
     run(scenario, "1")

@@ -1,7 +1,7 @@
 """A conflict between static and dynamic configs drops only a key that takes part in it."""
 
 from collections import Counter
-from itertools import combinations
+from itertools import combinations, product
 from random import Random
 from types import SimpleNamespace
 
@@ -10,12 +10,13 @@ import pytest
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.dynamic import (
-    describe_less_protected,
     is_dynamic,
     is_per_broker,
+    settings_as_stored,
     settings_in_effect,
 )
 from minikafka.server.settings.group_configs import GroupConfigs
+from minikafka.server.settings.listener_protection import describe_less_protected
 
 MAP = "listener.security.protocol.map"
 JAAS = "listener.name.a.plain.sasl.jaas.config"
@@ -113,6 +114,67 @@ def test_cluster_wide_value_replaces_a_dropped_per_broker_value():
 def test_less_protected_listeners_are_named(stored, expected):
     own = BrokerSettings.parse({"listeners": f"{PORTS},A://:3", MAP: f"{PROTOCOLS},A:SSL"})
     assert list(describe_less_protected(own, stored)) == expected
+
+
+LAYERS = {
+    None: set(),
+    "PLAINTEXT": set(),
+    "SSL": {"TLS"},
+    "SASL_PLAINTEXT": {"SASL"},
+    "SASL_SSL": {"SASL", "TLS"},
+}
+
+
+def protocol_map(protocols, *more):
+    return ",".join([*more, *(f"{name}:{each}" for name, each in protocols.items() if each)])
+
+
+@pytest.mark.parametrize("dropped", [[], ["listeners"], [MAP], [MAP, "listeners"]], ids=str)
+@pytest.mark.parametrize("inter_broker", ["PLAINTEXT", "A"])
+def test_conflict_opens_no_weaker_client_listener(dropped, inter_broker):
+    """Try all protocols of two listeners in both sources. The file may also lack the listener B."""
+    listeners = f"{PORTS},A://:3,B://:4"
+    for static_a, static_b, stored_a, stored_b in product([*LAYERS][1:], *[LAYERS] * 3):
+        static, stored = {"A": static_a, "B": static_b}, {"A": stored_a, "B": stored_b}
+        values = {
+            "listeners": listeners if static_b else f"{PORTS},A://:3",
+            MAP: protocol_map(static, PROTOCOLS),
+            "inter.broker.listener.name": inter_broker,
+        }
+        # Each key contradicts the file if it lacks the controller listener.
+        configs = {
+            "listeners": "A://:5,B://:6" if "listeners" in dropped else listeners,
+            MAP: protocol_map(stored, "PLAINTEXT:PLAINTEXT" if MAP in dropped else PROTOCOLS),
+            "max.connections": "0",  # An unrelated conflict closes nothing.
+        }
+        own = BrokerSettings.parse(values)
+        mixed, found = settings_as_stored(own, {}, configs), settings_in_effect(own, {}, configs)
+        assert found.ignored == mixed.ignored
+        assert set(found.ignored) >= {*dropped, "max.connections"}
+        safe = [
+            each
+            for each in mixed.settings.broker_listeners()
+            if each.name in ("PLAINTEXT", inter_broker)
+            or found.ignored == ("max.connections",)
+            or LAYERS[each.security_protocol]
+            >= LAYERS[static[each.name]] | LAYERS[stored[each.name]]
+        ]
+        assert list(found.settings.broker_listeners()) == safe
+        assert set(found.closed) == {
+            e.name for e in mixed.settings.broker_listeners() if e not in safe
+        }
+
+
+def test_unreadable_entry_hides_no_stored_protection_unless_the_configs_are_suspended():
+    values = {"listeners": f"{PORTS},A://:3", MAP: f"{PROTOCOLS},A:PLAINTEXT"}
+    stored = {MAP: f"{PROTOCOLS},a:sasl_ssl,B:NEWER"}
+    own = BrokerSettings.parse(values)
+    assert settings_in_effect(own, {}, stored).closed == {
+        "A": "A would use PLAINTEXT, but the dynamic configs specify SASL_SSL"
+    }
+    assert len(own.broker_listeners()) == 2
+    own = BrokerSettings.parse(values | {"minikafka.ignore.dynamic.network.configs": "true"})
+    assert settings_in_effect(own, {}, stored).settings is own
 
 
 def test_groups_do_not_use_a_dropped_default():
