@@ -60,37 +60,14 @@ class JaasFile:
         return self._sections.get(name, [])
 
 
-class MechanismConfig:
-    """The configuration of one SASL mechanism on one listener.
+class MechanismSettings:
+    """The settings of one SASL mechanism on one listener. Looking them up reads no file."""
 
-    `entries` holds all JAAS entries that apply to the listener, which may include entries for other
-    mechanisms. `options` holds the options of this mechanism's login module.
-    """
-
-    def __init__(
-        self, settings: BrokerSettings, listener: str, mechanism: str, jaas_file: JaasFile
-    ) -> None:
-        """Load the JAAS entries for the mechanism.
-
-        Raises `SecurityConfigError` if the entries are missing, or if they or the settings name an
-        unsupported Java class.
-        """
+    def __init__(self, settings: BrokerSettings, listener: str, mechanism: str) -> None:
         self.listener = listener
         self.mechanism = mechanism
         self.prefix = f"listener.name.{listener.lower()}.{mechanism.lower()}."
-        self.system_properties = settings.system_properties
         self._settings = settings
-        self._require_built_in_classes()
-        self.entries = self._find_entries(jaas_file)
-        for entry in self.entries:
-            if entry.module not in _LOGIN_MODULES.values():
-                raise self.error(
-                    f"the JAAS login module {entry.module} is not supported; Java classes cannot "
-                    f"be loaded, so use {_LOGIN_MODULES[mechanism]}"
-                )
-            self._require_allowed(entry.module)
-        own = [entry for entry in self.entries if entry.module == _LOGIN_MODULES[mechanism]]
-        self.options = {k: v for entry in reversed(own) for k, v in entry.options.items()}
 
     def value(self, key: str) -> Any:
         """Return the value of a setting for one SASL mechanism on one listener. A value set for the
@@ -116,6 +93,36 @@ class MechanismConfig:
         it is unset or blank. Settings with a shorter prefix are not considered.
         """
         return self._settings.originals.get(self.prefix + key, "").strip() or None
+
+
+class MechanismConfig(MechanismSettings):
+    """The settings of one SASL mechanism on one listener, together with its JAAS entries.
+
+    `entries` holds all JAAS entries that apply to the listener, which may include entries for other
+    mechanisms. `options` holds the options of this mechanism's login module.
+    """
+
+    def __init__(
+        self, settings: BrokerSettings, listener: str, mechanism: str, jaas_file: JaasFile
+    ) -> None:
+        """Load the JAAS entries for the mechanism.
+
+        Raises `SecurityConfigError` if the entries are missing, or if they or the settings name an
+        unsupported Java class.
+        """
+        super().__init__(settings, listener, mechanism)
+        self.system_properties = settings.system_properties
+        self._require_built_in_classes()
+        self.entries = self._find_entries(jaas_file)
+        for entry in self.entries:
+            if entry.module not in _LOGIN_MODULES.values():
+                raise self.error(
+                    f"the JAAS login module {entry.module} is not supported; Java classes cannot "
+                    f"be loaded, so use {_LOGIN_MODULES[mechanism]}"
+                )
+            self._require_allowed(entry.module)
+        own = [entry for entry in self.entries if entry.module == _LOGIN_MODULES[mechanism]]
+        self.options = {k: v for entry in reversed(own) for k, v in entry.options.items()}
 
     def error(self, reason: str) -> SecurityConfigError:
         """Return a `SecurityConfigError` whose message names the listener and the mechanism."""

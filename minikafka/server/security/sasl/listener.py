@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from minikafka.runtime.clock import WallClock
-    from minikafka.server.security.sasl.configuration import MechanismConfig
+    from minikafka.server.security.sasl.configuration import MechanismConfig, MechanismSettings
     from minikafka.server.security.sasl.mechanism import SaslServer
     from minikafka.server.security.sasl.oauthbearer import Validator
 
@@ -90,7 +90,7 @@ def offer(
     return Mechanism(new_server, config.value("connections.max.reauth.ms"))
 
 
-def accepts_unsigned_tokens(config: MechanismConfig) -> bool:
+def accepts_unsigned_tokens(config: MechanismSettings) -> bool:
     """Return whether `config` describes an OAUTHBEARER mechanism that accepts unsigned tokens,
     which anyone can forge.
     """
@@ -98,7 +98,7 @@ def accepts_unsigned_tokens(config: MechanismConfig) -> bool:
     return config.mechanism == "OAUTHBEARER" and handler != JWT_VALIDATOR
 
 
-def unverified_claims(config: MechanismConfig) -> list[str]:
+def unverified_claims(config: MechanismSettings) -> list[str]:
     """Return the token claims, out of "audience" and "issuer", that have no expected value
     configured.
 
@@ -109,6 +109,23 @@ def unverified_claims(config: MechanismConfig) -> list[str]:
     return [
         each for each in ALLOW_UNVERIFIED if not config.value(f"sasl.oauthbearer.expected.{each}")
     ]
+
+
+def describe_exposure(config: MechanismSettings, claim: str) -> str:
+    """Describe whom a listener admits because it has no expected value for `claim`."""
+    if claim == "issuer":
+        admitted = (
+            "If the provider signs the tokens of several tenants or realms with the same keys, "
+            "the users of all of them can authenticate (CVE-2026-110952)"
+        )
+    elif config.value(ALLOW_UNVERIFIED[claim]):
+        admitted = "It accepts tokens that the provider has issued for any other service"
+    else:
+        admitted = "It accepts only tokens without an audience, whichever service they are for"
+    return (
+        f"listener {config.listener} does not verify the {claim} of tokens, because "
+        f"sasl.oauthbearer.expected.{claim} is not set. {admitted}"
+    )
 
 
 def _require_expected_claims(config: MechanismConfig) -> None:
