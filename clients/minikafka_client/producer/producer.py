@@ -205,7 +205,7 @@ class Producer(AsyncContext, Generic[K, V]):
                 current time.
 
         Returns:
-            A handle that you can await for the record's `RecordMetadata`, or ignore.
+            A `Delivery` that you can await for the record's `RecordMetadata`, or ignore.
 
         Raises:
             BufferFull: Unacknowledged records fill `buffer_bytes`. Await `ready` and try again.
@@ -230,7 +230,7 @@ class Producer(AsyncContext, Generic[K, V]):
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> None:
-        """Queue a record like `send`, but return no handle.
+        """Queue a record like `send`, but return nothing.
 
         Use `flush` to wait for delivery, and `on_failure` to learn of failures.
 
