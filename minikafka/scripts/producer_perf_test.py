@@ -7,6 +7,7 @@ import re
 import sys
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from collections.abc import Iterator, Sequence
+from contextlib import AsyncExitStack
 from itertools import count, repeat
 from pathlib import Path
 from random import Random
@@ -29,7 +30,7 @@ from minikafka.scripts.producer_properties import (
     producer_arguments,
 )
 from minikafka.text.properties import printable_argument
-from minikafka_client import ClientError, Producer
+from minikafka_client import ClientError, Producer, TransactionHandle
 from minikafka_client.producer.delivery import Delivery, ProduceResult
 
 _PROPERTIES: Final[Table] = {
@@ -183,21 +184,23 @@ async def _send(
     transaction_s = (options.transaction_duration_ms or _TRANSACTION_MS) / 1000
     began_s, commit_at_s = perf_counter(), None
     meter = _Meter(options.reporting_interval / 1000)
-    for number, (key, value) in zip(range(options.num_records), records, strict=False):
-        if (early_s := began_s + number / options.throughput - perf_counter()) > 0:
-            await asyncio.sleep(early_s)
-        if number and number == options.warmup_records:
-            meter.end_warmup()
-        if in_transactions and commit_at_s is None:
-            await producer.begin_transaction()
-            commit_at_s = perf_counter() + transaction_s
-        sent_s = perf_counter()  # As in Java, the latency includes the wait for buffer space.
-        await producer.ready()
-        meter.watch(producer.send(options.topic, value, key=key), len(value), sent_s)
-        if commit_at_s is not None and sent_s >= commit_at_s:
-            await producer.commit_transaction()
-            commit_at_s = None
-    await (producer.flush() if commit_at_s is None else producer.commit_transaction())
+    sender: Producer | TransactionHandle = producer
+    async with AsyncExitStack() as block:  # Closing it commits the open transaction.
+        for number, (key, value) in zip(range(options.num_records), records, strict=False):
+            if (early_s := began_s + number / options.throughput - perf_counter()) > 0:
+                await asyncio.sleep(early_s)
+            if number and number == options.warmup_records:
+                meter.end_warmup()
+            if in_transactions and commit_at_s is None:
+                sender = await block.enter_async_context(producer.transaction())
+                commit_at_s = perf_counter() + transaction_s
+            sent_s = perf_counter()  # As in Java, the latency includes the wait for buffer space.
+            await producer.ready()
+            meter.watch(sender.send(options.topic, value, key=key), len(value), sent_s)
+            if commit_at_s is not None and sent_s >= commit_at_s:
+                await block.aclose()
+                commit_at_s = None
+    await producer.flush()
     meter.print_summary()
 
 
