@@ -6,7 +6,7 @@ entries, and Kafka creates its checkpoints that way. The decoders raise `ValueEr
 content.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from itertools import pairwise
 from uuid import UUID
 
@@ -22,10 +22,12 @@ LEADER_EPOCHS = "leader-epoch-checkpoint"
 PARTITION_METADATA = "partition.metadata"
 META_PROPERTIES = "meta.properties"
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
+FLUSHED_SHUTDOWN = ".flushed_shutdown"
 
 _VERSION = "0"
 _CHECKSUM_TOPIC = "#crc32c"
 _CHECKSUM_PREFIX = f"{_CHECKSUM_TOPIC} 0 ".encode()
+_BROKER_EPOCH_ENTRY = ("#broker-epoch", 0)
 _NODE_ID_KEYS = {"0": "broker.id", "1": "node.id"}
 
 
@@ -169,6 +171,24 @@ def decode_clean_shutdown(data: bytes) -> int:
     """
     number = data.partition(b'"brokerEpoch":')[2].strip().rstrip(b"}").strip()
     return int(number) if number.isdigit() else -1
+
+
+def encode_flushed_shutdown(broker_epoch: int, end_offsets: Mapping[TopicPartition, int]) -> bytes:
+    """Encode `.flushed_shutdown`, which replaces the clean shutdown marker if logs need recovery.
+
+    It is an offset checkpoint with a checksum, whose first entry is `#broker-epoch 0 EPOCH`. The
+    other entries are the end offsets of those logs.
+    """
+    entries = {_BROKER_EPOCH_ENTRY: broker_epoch, **end_offsets}
+    return with_checksum(offsets_template(entries) % tuple(entries.values()))
+
+
+def decode_flushed_shutdown(data: bytes) -> tuple[int, dict[TopicPartition, int]]:
+    """Parse `.flushed_shutdown` into the broker epoch and the end offsets."""
+    end_offsets = decode_offsets(data)
+    if not verify_checksum(data) or _BROKER_EPOCH_ENTRY not in end_offsets:
+        raise ValueError("the checksum is wrong, or an entry is missing")
+    return end_offsets.pop(_BROKER_EPOCH_ENTRY), end_offsets
 
 
 def _encode_lines(lines: Iterable[str]) -> bytes:
