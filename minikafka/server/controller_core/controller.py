@@ -98,6 +98,7 @@ class ClusterController:
         log has no metadata.version yet, as in a new cluster.
         """
         self.state.sessions.begin(self.image.brokers.values(), now_ms, awaited_brokers(self.state))
+        self.state.failure_waits.begin(self.image, now_ms)
         self._periodic_tasks.begin(now_ms)
         in_transaction = self._loader.transaction_offset >= 0
         records = activation.activation_records(

@@ -6,7 +6,7 @@
   every `leader.imbalance.check.interval.seconds`.
 - Every `unclean.leader.election.interval.ms`, it tries to elect leaders for leaderless partitions,
   because their topics may now allow unclean elections. It also does so when it stops awaiting a
-  broker, and soon after a decision has skipped a partition (see `leadership`).
+  broker or a failed replica, and soon after a decision has skipped a partition (see `leadership`).
 - It removes expired delegation tokens every `delegation.token.expiry.check.interval.ms`.
 - If the cluster has other nodes and `metadata.max.idle.interval.ms` is not 0, it writes a no-op
   record at that interval, so that those nodes see the metadata log advance.
@@ -70,7 +70,8 @@ class PeriodicTasks:
         image = self._state.image
         expiry_ms = self._state.sessions.next_expiry_ms(image.brokers.values())
         no_op_ms = self._no_op_ms if has_other_nodes else inf
-        return min(expiry_ms, self._balance_ms, self._unclean_ms, self._tokens_ms, no_op_ms)
+        unclean_ms = min(self._unclean_ms, self._state.failure_waits.next_end_ms())
+        return min(expiry_ms, self._balance_ms, unclean_ms, self._tokens_ms, no_op_ms)
 
     def decide(self, now_ms: int, wall_ms: int, *, has_other_nodes: bool) -> Decision[bool]:
         """Run the first of the controller's background tasks that is due.
@@ -80,7 +81,7 @@ class PeriodicTasks:
         """
         state = self._state
         sessions, brokers = state.sessions, state.image.brokers.values()
-        if sessions.end_waits(now_ms):
+        if any([sessions.end_waits(now_ms), state.failure_waits.end_waits(now_ms)]):
             self._unclean_ms = now_ms
         broker = sessions.expired(brokers, now_ms) or sessions.await_absent(brokers, now_ms)
         if broker is not None:

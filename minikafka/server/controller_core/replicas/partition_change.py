@@ -61,9 +61,11 @@ class PartitionRules:
         shrink_starts_epoch: Whether a smaller ISR starts a new leader epoch, which Kafka's brokers
             before 3.6 rely on (KAFKA-15021).
         awaited_ids: The brokers that are fenced although their sessions have not expired.
+        failure_waits: The (topic id, index) of the partitions in which a member of the ISR or an
+            eligible leader replica has failed within the last session timeout.
     """
 
-    __slots__ = ("awaited_ids", "elr", "min_isr", "shrink_starts_epoch", "unclean")
+    __slots__ = ("awaited_ids", "elr", "failure_waits", "min_isr", "shrink_starts_epoch", "unclean")
 
     def __init__(
         self,
@@ -73,19 +75,24 @@ class PartitionRules:
         unclean: bool,
         shrink_starts_epoch: bool = False,
         awaited_ids: Container[int] = (),
+        failure_waits: Container[tuple[UUID, int]] = (),
     ) -> None:
         self.elr = elr
         self.min_isr = min_isr
         self.unclean = unclean
         self.shrink_starts_epoch = shrink_starts_epoch
         self.awaited_ids = awaited_ids
+        self.failure_waits = failure_waits
 
-    def election(self, partition: PartitionImage) -> Election:
+    def election(self, topic_id: UUID, index: int, partition: PartitionImage) -> Election:
         """Return the strategy for an election that no operator has requested.
 
-        It is not unclean while an awaited broker could return with all acknowledged records.
+        It is not unclean while an awaited broker or a failed replica could return with all
+        acknowledged records.
         """
-        if not self.unclean or any(r in self.awaited_ids for r in (*partition.isr, *partition.elr)):
+        if not self.unclean or (topic_id, index) in self.failure_waits:
+            return Election.ONLINE
+        if any(r in self.awaited_ids for r in (*partition.isr, *partition.elr)):
             return Election.ONLINE
         return Election.UNCLEAN
 
@@ -144,7 +151,7 @@ def change_partition(
     _complete_reassignment(target)
     if rules.elr:
         _target_elr(target, rules, unclean_shutdown)
-    _elect(target, may_lead, rules, election or rules.election(target.partition))
+    _elect(target, may_lead, rules, election or rules.election(topic_id, index, target.partition))
     if not rules.elr:
         target.elr = []
     record = _difference(topic_id, index, target, rules)
