@@ -1,4 +1,4 @@
-"""The exceptions that abort a simulation or signal the death of a simulated process."""
+"""The exceptions that abort a simulation, or stand for a fault in a simulated process."""
 
 
 class SimulationError(Exception):
@@ -29,6 +29,10 @@ class StopSimulation(SimulationError):
 
 class NotSimulated(SimulationError):
     """Raised when simulated code uses a thread, a real socket or a subprocess."""
+
+
+class InjectedBug(Exception):
+    """An exception that a fault raises inside a broker, which has no handler for its kind."""
 
 
 class ProcessGone(BaseException):

@@ -54,6 +54,7 @@ from minikafka.sim.combined.audit import (
     STAYS_DELETED,
 )
 from minikafka.sim.combined.catalog import PARTS
+from minikafka.sim.combined.failed_restart import STAYS_ELIGIBLE
 from minikafka.sim.combined.gateway import NOBODY_FENCED
 from minikafka.sim.combined.idle import WHILE_IDLE
 from minikafka.sim.combined.lasting_faults import WRITABLE
@@ -80,6 +81,16 @@ def mutant(plant: Plant, names: str, *symptoms: str, topology: str = "1") -> Mut
     omitted = [name for name in PARTS if name not in forced]
     run = partial(run_combined, topology=topology, faults=(), forced=forced, omitted=omitted)
     return Mutant(plant, run, symptoms)
+
+
+def forget_the_epoch_if_a_log_has_failed(patch: pytest.MonkeyPatch) -> None:
+    write_marker = LogDirectory._write_marker
+
+    async def write_only_if_recovered(self: LogDirectory, broker_epoch: int) -> None:
+        if not self._unrecovered:
+            await write_marker(self, broker_epoch)
+
+    patch.setattr(LogDirectory, "_write_marker", write_only_if_recovered)
 
 
 def trust_the_replaced_member(patch: pytest.MonkeyPatch) -> None:
@@ -461,6 +472,9 @@ MUTANTS: dict[str, Mutant] = {
         "transactor, no descriptors",
         "a failed append",
         topology="1+3",
+    ),
+    "failed replica makes a shutdown unclean": mutant(
+        forget_the_epoch_if_a_log_has_failed, "failed restart", STAYS_ELIGIBLE, topology="1+3"
     ),
     "logs never checked": mutant(never_check_logs, "damage segments", UNREPAIRED, topology="1+3"),
     "damaged replica keeps its roles": mutant(

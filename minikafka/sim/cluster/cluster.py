@@ -31,7 +31,7 @@ from minikafka.sim.cluster.schedule import Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 from minikafka.sim.cluster.watcher import Watcher, partitions_of
-from minikafka.sim.errors import SimulationError, StopSimulation
+from minikafka.sim.errors import InjectedBug, SimulationError, StopSimulation
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import BrokerNode
 
@@ -323,12 +323,13 @@ def report_logged_exceptions(report: Callable[[str], None]) -> AbstractContextMa
     A broker catches the exceptions of its requests and tasks. Since clients retry and nodes
     restart, a bug that raises an exception there would otherwise go unnoticed.
 
-    `OSError` is ignored, because injected faults cause it. Logging at level ERROR must be enabled.
+    `OSError` and `InjectedBug` are ignored, because faults cause them. Logging at level ERROR must
+    be enabled.
     """
 
     def watch(record: logging.LogRecord) -> None:
         error = record.exc_info[1] if record.exc_info and record.levelno >= logging.ERROR else None
-        if isinstance(error, Exception) and not isinstance(error, OSError):
+        if isinstance(error, Exception) and not isinstance(error, OSError | InjectedBug):
             report(f"{record.getMessage()}: {error!r}")
 
     return watch_log_messages(watch)

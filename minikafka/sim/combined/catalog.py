@@ -10,6 +10,7 @@ from minikafka.sim.cluster.deployment import NODE_USER
 from minikafka.sim.combined import (
     audit,
     damage,
+    failed_restart,
     file_actions,
     gateway,
     idle,
@@ -226,6 +227,7 @@ PARTS: Final = {
     # Only a session of more than two seconds leaves time for early fencing.
     # See docs/design/quorum.md#vanished-brokers.
     "long sessions": PartSpec(0.4, settings={"broker.session.timeout.ms": 3_500}, needs=(PEERS,)),
+    "failed restart": PartSpec(0.12, failed_restart.FailedRestart, needs=(PEERS,)),
     "dynamic voters": PartSpec(0.6),
     "two listeners": PartSpec(0.15, redeployments.TwoListeners),
     "bootstrap names": PartSpec(0.7, prepare=redeployments.name_bootstrap_servers),

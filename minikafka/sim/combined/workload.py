@@ -20,6 +20,7 @@ from minikafka.sim.cluster.topologies import TOPOLOGIES
 from minikafka.sim.combined import (
     catalog,
     damage,
+    failed_restart,
     file_actions,
     operations,
     probes,
@@ -40,6 +41,7 @@ BRANCHES: Final = (
     *windows.BRANCHES,
     *probes.BRANCHES,
     *operations.BRANCHES,
+    *failed_restart.BRANCHES,
     *file_actions.BRANCHES,
     *returned_files.BRANCHES,
     "fault inside a rare change",
