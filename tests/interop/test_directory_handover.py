@@ -34,6 +34,7 @@ from minikafka.protocol.messages.delete_records import (
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
+from minikafka.server.log.formats.checkpoints import FLUSHED_SHUTDOWN, encode_flushed_shutdown
 
 MIB = 1 << 20
 CLIENTS_AT_ONCE = 10
@@ -411,6 +412,9 @@ class TwoDisks:
         for name in (".skipped-0-9", ".filled-10-19", ".expired"):
             (self.folder("table-a") / name).touch()  # The move leaves them behind.
         (self.disks[1] / "+probe-0.0-delete").mkdir()
+        (self.disks[1] / FLUSHED_SHUTDOWN).write_bytes(
+            encode_flushed_shutdown(1, {("events", 0): 1})
+        )
 
 
 def test_kafka_does_its_background_work_in_two_directories(broker: RunningBroker) -> None:

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 from harness.injection import inject
-from simulation.damage_world import COUNT, VALUES, run
+from simulation.damage_world import COUNT, run
 
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.partition_log import PartitionLog
@@ -116,7 +116,7 @@ def test_graceful_restart_keeps_every_eligibility_and_flushes_the_failed_log(mon
 
 
 @pytest.mark.parametrize("harm", [halve, flip, remove])
-@pytest.mark.parametrize("idle_runs", [0, 1])
+@pytest.mark.parametrize("idle_runs", [0, pytest.param(1, marks=pytest.mark.slow)])
 def test_failed_log_that_has_lost_records_does_not_lead(monkeypatch, harm, idle_runs):
     async def scenario(world, victim, *others):
         fault = await fail_last_member(world, monkeypatch, victim, *others)

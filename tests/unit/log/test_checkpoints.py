@@ -81,6 +81,12 @@ def test_meta_properties_without_valid_ids_are_rejected(data: bytes) -> None:
         checkpoints.MetaProperties.decode(data)
 
 
+def test_flushed_shutdown_has_the_epoch_and_the_end_offsets() -> None:
+    data = b"0\n3\n#broker-epoch 0 117\norders 4 1500\n#crc32c 0 3728161590\n"
+    assert checkpoints.encode_flushed_shutdown(117, {("orders", 4): 1500}) == data
+    assert checkpoints.decode_flushed_shutdown(data) == (117, {("orders", 4): 1500})
+
+
 def test_unreadable_clean_shutdown_marker_gives_no_broker_epoch() -> None:
     data = checkpoints.encode_clean_shutdown(117)
     assert data == b'{"version":0,"brokerEpoch":117}'

@@ -9,14 +9,25 @@ from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.log.directories.directory import LogDirectory
-from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINTS, decode_offsets
+from minikafka.server.log.formats.checkpoints import (
+    CLEAN_SHUTDOWN,
+    FLUSHED_SHUTDOWN,
+    RECOVERY_POINTS,
+    decode_clean_shutdown,
+    decode_offsets,
+    encode_flushed_shutdown,
+)
 from minikafka.server.node.broker import Broker
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka_client import Producer
 
 
-@pytest.mark.parametrize("was_clean", [True, False])
-async def test_a_stop_while_the_logs_load(tmp_path, monkeypatch, was_clean):
+@pytest.mark.parametrize(
+    ("marker", "failed_end", "is_clean"),
+    [(True, None, True), (False, None, False), (False, 1, True), (False, 2, False)],
+    ids=["clean", "crashed", "failed replica", "failed replica that has lost a record"],
+)
+async def test_a_stop_while_the_logs_load(tmp_path, monkeypatch, marker, failed_end, is_clean):
     settings = BrokerSettings.parse(
         {"listeners": "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "log.dirs": str(tmp_path)}
     )
@@ -35,7 +46,11 @@ async def test_a_stop_while_the_logs_load(tmp_path, monkeypatch, was_clean):
     async with Producer(f"127.0.0.1:{broker.addresses[0][2]}") as producer:
         await producer.send("t", b"x")
     await broker.stop()
-    if not was_clean:
+    if failed_end is not None:
+        epoch = decode_clean_shutdown((tmp_path / CLEAN_SHUTDOWN).read_bytes())
+        data = encode_flushed_shutdown(epoch, {("t", 0): failed_end})
+        (tmp_path / FLUSHED_SHUTDOWN).write_bytes(data)
+    if not marker:
         (tmp_path / CLEAN_SHUTDOWN).unlink()
     monkeypatch.setattr(LogDirectory, "open_log_in_steps", interrupt_and_open)
     broker = new_broker()
@@ -43,5 +58,6 @@ async def test_a_stop_while_the_logs_load(tmp_path, monkeypatch, was_clean):
     await asyncio.wait([starting])
     await broker.stop()
     assert starting.cancelled()
-    assert (tmp_path / CLEAN_SHUTDOWN).exists() == was_clean
+    assert (tmp_path / CLEAN_SHUTDOWN).exists() == is_clean
+    assert not (tmp_path / FLUSHED_SHUTDOWN).exists()
     assert decode_offsets((tmp_path / RECOVERY_POINTS).read_bytes()) == {("t", 0): 1}
