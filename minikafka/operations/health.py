@@ -77,6 +77,7 @@ async def cluster_health(survey: Survey) -> Health:
     """Check the health of the whole cluster. Raises ClientError if no broker responds."""
     topics = await describe_topics(survey)
     states = dict(partition_states(topics))
+    led = {p: state for p, state in states.items() if state.leader >= 0}
     short = under_replicated(states, moves={})
     min_isrs, directories = await asyncio.gather(
         _min_isrs(survey, [topic_partition.topic for topic_partition in short]), log_dirs(survey)
@@ -91,10 +92,10 @@ async def cluster_health(survey: Survey) -> Health:
     return Health(
         overview,
         topics,
-        offline=[p for p, state in states.items() if state.leader < 0],
+        offline=[p for p in states if p not in led],
         under_min_isr=[p for p in short if len(states[p].isr) < min_isrs.get(p.topic, 1)],
         under_replicated=short,
-        not_preferred=[p for p, state in states.items() if _has_other_leader(state)],
+        not_preferred=[p for p, state in led.items() if state.leader != state.replicas[0]],
         reassigning=sorted(moves),
         lagging_voters=[] if overview.quorum is None else lagging_voters(overview.quorum),
         failed_log_dirs=[key for key, each in disks.items() if each.error_code],
@@ -104,25 +105,14 @@ async def cluster_health(survey: Survey) -> Health:
             for key, each in disks.items()
             if is_nearly_full(each.total_bytes, each.usable_bytes) and not is_full(each)
         ],
-        faulty_replicas=_faulty_replicas(disks),
+        faulty_replicas={
+            (broker, topic_partition): replica
+            for (broker, _), each in disks.items()
+            for topic_partition, replica in each.replicas.items()
+            if replica.repair_state or replica.compaction_error
+        },
         failed_replicas=failed_replicas(directories),
     )
-
-
-def _has_other_leader(state: PartitionInfo) -> bool:
-    """Return whether a partition has a leader that is not its preferred replica."""
-    return state.leader >= 0 and state.leader != state.replicas[0]
-
-
-def _faulty_replicas(
-    disks: Mapping[tuple[int, str], LogDirDescription],
-) -> dict[tuple[int, TopicPartition], ReplicaSize]:
-    return {
-        (broker, topic_partition): replica
-        for (broker, _), each in disks.items()
-        for topic_partition, replica in each.replicas.items()
-        if replica.repair_state or replica.compaction_error
-    }
 
 
 def replication_factor(state: PartitionInfo, move: Reassignment | None) -> int:
