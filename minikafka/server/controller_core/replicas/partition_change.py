@@ -199,8 +199,9 @@ def _elect(
     equal candidates, the preferred replica wins in a preferred election. Otherwise the current
     leader is kept if possible, or else the first in replica order wins.
     """
+    partition = target.partition
     trusted = target.isr or (target.elr if rules.elr else [])
-    order = [target.partition.leader, *target.replicas]
+    order = [partition.leader, *target.replicas]
     if election is Election.PREFERRED:
         order.insert(0, target.replicas[0])
     for replica in order:
@@ -212,20 +213,9 @@ def _elect(
                 others = target.elr if rules.min_isr > 1 else []
                 target.elr = [other for other in others if other != replica]
             return
-    _elect_uncleanly(target, may_lead, election, tries_last_leader=rules.elr and not trusted)
-
-
-def _elect_uncleanly(
-    target: PartitionTarget,
-    may_lead: Callable[[int], bool],
-    election: Election,
-    *,
-    tries_last_leader: bool,
-) -> None:
-    """Choose a leader that may lack committed records, or leave the partition without one."""
     target.leader = NO_LEADER
-    last_known = [each for each in target.partition.last_known_elr if each in target.replicas]
-    if tries_last_leader and len(last_known) == 1 and may_lead(last_known[0]):
+    last_known = [replica for replica in partition.last_known_elr if replica in target.replicas]
+    if rules.elr and not trusted and len(last_known) == 1 and may_lead(last_known[0]):
         target.leader = last_known[0]
     elif election is Election.UNCLEAN:
         target.leader = next((r for r in target.replicas if may_lead(r)), NO_LEADER)
