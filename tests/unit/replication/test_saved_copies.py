@@ -11,6 +11,7 @@ from unit.replication.test_alter_log_dirs import append, move, run
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.runtime.slices import run_to_completion
 from minikafka.runtime.tasks import Scope
+from minikafka.server.log.damage.saved_tail import save_tail
 from minikafka.server.metadata.replay import replay_record
 
 AWAY = {"replicas": [2], "isr": [2], "leader": 2}
@@ -20,7 +21,7 @@ def save_records(broker):
     """Create a log that has saved its records, and return the name of that file."""
     broker.create("t", replicas=(1, 2))
     append(broker)
-    (path,) = run_to_completion(broker.replicas.partition("t", 0).log.save_tail(0, 17, int))
+    (path,) = run_to_completion(save_tail(broker.replicas.partition("t", 0).log, 0, 17, int))
     broker.disk.sync_paths_now([path])
     return Path(path).name
 

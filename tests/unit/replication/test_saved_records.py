@@ -8,6 +8,7 @@ from unit.replication.test_truncation import context, partition
 
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.replication.follower import truncation
 from minikafka.server.replication.follower.partition_fetch_state import PartitionFetchState
 from minikafka.server.replication.follower.truncation import handle_offset_out_of_range, truncate
 
@@ -53,7 +54,7 @@ async def test_full_disk_or_damage_does_not_prevent_the_truncation(
         yield
         raise error
 
-    monkeypatch.setattr(type(partition.log), "save_tail", save_tail)
+    monkeypatch.setattr(truncation, "save_tail", save_tail)
     await truncate(context, PartitionFetchState(partition), 2)
     assert partition.log.log_end_offset == 2
     assert "they could not all be saved" in caplog.text

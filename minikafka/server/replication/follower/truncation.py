@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from minikafka.runtime.jobs import while_valid
 from minikafka.runtime.slices import in_slices
 from minikafka.server.disk_reserve import Writer
+from minikafka.server.log.damage.saved_tail import save_tail
 from minikafka.server.log.errors import CorruptLogError, is_shortage
 from minikafka.server.log.recovery.cut_files import removed_on_failure
 
@@ -75,7 +76,7 @@ async def _save_committed(
     partition = fetch_state.partition
     log, disk = partition.log, _directory_of(context, partition).disk
     claim_space = partial(partition.space.claim, writer=Writer.BACKGROUND)
-    copying = log.save_tail(offset, context.wall_clock.now_ms(), claim_space)
+    copying = save_tail(log, offset, context.wall_clock.now_ms(), claim_space)
     try:
         paths = await in_slices(while_valid(copying, lambda: fetch_state.is_current))
         if paths is None:
