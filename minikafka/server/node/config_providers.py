@@ -13,7 +13,7 @@ configurations may rely on it, and clients cannot set references.
 import os
 import re
 from collections.abc import Callable, Mapping
-from os.path import isabs, normcase, normpath, realpath, split
+from os.path import isabs, join, normcase, normpath, realpath, split
 from typing import Final, NamedTuple
 
 from minikafka.server.node.configuration_files import read_properties, read_text
@@ -55,8 +55,8 @@ class _AllowedPaths:
         self._escaping_links = escaping_links
 
     def contain(self, path: str, normalize: Callable[[str], str] = normpath) -> bool:
-        plain = normcase(f"{normalize(path)}/")
-        prefixes = tuple(normcase(f"{normalize(each)}/") for each in self._paths)
+        plain = normcase(join(normalize(path), ""))
+        prefixes = tuple(normcase(join(normalize(each), "")) for each in self._paths)
         return not prefixes or plain.startswith(prefixes)
 
     def check_links(self, path: str) -> None:

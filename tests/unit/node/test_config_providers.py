@@ -80,6 +80,14 @@ def test_providers_respect_allowed_paths_and_patterns(secrets: Path) -> None:
         assert values["broker.rack"] == expected
 
 
+def test_root_directory_allows_every_path(secrets: Path) -> None:
+    found = loaded(
+        f"${{dir:{secrets / 'some'}:rack}}", **{"dir.param.allowed.paths": secrets.anchor}
+    )
+    assert found.values["broker.rack"].startswith("from-")
+    assert found.escaping_links == {}
+
+
 @pytest.mark.skipif(sys.platform == "win32", reason="creating a link needs a privilege")
 @pytest.mark.parametrize(
     ("reference", "allowed", "escaping"),
