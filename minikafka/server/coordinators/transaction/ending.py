@@ -15,7 +15,6 @@ from minikafka.server.coordinators.transaction.state import MarkersToWrite, Tran
 from minikafka.server.coordinators.transaction.transaction import (
     EPOCH_MAX,
     LAST_USABLE_EPOCH,
-    NO_PRODUCER_EPOCH,
     NO_PRODUCER_ID,
     Transaction,
     TransactionState,
@@ -94,12 +93,11 @@ def _is_new_end_v2(transaction: Transaction, request: EndTxnRequest, feature_lev
         and request.producer_epoch == LAST_USABLE_EPOCH
         and transaction.producer_epoch == 0
     )
-    # An end in version 1 keeps the epoch, so the preceding one belongs to a fenced producer, which
-    # must not learn its successor's epoch. Below level 2, the record cannot show this: a timeout
-    # stores no client version either.
-    may_have_bumped = transaction.client_version >= 2 or feature_level < 2
+    # Unless the end bumped the epoch, the preceding one belongs to a fenced producer, which must
+    # not learn its successor's epoch.
     is_repeated = is_former_producer or (
-        may_have_bumped and transaction.producer_epoch == request.producer_epoch + 1
+        transaction.producer_epoch == request.producer_epoch + 1
+        and transaction.may_have_bumped_epoch(feature_level)
     )
     producer = request.producer_id, request.producer_epoch
     if transaction.is_ending and producer == _next_producer(transaction):
@@ -190,11 +188,7 @@ def _prepare(
             next_producer_id = state.rules.new_producer_id()
         epoch = min(epoch + 1, EPOCH_MAX)
         following_epoch = 0 if next_producer_id != NO_PRODUCER_ID else epoch
-        # Level 0 does not store `client_version`, so a retry of this commit is fenced once the
-        # level is raised. If InitProducerId then succeeded, the producer would assume a timeout.
-        may_resume = not is_commit or state.rules.transaction_version() > 0
-        previous_epoch = transaction.producer_epoch if may_resume else NO_PRODUCER_EPOCH
-        state.remember_epoch(transactional_id, previous_epoch, following_epoch)
+        state.remember_epoch(transactional_id, transaction.producer_epoch, following_epoch)
     ending = transaction._replace(
         producer_epoch=epoch,
         previous_producer_id=transaction.producer_id,

@@ -110,7 +110,13 @@ def _next_epoch(
     if epoch == NO_PRODUCER_EPOCH:
         return transaction._replace(producer_epoch=0)
     if expected not in (NO_PRODUCER_EPOCH, epoch):
-        if expected == state.previous_epoch(transactional_id):
+        # EndTxn fences the retry of a commit that was stored without its client version, as at
+        # level 0. If this request then succeeded, the producer would assume a timeout.
+        hides_commit = (
+            transaction.state == TransactionState.COMPLETE_COMMIT
+            and not transaction.may_have_bumped_epoch(state.rules.transaction_version())
+        )
+        if expected == state.previous_epoch(transactional_id) and not hides_commit:
             return None
         raise KafkaError(ErrorCode.PRODUCER_FENCED)
     if transaction.is_epoch_exhausted:

@@ -71,6 +71,15 @@ class Transaction(NamedTuple):
         """Whether the producer has reached its last usable epoch."""
         return self.producer_epoch >= LAST_USABLE_EPOCH
 
+    def may_have_bumped_epoch(self, feature_level: int) -> bool:
+        """Return whether the end of this transaction may have increased the producer epoch.
+
+        An EndTxn request of version 1 keeps the epoch. If `feature_level`, the cluster's
+        `transaction.version`, is below 2, the record cannot show this, because a timeout stores no
+        client version either.
+        """
+        return self.client_version >= 2 or feature_level < 2
+
 
 def to_record(
     transactional_id: str, transaction: Transaction | None, version: int

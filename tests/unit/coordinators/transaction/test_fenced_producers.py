@@ -4,6 +4,11 @@ import pytest
 from unit.coordinators.transaction.test_transaction_coordinator import Coordinator, P
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.server.coordinators.transaction.transaction import (
+    LAST_USABLE_EPOCH,
+    Transaction,
+    to_record,
+)
 
 FENCED = ErrorCode.PRODUCER_FENCED
 
@@ -93,3 +98,44 @@ def test_commit_without_a_stored_client_version_never_looks_like_a_timeout():
     coordinator.transaction_version = 2
     assert coordinator.end(producer) == FENCED
     assert coordinator.init(producer) == FENCED
+
+
+@pytest.mark.parametrize("level", [0, 1, 2])
+def test_version_2_producer_can_resume_after_a_lost_commit_response(level):
+    coordinator = Coordinator(level)
+    producer = coordinator.init()
+    coordinator.add(producer, P)
+    coordinator.end(producer)
+    coordinator.write_markers()
+    assert coordinator.init(producer) == (1000, 1)
+
+
+def test_late_copy_of_an_epoch_bump_does_not_hide_a_version_1_commit():
+    coordinator = Coordinator()
+    first = coordinator.init()
+    second = coordinator.init(first)
+    coordinator.add(second, P, version=1)
+    coordinator.end(second, version=1)
+    coordinator.write_markers()
+    assert coordinator.init(first) == FENCED
+    assert coordinator.end(second, version=1) == (-1, -1)
+
+
+@pytest.mark.parametrize("restart", [False, True])
+def test_producer_recovers_from_a_timeout_in_its_last_epoch(restart):
+    """KAFKA-20090."""
+    coordinator = Coordinator()
+    producer = next(coordinator.ids), LAST_USABLE_EPOCH
+    coordinator.log.append(to_record("t", Transaction(*producer, timeout_ms=1000), 1))
+    coordinator.restart()
+    coordinator.add(producer, P)
+    coordinator.pass_time(20_000)
+    assert coordinator.end(producer, commit=False) == ErrorCode.CONCURRENT_TRANSACTIONS
+    coordinator.write_markers()
+    if restart:
+        coordinator.restart()
+    following = coordinator.end(producer, commit=False)
+    assert following == (1001, 0)
+    coordinator.add(following, P)
+    assert coordinator.init(producer) == FENCED
+    assert coordinator.written[:2] == (0, "Ongoing")
