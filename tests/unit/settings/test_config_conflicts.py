@@ -165,6 +165,23 @@ def test_conflict_opens_no_weaker_client_listener(dropped, inter_broker):
         }
 
 
+def test_stored_public_address_does_not_get_the_protocol_of_the_local_one():
+    own = BrokerSettings.parse(
+        {
+            "process.roles": "broker",
+            "node.id": "1",
+            "controller.quorum.voters": "2@h:2",
+            "controller.listener.names": "RENAMED",
+            "listeners": "PLAINTEXT://:1,A://localhost:3",
+            MAP: "PLAINTEXT:PLAINTEXT,RENAMED:PLAINTEXT,A:PLAINTEXT",
+        }
+    )
+    stored = {"listeners": "PLAINTEXT://:1,A://public:3", MAP: f"{PROTOCOLS},A:SASL_PLAINTEXT"}
+    found = settings_in_effect(own, {}, stored)
+    assert found.ignored == (MAP,)
+    assert [each.name for each in found.settings.listeners] == ["PLAINTEXT"]
+
+
 def test_unreadable_entry_hides_no_stored_protection_unless_the_configs_are_suspended():
     values = {"listeners": f"{PORTS},A://:3", MAP: f"{PROTOCOLS},A:PLAINTEXT"}
     stored = {MAP: f"{PROTOCOLS},a:sasl_ssl,B:NEWER"}
