@@ -4,7 +4,7 @@ import pytest
 from mutants.mutant import Mutant
 from simulation.tools.seeded_operator import LOST, run_operator
 
-from minikafka.operations import listings, reassignments
+from minikafka.operations import listings, reassignments, unclean_elections
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -26,9 +26,14 @@ def trust_the_list_while_a_coordinator_moves(patch):
     patch.setattr(listings, "_list_once", report_only_missing_leaders)
 
 
+def take_a_failed_replica_for_an_empty_one(patch):
+    patch.setattr(unclean_elections, "failed_replicas", lambda _: {})
+
+
 CASES = [
     (cancel_before_every_new_plan, ["plan", "retire", "midway", "unclean"], 6),
     (trust_the_list_while_a_coordinator_moves, ["transactions", "handover"], 0),
+    (take_a_failed_replica_for_an_empty_one, ["give up", "failed copy"], 1),
 ]
 """Each bug, the parts that its search uses, and a seed that has found it."""
 

@@ -6,16 +6,21 @@ import re
 from collections import Counter
 from functools import partial
 
+from simulation.tools.replica_faults import fail_replica
+
 from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC as STATE_TOPIC
+from minikafka.server.metadata.directory_ids import FAILED
 from minikafka.sim.cluster.topologies import NodePlan, make_nodes
 from minikafka.sim.cluster.watcher import quorum_of
 
 BROKERS = (1, 2, 3, 4)
-FAULTS = ("kill", "stop", "pause", "cut", "stale", "destroy", "midway", "handover", "last copy")
-"""`cut` separates brokers, and `stale` a broker from the voters. `midway` cuts off one added
-replica of a move, and hits the leader when another is in sync. `handover` moves a transaction
-coordinator to a stale broker. `last copy` kills a partition's followers one by one, and then
-destroys its leader.
+FAULTS = ("kill", "stop", "pause", "cut", "stale", "destroy", "fail")
+FAULTS += ("midway", "handover", "last copy", "failed copy")
+"""`cut` separates brokers, and `stale` a broker from the voters. `fail` keeps failing a broker's
+replicas of one topic with exceptions. `midway` cuts off one added replica of a move, and hits the
+leader when another is in sync. `handover` moves a transaction coordinator to a stale broker.
+`last copy` kills a partition's followers one by one, and then destroys its leader. `failed copy`
+does the same, but only fails the replica of the last follower.
 """
 _SETTINGS = {
     "broker.session.timeout.ms": "4000",
@@ -72,7 +77,8 @@ class Ledger:
 class World:
     """Four brokers and their voters, observed through the active controller's metadata."""
 
-    def __init__(self, loop, parts):
+    def __init__(self, loop, parts, patch):
+        self._patch = patch
         self.loop, self.parts, self.random = loop, parts, loop.stream("faults")
         self.voters = (11, 12, 13) if "voters" in parts else (11,)
         ids = BROKERS + self.voters
@@ -205,8 +211,20 @@ class World:
                 self._spawn(self._fault("kill", follower, 8))
                 await asyncio.sleep(3.5)
             await self._fault("destroy", state.leader)
+        elif kind == "failed copy":
+            await self._fail_last_copy(self.states["b", random.randrange(3)])
         else:
             await self._fault(kind, random.choice(BROKERS * 2 + self.voters))
+
+    async def _fail_last_copy(self, state):
+        followers = [n for n in state.isr if n != state.leader]
+        for stale in followers[:-1]:
+            self._spawn(self._fault("kill", stale, 4))
+            await asyncio.sleep(3.5)
+        for last in followers[-1:]:
+            self._spawn(self._fault("fail", last, 12, topic="b"))
+            await asyncio.sleep(0.5)
+        await self._fault("destroy", state.leader)
 
     def _may_destroy(self, n):
         """Allow one broker's loss, unless a whole partition or a transaction's state goes too."""
@@ -216,7 +234,7 @@ class World:
                 return False
         return n in BROKERS and not self.gone
 
-    async def _fault(self, kind, n, at_least_s=0.5):
+    async def _fault(self, kind, n, at_least_s=0.5, topic=None):
         node, network = self.nodes.get(n), self.loop.network
         if node is None or n in self.troubled or not node.is_serving:
             return
@@ -237,6 +255,8 @@ class World:
             node.stop()
         elif kind == "pause":
             node.machine.pause()
+        topic = topic or (self.random.choice("ab") if kind == "fail" else None)
+        failures = [fail_replica(self._patch, node, key) for key in self.states if key[0] == topic]
         if kind == "destroy":
             self.gone.add(n)
             await self._excuse_destroyed(n)
@@ -244,7 +264,11 @@ class World:
         await asyncio.sleep(at_least_s + self.random.uniform(0, 10))
         for host in hosts:
             network.heal(node.host, host)
-        if kind == "pause":
+        for failure in failures:
+            failure.end()
+        if kind == "fail":  # The next retry can be 30 s away.
+            await self.until(lambda: not self._has_failed_replica(n), 40)
+        elif kind == "pause":
             node.machine.resume()
         elif kind in ("kill", "stop"):
             await node.down.wait()
@@ -252,6 +276,9 @@ class World:
         self.log(f"END of {kind} {n}")
         await asyncio.sleep(2)
         self.troubled -= set() if kind == "cut" else {n}
+
+    def _has_failed_replica(self, n):
+        return any(state.directory_of(n) == FAILED for state in self.states.values())
 
     async def _excuse_destroyed(self, n):
         """Until all nodes know of a broker's loss, a change can still leave it the only copy."""

@@ -39,6 +39,8 @@ from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer, R
 LOST = "acknowledged records are lost"
 CALLED_HANGING = "a running transaction is called hanging"
 ACTIONS = ("plan", "move", "factor", "balance", "cancel", "retire", "elect", "voters", "doctor")
+ACTIONS += ("give up",)
+"""`give up` runs the manual's unclean election for the brokers that are really gone."""
 CONDITIONS = ("unclean", "lag", "transactions", "second operator")
 """Topic `a` allows unclean elections, two brokers get their metadata late, a producer replays old
 events in transactions, or two operators work at once.
@@ -90,11 +92,11 @@ def advised_commands(remedy, gone, *, is_calm):
 class Run:
     """One seed: its applications, its operators, and the final audit."""
 
-    def __init__(self, loop, parts):
+    def __init__(self, loop, parts, patch=None):
         self.loop, self.random = loop, loop.stream("operator")
         drawn = [part for part in PARTS if self.random.random() < _ODDS.get(part, 0.5)]
         self.parts = parts or drawn
-        self.world = World(loop, self.parts)
+        self.world = World(loop, self.parts, patch)
         self.ledger: Ledger = self.world.ledger
         self.log, self.counts = self.world.log, self.world.counts
         self.serial, self.is_busy = itertools.count(), True
@@ -183,6 +185,9 @@ class Run:
                 await self.command(random.choice((add, f"cluster remove-voter {n}")))
             case "doctor":
                 await self.follow_doctor()
+            case "give up":
+                if lost := ",".join(map(str, sorted(world.gone))):
+                    await self.follow(f"partitions elect --unclean --lost {lost}")
             case _:
                 await self.command(f"partitions {action}")
 
@@ -331,7 +336,7 @@ def run_operator(seed, parts=None):
         pytest.MonkeyPatch.context() as patch,
         simulation(f"operator {seed}", limit_s=3000) as loop,
     ):
-        run = Run(loop, parts)
+        run = Run(loop, parts, patch)
         patch.setattr(rounds, "BATCH_PARTITIONS", run.random.choice((2, 2000, 2000)))
         run.log(f"the parts are {run.parts}, and a round has {rounds.BATCH_PARTITIONS} moves")
         loop.run_until_complete(run.play())
