@@ -224,20 +224,20 @@ def _strays(directory: Directory) -> Iterator[Finding]:
             "and voters with empty logs form a majority. These directories may hold the only "
             "copy of your topics, so keep them."
             if not directory.partition_count
-            else "These partitions are unknown to the cluster's metadata. If the metadata was lost "
-            "or rolled back, they may be the only copy of a topic. They can also have been deleted "
-            "while the node was down. A repair "
-            "also keeps a damaged log here if its new copy may lack records, and a power failure "
-            "can leave a new log here with its first, unflushed records."
+            else "Other folders hold partitions that the metadata does not assign to this node. If "
+            "the metadata was lost or rolled back, they may be the only copy of a topic. They can "
+            "also have been moved or deleted while the node was down. A repair also keeps a "
+            "damaged log here if its new copy may lack records, and a power failure can leave a "
+            "new log here with its first, unflushed records."
         )
         yield Finding(
             "stray-directories",
             f"{path} holds {size(sum(count for _, count in directory.strays))} in "
             f"{counted(len(names), '-stray folder')}, which retention never deletes: "
             f"{some(names)}.",
-            f"{cause} A move also leaves a replica's saved records (.cut files) in such a folder. "
-            "Inspect their contents with `minikafka dump-log`, and move them out of the log "
-            "directory instead of deleting them.",
+            "A folder with .cut files can hold the saved records of a replica that has moved away. "
+            f"{cause} Inspect their contents with `minikafka dump-log`, and move them out of the "
+            "log directory instead of deleting them.",
             tuple(f"{path}/{name}" for name in names),
         )
 
