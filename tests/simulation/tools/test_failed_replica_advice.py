@@ -17,9 +17,21 @@ from simulation.tools.test_unclean_elections import (
 )
 
 from minikafka.cli.exits import ToolError
+from minikafka.console.views import broker
 from minikafka.doctor import examine_cluster
+from minikafka.doctor.observing import cluster
+from minikafka.protocol.types import ZERO_UUID
+from minikafka.scripts.reassign_partitions.directories import Locations
 from minikafka.server.metadata.directory_ids import FAILED
-from minikafka_client import Admin, ResourceType, TopicPartition
+from minikafka_client import (
+    Admin,
+    ErrorCode,
+    LogDirDescription,
+    PartitionInfo,
+    ResourceType,
+    TopicDescription,
+    TopicPartition,
+)
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -152,3 +164,25 @@ async def test_move_warns_of_unclean_elections(world, capsys, line, is_unclean):
     errors = capsys.readouterr().err
     assert ("unclean" in errors) == is_unclean
     assert ("Warning: unclean.leader.election.enable is true for t." in errors) == is_unclean
+
+
+@on_three_brokers
+async def test_move_from_a_failed_replica_has_no_known_size(world, monkeypatch):
+    await world.create([1])
+    await write(world, b"kept")
+    await kill(world, 2)
+    async with Admin(world.bootstrap) as admin:
+        await admin.alter_partition_reassignments({TopicPartition("t", 0): [2]})
+    await fail(world, monkeypatch, 1)
+    assert any("the replica has failed" in gap for gap in await run(world, "partitions moves"))
+
+
+def test_failed_replica_is_still_in_its_directory():
+    key = TopicPartition("t", 0)
+    directory = LogDirDescription("/data", ErrorCode.NONE, -1, -1, {})
+    directory.failed_replicas = frozenset([key])
+    assert "offline" not in Locations({1: [directory]}).status((1, key), "/data")
+    assert broker._directory(directory)["replicas"] == 1
+    # Below metadata.version 3.7-IV2, a failed replica remains the leader.
+    topic = TopicDescription("t", ZERO_UUID, False, {0: PartitionInfo(0, 1, 0, (1,), (1,), ())})
+    assert cluster._missing_logs({"t": topic}, {1: [directory]}) == {}

@@ -9,6 +9,7 @@ import pytest
 from simulation.sdk_world import SINGLE_COPY, simulated
 from simulation.stopped_cluster import until
 from simulation.tools.commands import run_action
+from simulation.tools.replica_faults import fail_replica
 
 from minikafka.cli.commands.cluster import membership
 from minikafka.doctor import examine_cluster
@@ -243,6 +244,16 @@ async def test_advised_abort_ends_a_transaction_that_hangs(world, capsys):
     async with Producer(world.bootstrap) as producer:
         await producer.send("t", b"next")
     assert await world.stored() == [b"next"]
+
+
+@secured
+async def test_retirement_refuses_a_hidden_replica_that_has_failed(world, monkeypatch):
+    await create(world, payroll=[2])
+    await allow(world, ["t"])
+    fail_replica(monkeypatch, world.nodes[2], ("payroll", 0))
+    await asyncio.sleep(1)
+    with pytest.raises(OperationError, match=r"not authorized to describe \(payroll\)"):
+        await run(world, "cluster retire 2", "app")
 
 
 @secured
