@@ -9,7 +9,7 @@ from minikafka.protocol.metadata_records import decode_record
 from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
 from minikafka.protocol.records.raft.voters_record import VotersRecord
 from minikafka.protocol.topic_names import METADATA_TOPIC
-from minikafka.records.batch import has_valid_crc, read_header, walk
+from minikafka.records.batch import HEADER_BYTES, has_valid_crc, read_header, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
@@ -73,20 +73,6 @@ class BatchIdentity(NamedTuple):
         return cls(header.base_offset, header.next_offset, epoch, wall_ms, header.crc)
 
     @classmethod
-    def first_in(cls, records: Buffer) -> BatchIdentity | None:
-        """Identify the first batch that a peer has sent, or return None if it has sent nothing.
-
-        Raises `CorruptRecordError` if that batch is incomplete or corrupt, and thus no evidence.
-        """
-        if not records:
-            return None
-        for _, header in walk(records):
-            if has_valid_crc(memoryview(records)[: header.size_bytes]):
-                return cls.of(header)
-            break
-        raise CorruptRecordError("the first batch is incomplete or has a wrong CRC")
-
-    @classmethod
     def last_of_snapshot(cls, end_offset: int, epoch: int, wall_ms: int) -> BatchIdentity:
         return cls(end_offset - 1, end_offset, epoch, wall_ms, None)
 
@@ -97,6 +83,25 @@ class BatchIdentity(NamedTuple):
             and self.wall_ms == other.wall_ms
             and (self.crc == other.crc or self.crc is None or other.crc is None)
         )
+
+    def counterpart_in(self, records: Buffer) -> BatchIdentity | None:
+        """Identify the first batch that a peer has sent for comparison with this one, or return
+        None if it has sent nothing.
+
+        An equal header is enough, because this node does not need the records. Raises
+        `CorruptRecordError` if a different batch is incomplete or corrupt, and thus no evidence.
+        """
+        if not records:
+            return None
+        if len(records) >= HEADER_BYTES:
+            header = read_header(records)
+            theirs = BatchIdentity.of(header)
+            is_whole = HEADER_BYTES <= header.size_bytes <= len(records)
+            if theirs.is_same_batch(self) or (
+                is_whole and has_valid_crc(memoryview(records)[: header.size_bytes])
+            ):
+                return theirs
+        raise CorruptRecordError("the first batch is incomplete or has a wrong CRC")
 
 
 def open_metadata_log(

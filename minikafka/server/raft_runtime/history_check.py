@@ -260,7 +260,7 @@ class HistoryCheck:
             if last is not None and last.offset > data.log_start_offset:
                 return fetch._replace(compared=last, snapshot_offer=response)
             return response
-        theirs = BatchIdentity.first_in(records)
+        theirs = ours.counterpart_in(records)
         if theirs is not None and theirs.is_same_batch(ours):
             self._checked_leader = node_id, fetch.epoch
             return fetch._replace(compared=None)

@@ -203,7 +203,7 @@ class ReadAhead:
         data = await leader.fetch(ours.offset, -1, HEADER_BYTES)
         if await self._load_offered_snapshot(leader, data):
             return
-        theirs = BatchIdentity.first_in(_received(data.records))
+        theirs = ours.counterpart_in(_received(data.records))
         if theirs is None or not theirs.is_same_batch(ours):
             raise HistoryConflictError(
                 f"the leader of epoch {leader.epoch} lacks the batch that this node has at offset "

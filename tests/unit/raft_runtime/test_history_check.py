@@ -8,11 +8,12 @@ from harness.quorum.controller_node import node_settings
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.protocol.records.metadata.no_op_record import NoOpRecord
+from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.raft_core.effects import ReplicatedBatches, SnapshotChunk
-from minikafka.server.raft_core.events import ResponseReceived
+from minikafka.server.raft_core.events import RequestFailed, ResponseReceived
 from minikafka.server.raft_core.fetch_messages import fetch_request, fetch_response
 from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
 from minikafka.server.raft_core.snapshots import Snapshot
@@ -108,6 +109,18 @@ async def test_node_with_only_a_snapshot_detects_another_last_batch(follower):
     follower.fetch()
     with pytest.raises(HistoryConflictError, match="without the batch"):
         follower.respond(batch(FOREIGN, 4))
+
+
+@pytest.mark.parametrize("body", [b"", b"\xff" * 100], ids=["incomplete", "corrupt"])
+def test_damaged_batch_shows_the_same_history_but_never_another(follower, body):
+    follower.append(5, committed=5)
+    for size in (1, HEADER_BYTES):
+        follower.fetch()
+        assert isinstance(follower.respond(batch(FOREIGN, 4)[:size] + body), RequestFailed)
+    request = follower.fetch()
+    assert follower.sent[-1] is not request
+    assert follower.respond(batch(OURS, 4)[:HEADER_BYTES] + body) is None
+    assert follower.sent[-1] is request
 
 
 @pytest.mark.parametrize("end_offset", [4, 5])
