@@ -5,7 +5,7 @@ node combines values that nobody has chosen together. Dropping both is no safer,
 a listener that only the stored protocols secure. The node therefore leaves such a listener closed.
 """
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -43,20 +43,16 @@ def weakened_listeners(
     }
 
 
-def require_deliberate_opening(
-    own: BrokerSettings, closed: Collection[str], after: BrokerSettings, keys: Collection[str]
-) -> None:
-    """Raise SettingRequestError if a change of `keys` would open a `closed` listener with less
-    protection than in the static settings `own`, although it does not name the protocols.
+def require_static_protection(own: BrokerSettings, after: BrokerSettings) -> None:
+    """Raise SettingRequestError if a client listener of the effective settings `after` lacks the
+    SASL or TLS that the static settings `own` give it.
 
-    Deleting the dropped `listeners` ends the conflict, and would let an outdated map take effect.
+    A change that ends a conflict, such as deleting the dropped `listeners`, lets the stored map
+    take effect. That map may be older than the file.
     """
-    if "listeners" in keys and PROTOCOL_MAP not in keys:
-        for name, problem in weakened_listeners(own, {}, after).items():
-            if name in closed:
-                remedy = f"correct or delete the dynamic config {PROTOCOL_MAP} first"
-                text = f"The listener {problem}; {remedy}"
-                raise SettingRequestError("listeners", None, remedy, text)
+    if problems := "; ".join(weakened_listeners(own, {}, after).values()):
+        remedy = f"correct or delete the dynamic config {PROTOCOL_MAP} first"
+        raise SettingRequestError(PROTOCOL_MAP, None, remedy, f"The listener {problems}; {remedy}")
 
 
 def describe_less_protected(settings: BrokerSettings, configs: Mapping[str, str]) -> Iterator[str]:

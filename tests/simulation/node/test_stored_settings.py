@@ -406,6 +406,26 @@ def test_listener_that_only_the_file_secures_stays_closed_until_the_stored_map_a
     assert "closed: NEW would use PLAINTEXT, but the static settings specify SASL_PL" in caplog.text
 
 
+def test_change_that_would_revive_a_weaker_dropped_map_is_refused():
+    async def scenario(nodes):
+        (node,) = nodes
+        await alter(node, {MAP: PROTOCOLS})
+        edited = SECURED | listeners(SASL_PORT, "NEW://b1:7001", "MORE://b1:7002")
+        kill(node, settings=edited | {MAP: f"{SECURED[MAP]},MORE:PLAINTEXT"})
+        await start(node)
+        assert unapplied(node) == ["dropped"]  # The stored map lacks MORE.
+        with pytest.raises(ClientError, match=f"NEW would use PLAINTEXT.*{MAP} first"):
+            await alter(node, WITH_NEW)
+        await alter(node, {"log.retention.ms": "77000"})
+        await alter(node, {"log.retention.ms": "88000"}, cluster_wide=True)
+        await alter(node, {MAP: None})
+        await alter(node, WITH_NEW)
+        assert await users_of(node, 7001) == {"bert"}
+        assert not unapplied(node)
+
+    run(scenario, "1")
+
+
 def test_conflict_that_arrives_while_the_broker_runs_closes_the_listener(monkeypatch):
     async def scenario(nodes):
         (node,) = nodes

@@ -182,6 +182,13 @@ def test_stored_public_address_does_not_get_the_protocol_of_the_local_one():
     assert [each.name for each in found.settings.listeners] == ["PLAINTEXT"]
 
 
+def test_ignored_cluster_wide_listeners_are_no_conflict():
+    own = BrokerSettings.parse({"listeners": f"{PORTS},A://:3", MAP: f"{PROTOCOLS},A:SSL"})
+    stored = {MAP: f"{PROTOCOLS},A:PLAINTEXT"}
+    found = settings_in_effect(own, stored, stored)
+    assert (found.ignored, found.closed) == ((MAP,), {})
+
+
 def test_unreadable_entry_hides_no_stored_protection_unless_the_configs_are_suspended():
     values = {"listeners": f"{PORTS},A://:3", MAP: f"{PROTOCOLS},A:PLAINTEXT"}
     stored = {MAP: f"{PROTOCOLS},a:sasl_ssl,B:NEWER"}
