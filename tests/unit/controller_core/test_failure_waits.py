@@ -11,7 +11,7 @@ from unit.controller_core.test_elections import UNCLEAN, create, elect, set_isr
 
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.server.controller_core.decision import Decision
-from minikafka.server.metadata.directory_ids import FAILED
+from minikafka.server.metadata.directory_ids import FAILED, LOST
 from minikafka.server.metadata.features import ELIGIBLE_LEADER_REPLICAS
 
 SESSION_MS = 9_000
@@ -71,6 +71,37 @@ def test_new_controller_restarts_the_wait(bench: Any) -> None:
     bench.activate()
     assert leader_at(bench, 5_000 + SESSION_MS - 1) == -1
     assert leader_at(bench, 5_000 + SESSION_MS) == 1
+
+
+def test_new_controller_waits_for_a_replica_that_was_in_sync_when_it_failed(bench: Any) -> None:
+    set_isr(bench, "orders", 2, 3)
+    assign(bench, {FAILED: [0]})
+    bench.now_ms = 5_000
+    bench.activate()
+    assign(bench, {LOST: [0]}, broker_id=3)
+    assert leader_at(bench, 5_000 + SESSION_MS - 1) == -1
+    assert leader_at(bench, 5_000 + SESSION_MS) == 1
+
+
+def test_new_controller_holds_the_election_that_the_former_one_postponed(bench: Any) -> None:
+    set_isr(bench, "orders", 2, 3)
+    assign(bench, {FAILED: [0]})
+    assign(bench, {LOST: [0]}, broker_id=3)
+    assert leader_at(bench, 5_000) == -1
+    bench.activate()
+    leader_at(bench, 10_000)
+    assert leader_at(bench, 5_000 + SESSION_MS) == 1
+
+
+def test_renewed_wait_does_not_hold_up_that_of_another_partition(bench: Any) -> None:
+    create(bench, "other", 2, 1, unclean_leader_election_enable="true")
+    set_isr(bench, "other", 2)
+    assign(bench, {FAILED: [0]})
+    assign(bench, {FAILED: [0]}, topic_id=bench.image.topics["other"].topic_id)
+    assign(bench, {UUID(int=1002): [0]})
+    leader_at(bench, 5_000)
+    assign(bench, {FAILED: [0]})
+    assert (leader_at(bench, SESSION_MS), bench.partition("other").leader) == (-1, 1)
 
 
 def test_clean_election_does_not_wait(bench: Any) -> None:

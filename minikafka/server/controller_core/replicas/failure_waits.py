@@ -8,6 +8,7 @@ See docs/design/replication.md#failed-replicas.
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from math import inf
 from typing import TYPE_CHECKING
 
@@ -16,13 +17,7 @@ from minikafka.server.metadata.directory_ids import FAILED
 if TYPE_CHECKING:
     from uuid import UUID
 
-    from minikafka.server.metadata.image import MetadataImage, PartitionImage
-
-
-def failed_members(partition: PartitionImage) -> list[int]:
-    """Return the failed replicas that are in the ISR or are eligible leader replicas."""
-    members = (*partition.isr, *partition.elr)
-    return [each for each in members if partition.directory_of(each) == FAILED]
+    from minikafka.server.metadata.image import MetadataImage
 
 
 class FailureWaits:
@@ -32,29 +27,34 @@ class FailureWaits:
 
     def __init__(self, timeout_ms: int) -> None:
         self._timeout_ms = timeout_ms
-        self._ends_ms: dict[tuple[UUID, int], int] = {}
+        # All waits are equally long, so the first entry ends first.
+        self._ends_ms: OrderedDict[tuple[UUID, int], int] = OrderedDict()
 
     def __contains__(self, key: object) -> bool:
         return key in self._ends_ms
 
     def begin(self, image: MetadataImage, now_ms: int) -> None:
-        """Start a full wait for each failed member, because the metadata does not say when it
-        failed. Call this when the controller becomes active.
+        """Start a full wait for each partition with a failed replica. Call this when the controller
+        becomes active.
+
+        The metadata says neither when a replica failed, nor whether it was in sync then. The end of
+        the wait also triggers any election that the former controller has postponed.
         """
-        self._ends_ms = {}
+        self._ends_ms.clear()
         for topic, index, partition in image.partitions():
-            if FAILED in partition.directories and failed_members(partition):
+            if FAILED in partition.directories:
                 self.add(topic.topic_id, index, now_ms)
 
     def add(self, topic_id: UUID, index: int, now_ms: int) -> None:
         self._ends_ms[topic_id, index] = now_ms + self._timeout_ms
+        self._ends_ms.move_to_end((topic_id, index))
 
     def next_end_ms(self) -> float:
-        return min(self._ends_ms.values(), default=inf)
+        return next(iter(self._ends_ms.values()), inf)
 
     def end_waits(self, now_ms: int) -> bool:
         """End the waits whose time is up, and return whether there were any."""
-        ended = [key for key, end_ms in self._ends_ms.items() if end_ms <= now_ms]
-        for key in ended:
-            del self._ends_ms[key]
-        return bool(ended)
+        is_any_due = self.next_end_ms() <= now_ms
+        while self.next_end_ms() <= now_ms:
+            self._ends_ms.popitem(last=False)
+        return is_any_due
