@@ -20,7 +20,7 @@ def judge_failed_replicas(health: Health) -> Iterator[Finding]:
             "replica-failed",
             f"The replica of {named('partition', names)} on broker {broker_id} has failed after an "
             "unexpected exception, and is being retried. It keeps its records.",
-            "The broker tries again at least every 30 s, so wait. If the replica keeps failing, "
+            "The broker tries again, normally within 30 s, so wait. If the replica keeps failing, "
             'search that broker\'s log for "Traceback". For a MemoryError, give the node more '
             "memory. Anything else is a bug, so please report it. Do not delete the replica's "
             "files.",

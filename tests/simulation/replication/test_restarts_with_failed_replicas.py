@@ -21,15 +21,15 @@ ONE_SEGMENT = {"internal.segment.bytes": "1000000"}
 NO_CHECKPOINTS = {"log.flush.offset.checkpoint.interval.ms": "600000"}
 
 
-def fail(world, monkeypatch, node_id):
-    """Fail a broker's replica of `t-0`, which cannot be opened until the result is ended."""
+def fail(world, monkeypatch, node_id, topic="t"):
+    """Fail a broker's replica of a topic, which cannot be opened until the result is ended."""
     node, replicas = world.nodes[node_id], world.replicas(node_id)
     fault = inject(
-        monkeypatch, LogDirectory, "open_log_in_steps", on=node, when=lambda _, t, i: t == "t"
+        monkeypatch, LogDirectory, "open_log_in_steps", on=node, when=lambda _, t, i: t == topic
     )
 
     def interrupt():
-        partition = replicas.partition("t", 0)
+        partition = replicas.partition(topic, 0)
         replicas.storage_failed(partition, partition.log.segments.pending.fail(MemoryError()))
 
     world.cluster.loop.post(node.machine.process, interrupt)
@@ -144,6 +144,44 @@ def test_loss_that_only_a_later_retry_finds_takes_the_directory_offline(monkeypa
         await world.until(node.down.is_set)
         assert "so it has lost records" in str(node.failure)
         assert await restart_loses(world, victim) == {"t", "other"}
+        await world.start(*others)
+        await world.assert_all_intact()
+
+    run(scenario, NO_CHECKPOINTS, ONE_SEGMENT)
+
+
+def test_later_retry_accepts_a_short_log_that_is_no_longer_eligible(monkeypatch):
+    async def scenario(world, victim, *others):
+        fault = await fail_last_member(world, monkeypatch, victim, *others)
+        await world.stop(victim)
+        halve(world, victim)
+        await world.start(victim)
+        assert victim in world.partition.elr
+        await world.start(*others)
+        await world.until(lambda: sorted(world.partition.isr) == list(others))
+        await asyncio.sleep(1)
+        fault.end()
+        await world.until(lambda: victim in world.partition.isr)
+        await world.assert_all_intact()
+
+    run(scenario, NO_CHECKPOINTS, ONE_SEGMENT)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("harm", [halve, flip, remove])
+def test_damaged_log_beside_a_failed_one_does_not_lead(monkeypatch, harm):
+    """The whole directory gets crash recovery, although the broker keeps its eligibility."""
+
+    async def scenario(world, victim, *others):
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.create_topic(NewTopic("other", assignments={0: [victim]}))
+        await world.cluster.recover()
+        fault = fail(world, monkeypatch, victim, "other")
+        await world.stop(*others, victim)
+        assert world.nodes[victim].disk.mount().exists(FILE)
+        fault.end()
+        harm(world, victim)
+        await world.start(victim)
         await world.start(*others)
         await world.assert_all_intact()
 
@@ -267,7 +305,8 @@ def test_one_exception_causes_no_unclean_election(monkeypatch):
     run(scenario, configs={"unclean.leader.election.enable": "true", "min.insync.replicas": "1"})
 
 
-def test_replica_that_fails_whenever_it_leads_is_replaced_in_the_end(monkeypatch):
+@pytest.mark.parametrize("session_ms", [None, pytest.param(31_000, marks=pytest.mark.slow)])
+def test_replica_that_fails_whenever_it_leads_is_replaced_in_the_end(monkeypatch, session_ms):
     async def scenario(world, leader, follower, third):
         node, network = world.nodes[leader], world.cluster.loop.network
         await world.stop(follower, third)
@@ -275,7 +314,8 @@ def test_replica_that_fails_whenever_it_leads_is_replaced_in_the_end(monkeypatch
         await world.start(follower)
         fault = inject(monkeypatch, PartitionLog, "assign_leader_epoch", on=node)
         fail(world, monkeypatch, leader).end()
-        await world.until(lambda: world.partition.leader == follower, 40)
+        await world.until(lambda: world.partition.leader == follower, 120)
         assert fault.count > 3
 
-    run(scenario, configs={"unclean.leader.election.enable": "true", "min.insync.replicas": "1"})
+    settings = {"broker.session.timeout.ms": str(session_ms)} if session_ms else {}
+    run(scenario, settings, {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"})

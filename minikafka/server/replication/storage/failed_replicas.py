@@ -21,21 +21,27 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.image import PartitionImage
 
 _LONGEST_DELAY_S = 30.0
+_ELECTION_S = 5.0
+"""The time that the controller gets for an election that it has postponed for one session."""
 
 
 class FailedReplicas:
     """The replicas of one broker that have failed and are not served again yet.
 
     After a backoff, `recover` reopens a replica's log, and `start` tries to serve the replica.
+    Each failure postpones unclean elections for one session, so the backoff must be able to outlast
+    that. A replica that fails whenever it leads would otherwise never be replaced.
     """
 
     def __init__(
         self,
         recover: Callable[[TopicPartition], Steps[None]],
         start: Callable[[TopicPartition], None],
+        session_timeout_ms: int,
     ) -> None:
         self._recover = recover
         self._start = start
+        self._longest_delay_s = max(_LONGEST_DELAY_S, session_timeout_ms / 1000 + _ELECTION_S)
         self._partition_epochs: dict[TopicPartition, int] = {}
         self._retries: dict[TopicPartition, tuple[asyncio.TimerHandle, Steps[None]]] = {}
         self._delays: dict[TopicPartition, RetryDelay] = {}
@@ -53,7 +59,7 @@ class FailedReplicas:
         """
         self._partition_epochs[key] = max(partition_epoch, self._partition_epochs.get(key, -1))
         if key not in self._retries:
-            delay_s = self._delays.setdefault(key, RetryDelay(_LONGEST_DELAY_S)).next_s()
+            delay_s = self._delays.setdefault(key, RetryDelay(self._longest_delay_s)).next_s()
             steps = self._retry(key)
             timer = asyncio.get_running_loop().call_later(delay_s, run_in_slices, steps)
             self._retries[key] = timer, steps
