@@ -43,6 +43,7 @@ from minikafka_client.group.consumer_protocol import (
     PROTOCOL_TYPE,
     read_assignment,
     read_subscription,
+    read_topics,
     write_assignment,
     write_subscription,
 )
@@ -271,7 +272,7 @@ class ClassicMembership(Membership):
         holder = self._holder_of_instance_id(await self._describe_classic_group())
         if holder is None or not holder.member_metadata:
             return None
-        return sorted(read_subscription(holder.member_metadata, None).topics)
+        return sorted(read_topics(holder.member_metadata))
 
     async def _check_inherited(self, inherited: list[TopicPartition]) -> list[TopicPartition]:
         """Return the subscribed part of a static member's first assignment.
@@ -298,7 +299,7 @@ class ClassicMembership(Membership):
         topics: set[str] = set()
         owned: set[TopicPartition] = set()
         for member in group.members:
-            topics.update(read_subscription(member.member_metadata, None).topics)
+            topics.update(read_topics(member.member_metadata))
             owned.update(read_assignment(member.member_assignment))
         await cluster.refresh(topics, cluster.config.request_timeout_s, create=False)
         # This member may not be allowed to see the topics of the others.

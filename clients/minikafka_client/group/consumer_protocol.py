@@ -52,6 +52,14 @@ def read_subscription(data: bytes, instance_id: str | None) -> Subscription:
     )
 
 
+def read_topics(data: bytes) -> list[str]:
+    """Decode the topics of a member's subscription. Raise BrokerError if they are malformed.
+
+    Like Kafka's broker, this ignores the fields of later versions, which some clients omit.
+    """
+    return read_subscription(_VERSION.pack(0) + data[_VERSION.size :], None).topics
+
+
 def write_assignment(partitions: Iterable[TopicPartition]) -> bytes:
     """Encode one member's assignment for a SyncGroup request."""
     message = assignment_schema.ConsumerProtocolAssignment(
