@@ -20,7 +20,6 @@ class Instance:
         ended_at: When the process stopped or crashed.
         disturbed_until: The end of the last shorter fault of its links or its coordinator.
         cut_off_until: When the member will have noticed its last outage of a whole session.
-        overtaken_until: The end of a revocation during which a KIP-848 member started.
         successor: The instance that was started with the same instance id while this one ran.
     """
 
@@ -32,14 +31,10 @@ class Instance:
         self.started_at, self.ended_at, self.cut_off_until = self._loop.now, inf, -inf
         self.stopping_at, self.disturbed_until = inf, -inf
         self.is_revoking = self.has_crashed = False
-        self.overtaken_until = -inf
         self.successor = None
         self._promises = promises
         self._bootstrap = bootstrap
         self._client = None
-        for other in promises.instances:
-            if release.is_modern and other.is_revoking and not other.release.is_modern:
-                other.overtaken_until = inf
         promises.instances.append(self)
         promises.note(f"{self.name} starts as {release.style} with {release.topics}")
         self._machine = self._loop.machine(self.name)
@@ -138,7 +133,6 @@ class Instance:
     async def _revoked(self, partitions):
         self.is_revoking = True
         await asyncio.sleep(self.release.revocation_s)
-        self.overtaken_until = min(self.overtaken_until, self._loop.now)
         self.is_revoking = False
         self.owned.difference_update(partitions)
         self._promises.note_change(self, "gives up", partitions)

@@ -19,7 +19,7 @@ def is_shut_out(instance, at):
 
     The instance then is a second owner, and cannot commit what it has read.
     """
-    return instance.is_replaced or at <= max(instance.cut_off_until, instance.overtaken_until)
+    return instance.is_replaced or at <= instance.cut_off_until
 
 
 def excuses_repeat(first, first_at, second, now, instances):

@@ -11,6 +11,7 @@ from simulation.sdk_world import intercept, refuse, simulated
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatResponse
+from minikafka.protocol.messages.describe_groups import DescribeGroupsResponse
 from minikafka.protocol.messages.sync_group import SyncGroupResponse
 from minikafka_client import Admin, BrokerError, Consumer, NewTopic, Producer
 
@@ -209,6 +210,43 @@ async def test_a_restart_between_two_cooperative_rounds_leaves_no_partition_out(
         await is_revoking.wait()
         members.append(await group.restart(follower, "y", *follower.subscription))
         assert owned(*members).startswith("a0 a1 a2 a3")
+
+
+@simulated(1, SETTINGS)
+async def test_the_first_kip_848_member_waits_for_a_cooperative_revocation(world):
+    is_revoking, may_finish = asyncio.Event(), asyncio.Event()
+
+    async def revoke_slowly(_):
+        is_revoking.set()
+        await may_finish.wait()
+
+    async with Group(world) as group:
+        first = await group.start(None, "a", on_revoked=revoke_slowly)
+        second = await group.start(None, "a", wait_s=0)
+        await is_revoking.wait()
+        third = await group.start(None, "a", style="consumer")
+        assert (owned(first), owned(second, third)) == ("a0 a1 a2 a3", "")
+        may_finish.set()
+        await asyncio.sleep(20)
+        assert (owned(first, second, third), len(first.assignment)) == ("a0 a1 a2 a3", 2)
+
+
+@simulated(1, SETTINGS)
+async def test_a_static_follower_accepts_a_leader_whose_subscription_lacks_fields(
+    world, monkeypatch
+):
+    """Some clients declare a version of the subscription, but omit the fields that it adds."""
+
+    async def shorten(response):
+        leader = response.groups[0].members[0]
+        leader.member_metadata = leader.member_metadata[:13]
+
+    async with Group(world, "range") as group:
+        leader = await group.start(None, "a")
+        waiting = intercept(monkeypatch, DescribeGroupsResponse, shorten, shorten)
+        follower = await group.start("y", "a")
+        assert (follower.failure, waiting) == (None, [])
+        assert (owned(leader), owned(follower)) == ("a2 a3", "a0 a1")
 
 
 @pytest.mark.parametrize("heartbeat_ms", [500, 14_000])

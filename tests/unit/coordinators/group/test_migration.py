@@ -83,6 +83,52 @@ def test_upgrade_makes_waiting_classic_members_rejoin(bench: Any) -> None:
     assert sorted(len(each.partitions) for each in (old, other, new)) == [1, 1, 2]
 
 
+def reach_phase(bench: Bench, phase: str) -> tuple[ClassicMember, ClassicMember]:
+    """Add a second member to a cooperative group whose first member still consumes everything."""
+    old, other = stable_classic(bench), ClassicMember(bench)
+    other.join()
+    if phase != "joining":
+        old.join()
+    if phase == "interrupted":  # This clears the stored assignments.
+        other.topics = ["t", "missing"]
+        other.join()
+    elif phase.startswith("revoking"):
+        old.sync({old.member_id: {"t": [0]}})
+        other.sync()
+    if phase == "revoking, next round":
+        other.topics = ["t", "missing"]
+        other.join()
+    elif phase == "revoking, reloaded":
+        bench.restart(compacted=True)
+    return old, other
+
+
+@pytest.mark.parametrize(
+    "phase",
+    ["joining", "syncing", "interrupted", "revoking", "revoking, next round", "revoking, reloaded"],
+)
+def test_upgrade_waits_for_the_partitions_that_a_member_still_owns(bench: Any, phase: str) -> None:
+    (old, other), new = reach_phase(bench, phase), ConsumerMember(bench, "n")
+    new.beat()
+    other.join()
+    other.sync()
+    follow(bench, [new], [other])
+    assert (new.partitions, other.partitions) == ([], [])
+    follow(bench, [new], [old, other])
+    assert sorted(old.partitions + other.partitions + new.partitions) == [0, 1, 2, 3]
+    assert (len(old.partitions), kind(bench)) == (2, ("consumer", "Stable"))
+
+
+def test_upgrade_ignores_claims_to_assigned_or_missing_partitions(bench: Any) -> None:
+    old, other, new = stable_classic(bench), ClassicMember(bench), ConsumerMember(bench, "n")
+    other.owned = {"t": [-1, 0, 1, 2, 3, 4], "missing": [0]}
+    other.join()
+    new.beat()
+    held = {each.member_id: each.assignment.topic_partitions for each in bench.describe().members}
+    assert [each.partitions for each in held[old.member_id]] == [[0, 1, 2, 3]]
+    assert held[other.member_id] == []
+
+
 def test_classic_member_that_does_not_rejoin_is_removed(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
     new.beat()

@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     )
     from minikafka.server.coordinators.decision import CurrentTime
     from minikafka.server.coordinators.group.consumer.member import ConsumerMember
+    from minikafka.server.coordinators.group.modern.member import Target
     from minikafka.server.coordinators.group.state import GroupsState
 
 _UPGRADE = ("UPGRADE", "BIDIRECTIONAL")
@@ -65,14 +66,15 @@ def upgrade(
     Pending JoinGroup and SyncGroup requests fail with REBALANCE_IN_PROGRESS. Raises
     GROUP_ID_NOT_FOUND if the group cannot be upgraded.
     """
-    subscriptions = _require_upgradable(state, group) if group.members else []
+    subscriptions = _require_upgradable(state, group) if group.members else {}
     draft = GroupDraft(ConsumerGroup(group.group_id), decision)
     decision.records.append(records.group_tombstone(group.group_id))
     _fail_pending_requests(group, decision)
     if group.members:
         epoch = max(group.generation, FIRST_EPOCH)
-        for member, subscription in zip(group.members.values(), subscriptions, strict=True):
-            _convert_member(state, draft, group, member, subscription)
+        owned = _owned_partitions(state, group, subscriptions)
+        for member_id, member in group.members.items():
+            _convert_member(draft, group, member, subscriptions[member_id], owned[member_id])
         draft.set_epoch(epoch, 0)
         # A timestamp of 0 bypasses the assignment interval, so the new member is assigned now.
         draft.set_target_epoch(epoch, 0)
@@ -81,13 +83,17 @@ def upgrade(
 
 def _require_upgradable(
     state: GroupsState, group: ClassicGroup
-) -> list[ConsumerProtocolSubscription]:
-    """Return the members' subscriptions, or raise GROUP_ID_NOT_FOUND if there is an obstacle."""
+) -> dict[str, ConsumerProtocolSubscription]:
+    """Return each member's subscription, or raise GROUP_ID_NOT_FOUND if there is an obstacle."""
     reason: str | None
+    # A member that has joined since the last rebalance may not offer the group's protocol.
+    metadatas = (
+        each.metadata(group.protocol) or each.protocols[0][1] for each in group.members.values()
+    )
     if state.settings.group_consumer_migration_policy.upper() not in _UPGRADE:
         reason = "online upgrade is disabled"
     elif group.protocol_type != CONSUMER_PROTOCOL_TYPE or not (
-        subscriptions := read_subscriptions(each.protocols[0][1] for each in group.members.values())
+        subscriptions := read_subscriptions(metadatas)
     ):
         reason = "the group does not use the consumer embedded protocol"
     elif len(group.members) > state.settings.group_consumer_max_size:
@@ -99,7 +105,7 @@ def _require_upgradable(
             ErrorCode.GROUP_ID_NOT_FOUND,
             f"Cannot upgrade classic group {group.group_id} to consumer group because {reason}.",
         )
-    return subscriptions
+    return dict(zip(group.members, subscriptions, strict=True))
 
 
 def _assignment_obstacle(group: ClassicGroup) -> str | None:
@@ -131,16 +137,47 @@ def _fail_pending_requests(group: ClassicGroup, decision: Decision) -> None:
             decision.answer(sync_waiter, KafkaError(ErrorCode.REBALANCE_IN_PROGRESS))
 
 
+def _owned_partitions(
+    state: GroupsState, group: ClassicGroup, subscriptions: dict[str, ConsumerProtocolSubscription]
+) -> dict[str, Target]:
+    """Return the partitions that each member of a classic group may be consuming.
+
+    The stored assignments lack the partitions that a cooperative member is still revoking, and are
+    empty after an interrupted rebalance. A partition that is assigned to nobody therefore belongs
+    to the member that claimed it in the newest generation. If that member has revoked it meanwhile,
+    its next JoinGroup request releases it.
+    """
+    claims = [
+        (member_id, topic, indexes)
+        for member_id, member in group.members.items()
+        for topic, indexes in read_assignment(member.assignment).items()
+    ]
+    claims.extend(
+        (member_id, each.topic, each.partitions)
+        for member_id in sorted(subscriptions, key=lambda each: -subscriptions[each].generation_id)
+        for each in subscriptions[member_id].owned_partitions
+    )
+    ids = state.topics.ids({topic for _, topic, _ in claims})
+    unowned = {topic: set(range(state.topics.partition_count(topic))) for topic in ids}
+    owned: dict[str, Target] = {member_id: {} for member_id in group.members}
+    for member_id, topic, indexes in claims:
+        if topic in ids and (won := unowned[topic].intersection(indexes)):
+            unowned[topic] -= won
+            target = owned[member_id]
+            target[ids[topic]] = sorted(won.union(target.get(ids[topic], ())))
+    return owned
+
+
 def _convert_member(
-    state: GroupsState,
     draft: GroupDraft[ConsumerGroup],
     group: ClassicGroup,
     member: Member,
     subscription: ConsumerProtocolSubscription,
+    owned: Target,
 ) -> None:
     """Add a classic member to the consumer group that replaces its classic group.
 
-    The member's partitions become both its current assignment and its target assignment.
+    The `owned` partitions become both its current assignment and its target assignment.
     """
     metadata = ConsumerGroupMemberMetadataValue(
         instance_id=member.instance_id,
@@ -158,15 +195,12 @@ def _convert_member(
             ],
         ),
     )
-    assigned = read_assignment(member.assignment)
-    ids = state.topics.ids(assigned)
-    target = {topic_id: sorted(assigned[name]) for name, topic_id in ids.items()}
     epoch = group.generation
     current = CurrentAssignment(
-        epoch, epoch, partitions={each: dict.fromkeys(target[each], epoch) for each in target}
+        epoch, epoch, partitions={each: dict.fromkeys(owned[each], epoch) for each in owned}
     )
     draft.set_metadata(member.member_id, metadata)
-    draft.set_target(member.member_id, target)
+    draft.set_target(member.member_id, owned)
     draft.set_assignment(member.member_id, current)
 
 
