@@ -172,6 +172,7 @@ def test_public_address_without_protection_is_warned_about(shared_broker, tmp_pa
     ("flag", "content", "reason"),
     [
         ("--password-file", "", "contains no user"),
+        ("--password-file", " # bob:former\n\t#eve:x\n# old\fann:x\n", "contains no user"),
         ("--password-file", "ann\n", "line 1"),
         ("--tls-cert", "text", "cannot load"),
         ("--tls-key", "", "needs --tls-cert"),

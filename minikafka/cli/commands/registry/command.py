@@ -6,6 +6,7 @@ The registry can be started before the cluster is running.
 from __future__ import annotations
 
 import asyncio
+import re
 import ssl
 import sys
 from argparse import Namespace
@@ -57,12 +58,13 @@ def run(options: Namespace) -> int:
 
 def _passwords(path: str) -> dict[str, str]:
     try:
-        lines = decode_text(Path(path).read_bytes()).splitlines()
+        # `splitlines` would also end a comment at a form feed or a Unicode separator.
+        lines = re.split(r"\r\n?|\n", decode_text(Path(path).read_bytes()))
     except TextFileError as error:
         raise UsageError(f"{path}: {error}") from None
     passwords = {}
     for number, line in enumerate(lines, 1):
-        if line.strip() and not line.startswith("#"):
+        if line.strip() and not re.match(r"[\s\ufeff]*#", line):
             user, _, password = line.partition(":")
             if not (user and password):
                 raise UsageError(f"{path}: line {number} does not have the form USER:PASSWORD")
