@@ -60,6 +60,7 @@ async def test_one_node_grows_to_three_that_survive_losing_the_first(quorum: str
         formatting = FORMAT.replace("--standalone", "") if quorum.startswith("voters") else FORMAT
         first.run(SETTINGS.replace("bootstrap.servers=", quorum) + formatting + UNIT)
         await write_orders(first, b"alone")
+        first.run("minikafka topics create _schemas --config min.insync.replicas=1")
         if quorum.startswith("voters"):
             run_step(first, heading, 3)
         for machine in others:
@@ -69,8 +70,9 @@ async def test_one_node_grows_to_three_that_survive_losing_the_first(quorum: str
         for machine in (first, *others):
             run_step(machine, heading, 1)
         assert "No problems were found.\n" in run_step(first, heading, 2)
-        configs = first.run("minikafka configs describe topic __transaction_state")
-        assert re.search(r"^min\.insync\.replicas +2 ", configs, re.MULTILINE)
+        for topic in ("__transaction_state", "_schemas"):
+            configs = first.run(f"minikafka configs describe topic {topic}")
+            assert re.search(r"^min\.insync\.replicas +2 ", configs, re.MULTILINE)
 
         await write_orders(first, b"three")
         first.run("systemctl stop minikafka")

@@ -9,7 +9,12 @@ import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from minikafka.doctor.judging.replication import DEFAULT_FACTOR, INTERNAL_TOPICS, MIN_ISR
+from minikafka.doctor.judging.replication import (
+    DEFAULT_FACTOR,
+    INTERNAL_TOPICS,
+    MIN_ISR,
+    STATE_TOPICS,
+)
 from minikafka.doctor.judging.retention import CHECK_INTERVAL, TOPIC_KEYS
 from minikafka.doctor.observations import ClusterState, RecordTimes
 from minikafka.operations import (
@@ -173,7 +178,7 @@ def _largest_topics(
 ) -> list[str]:
     by_size = [each.topic for each in topic_sizes(directories) if each.topic in health.topics]
     refusing = [topic_partition.topic for topic_partition in health.under_min_isr]
-    internal = [name for name, _ in INTERNAL_TOPICS.values() if name in health.topics]
+    internal = [name for name in STATE_TOPICS if name in health.topics]
     names = list(dict.fromkeys((*internal, *refusing, *by_size, *health.topics)))
     if len(names) > _TOPICS_MAX:
         survey.record_gap(

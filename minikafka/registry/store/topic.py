@@ -68,10 +68,11 @@ async def _create(admin: Admin, options: StoreOptions) -> None:
     configs: dict[str, str | int] = {
         "cleanup.policy": "compact",
         "max.message.bytes": _BATCH_MAX_BYTES,
-        "min.insync.replicas": 2 if replicas >= _REPLICAS else 1,
+        "flush.messages": 1,
     }
-    if replicas < _REPLICAS:  # An acknowledged schema may then be on only one machine.
-        configs["flush.messages"] = 1
+    # A smaller topic follows the brokers' minimum, which is raised when the cluster grows.
+    if replicas >= _REPLICAS:
+        configs["min.insync.replicas"] = 2
     try:
         await admin.create_topic(NewTopic(options.topic, 1, replicas, configs), if_not_exists=True)
     except BrokerError as error:

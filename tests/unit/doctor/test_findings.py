@@ -233,7 +233,7 @@ def test_a_voter_with_a_new_disk_is_reported_at_once() -> None:
         assert judged(state) == ["voter-new-disk"] * len(lagging)
 
 
-@pytest.mark.parametrize("topic", [topic for topic, _ in INTERNAL_TOPICS.values()])
+@pytest.mark.parametrize("topic", [*dict(INTERNAL_TOPICS.values()), "_schemas"])
 def test_internal_topic_with_the_min_isr_of_one_node_is_reported(topic: str) -> None:
     def findings(brokers: int, min_isr: str) -> list[Finding]:
         health = {"topics": {topic: cluster(brokers).health.topics["orders"]}}
