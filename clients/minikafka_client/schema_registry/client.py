@@ -145,7 +145,7 @@ class SchemaRegistry:
 
         Args:
             schema_id: The numeric id or the GUID of the schema.
-            subject: A subject from which the registry determines the context of a numeric id.
+            subject: A subject from which the registry determines the schema's context.
 
         Returns:
             The schema, without the schemas that it refers to.
@@ -164,7 +164,7 @@ class SchemaRegistry:
 
         Args:
             schema_id: The numeric id or the GUID of the schema.
-            subject: A subject from which the registry determines the context of a numeric id.
+            subject: A subject from which the registry determines the schema's context.
 
         Returns:
             The schema and its references, taken from the context in which the schema was found.
@@ -242,7 +242,7 @@ class SchemaRegistry:
 
         Args:
             schema_id: The numeric id or the GUID of the schema.
-            subject: A subject from which the registry determines the context of a numeric id.
+            subject: A subject from which the registry determines the schema's context.
 
         Returns:
             The schema and its references. They are `.proto` text if the registry does not support
@@ -494,10 +494,9 @@ def _warn_of_rules(document: Mapping[str, Any]) -> None:
 
 
 def _schema_path(schema_id: int | UUID, subject: str | None) -> str:
-    if isinstance(schema_id, UUID):
-        return f"/schemas/guids/{schema_id}"
+    kind = "guids" if isinstance(schema_id, UUID) else "ids"
     query = f"?subject={quote(subject, safe='')}" if subject else ""
-    return f"/schemas/ids/{schema_id}{query}"
+    return f"/schemas/{kind}/{schema_id}{query}"
 
 
 def _subject_path(subject: str) -> str:

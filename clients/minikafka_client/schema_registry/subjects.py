@@ -64,9 +64,9 @@ def checked_subject(subject: str) -> str:
 
 def context_of(subject: str | None) -> str:
     """Return the `:.context:` prefix of a schema registry subject, or an empty string if the
-    subject is in the default context (namespace).
+    subject names no context (namespace). The prefix `:.:` names the default context.
     """
-    found = re.match(r":\.[^:]+:", subject or "")
+    found = re.match(r":\.[^:]*:", subject or "")
     return found[0] if found else ""
 
 
@@ -76,4 +76,4 @@ def qualified(subject: str, referrer: str | None) -> str:
 
     A subject that already has a context prefix is returned unchanged.
     """
-    return subject if context_of(subject) else context_of(referrer) + subject.removeprefix(":.:")
+    return subject if context_of(subject) else context_of(referrer) + subject

@@ -39,6 +39,9 @@ class Call:
         query: The values of each query parameter.
         context: The schema context that the path names with the prefix `/contexts/NAME`, if any.
         accepts_new_fields: Whether the client tolerates response fields that it does not know.
+        is_guess: Set by a handler whose otherwise immutable result could be changed by a record
+            that the registry has not read yet.
+        warning: Set by a handler to a message that the server logs, unless it has done so before.
     """
 
     path: Mapping[str, str]
@@ -47,6 +50,8 @@ class Call:
     context: str | None = None
     accepts_new_fields: bool = False
     analyses: Analyses = field(default_factory=Analyses)
+    is_guess: bool = False
+    warning: str = ""
 
     def __post_init__(self) -> None:
         for name, values in _UNSUPPORTED.items():
@@ -78,6 +83,11 @@ class Call:
 
     def qualified(self, subject: str) -> str:
         return qualified(subject, self.context or DEFAULT_CONTEXT)
+
+    @property
+    def names_context(self) -> bool:
+        """Whether the path or the parameter `subject` names a context, even the default one."""
+        return self.context is not None or self.text("subject").startswith(":.")
 
     @property
     def version(self) -> int:

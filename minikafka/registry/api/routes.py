@@ -19,7 +19,7 @@ class Query(NamedTuple):
     """A read-only route of the REST API.
 
     `is_immutable` means that a successful result never changes, so the registry can return it
-    without first catching up with its topic.
+    without first catching up with its topic, unless the handler sets `Call.is_guess`.
     """
 
     method: str

@@ -13,15 +13,14 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from minikafka.registry.api.call import Call
-from minikafka.registry.core import deletion, queries, registration
+from minikafka.registry.core import deletion, ids, queries, registration
 from minikafka.registry.core.analysis import Format
 from minikafka.registry.core.content import SCHEMA_TYPES, Json
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.core.records import Decision, Version
 from minikafka.registry.core.references import source_of
-from minikafka.registry.core.settings import resolve_alias
 from minikafka.registry.core.state import RegistryState
-from minikafka.registry.core.subjects import ALL_CONTEXTS, context_of, qualified
+from minikafka.registry.core.subjects import ALL_CONTEXTS, context_of, qualified, split
 
 
 class SchemaText(NamedTuple):
@@ -51,6 +50,13 @@ def _listed(call: Call, version: Version) -> dict[str, Any]:
     head = {"subject": version.subject, "version": version.version, "id": version.id}
     tail = {"deleted": version.is_deleted} if call.accepts_new_fields else {}
     return {**head, **_schema(call, version), **tail}
+
+
+def _name_contexts(fields: Json, version: Version) -> None:
+    """Add its context, even the default one, to each reference in the response `fields`."""
+    for each, stored in zip(fields.get("references", ()), version.content.references, strict=True):
+        context, name = split(qualified(stored.subject, context_of(version.subject)))
+        each["subject"] = f":{context}:{name}"
 
 
 def _described(call: Call, state: RegistryState, version: Version) -> Json:
@@ -89,7 +95,14 @@ def _version(call: Call, state: RegistryState) -> Version:
 
 
 def get_version(call: Call, state: RegistryState) -> Json:
-    return _described(call, state, _version(call, state))
+    found = _version(call, state)
+    fields = _described(call, state, found)
+    # Clients follow a reference with `deleted`, and Confluent's then looks for the next reference
+    # in the context of its URL.
+    is_followed = call.flag("deleted") and state.referring_to(found)
+    if is_followed and context_of(found.subject) != context_of(call.qualified("")):
+        _name_contexts(fields, found)
+    return fields
 
 
 def get_version_text(call: Call, state: RegistryState) -> SchemaText:
@@ -160,38 +173,69 @@ def list_types(call: Call, state: RegistryState) -> Sequence[str]:
     return SCHEMA_TYPES
 
 
-def _with_id(call: Call, state: RegistryState) -> list[Version]:
-    subject = resolve_alias(state, call.qualified(call.text("subject")))
-    return queries.with_id(state, int(call.path["id"]), subject)
+def _candidates(call: Call, state: RegistryState) -> list[ids.Candidate]:
+    subject = call.qualified(call.text("subject"))
+    found = ids.candidates(state, int(call.path["id"]), subject, is_final=call.names_context)
+    call.is_guess = bool(subject) and not (call.names_context or found[0].own)
+    return found
+
+
+def _with_id(call: Call, state: RegistryState) -> Version:
+    first, *others = _candidates(call, state)
+    found = ids.version_of(state, call.analyses, first)
+    rivals = [(each.own or each.versions)[-1] for each in others]
+    if ids.differ(state, call.analyses, [found, *rivals]):
+        contexts = ", ".join(repr(context_of(each.subject)) for each in (found, *rivals))
+        call.warning = (
+            f"schema id {found.id} has different schemas in the contexts {contexts}, and clients "
+            f"that ask with the subject {call.text('subject')!r} get the first; to choose one, end "
+            "their registry URL with /contexts/NAME"
+        )
+    return found
+
+
+def _found_schema(call: Call, state: RegistryState, found: Version) -> dict[str, Any]:
+    """Return the response to a lookup by id or GUID, which does not name the schema's context.
+
+    If the client cannot know that context, it is added to the references.
+    """
+    fields = _schema(call, found) | {"schema": _text(call, state, found)}
+    if context_of(found.subject) != context_of(call.qualified(call.text("subject"))):
+        _name_contexts(fields, found)
+    return fields
 
 
 def get_by_id(call: Call, state: RegistryState) -> Json:
-    found = _with_id(call, state)[-1]
-    fields = _schema(call, found) | {"schema": _text(call, state, found)}
+    found = _with_id(call, state)
+    fields = _found_schema(call, state, found)
     if call.flag("fetchMaxId"):
         fields["maxId"] = state.highest_ids[context_of(found.subject)]
     return fields
 
 
 def get_text_by_id(call: Call, state: RegistryState) -> SchemaText:
-    return SchemaText(_text(call, state, _with_id(call, state)[-1]))
+    return SchemaText(_text(call, state, _with_id(call, state)))
 
 
 def list_subjects_by_id(call: Call, state: RegistryState) -> list[str]:
-    return call.page(sorted({each.subject for each in _visible(call, _with_id(call, state))}))
+    found = _visible(call, _candidates(call, state)[0].versions)
+    return call.page(sorted({each.subject for each in found}))
 
 
 def list_versions_by_id(call: Call, state: RegistryState) -> list[Json]:
-    found = call.page(_visible(call, _with_id(call, state)))
+    found = call.page(_visible(call, _candidates(call, state)[0].versions))
     return [{"subject": each.subject, "version": each.version} for each in found]
 
 
 def get_by_guid(call: Call, state: RegistryState) -> Json:
-    found = queries.with_guid(state, call.path["guid"])[-1]
-    return _schema(call, found) | {"schema": _text(call, state, found)}
+    versions = queries.with_guid(state, call.path["guid"])
+    subject = call.qualified(call.text("subject"))
+    found = ids.preferred(state, versions, subject, is_final=call.names_context)
+    call.is_guess = bool(found.content.references) and found.subject != subject
+    return _found_schema(call, state, found)
 
 
 def list_ids_by_guid(call: Call, state: RegistryState) -> list[Json]:
     found = queries.with_guid(state, call.path["guid"])
-    ids = sorted({(context_of(each.subject), each.id) for each in found})
-    return [{"context": context, "id": schema_id} for context, schema_id in ids]
+    pairs = sorted({(context_of(each.subject), each.id) for each in found})
+    return [{"context": context, "id": schema_id} for context, schema_id in pairs]

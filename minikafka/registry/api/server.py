@@ -9,11 +9,11 @@ import asyncio
 import json
 import logging
 import socket
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor  # noqa: TID251  # The parsers would block the loop.
 from functools import partial
 from ssl import SSLContext
-from typing import Final, NoReturn, Self
+from typing import Final, NoReturn, Self, TypeVar
 
 from aiohttp import web
 
@@ -23,13 +23,16 @@ from minikafka.registry.api.bodies import BODY_MAX_BYTES
 from minikafka.registry.api.call import Call
 from minikafka.registry.api.routes import Command, Query, find_route
 from minikafka.registry.api.schema_handlers import SchemaText
-from minikafka.registry.core.analysis import AnalysisNeededError, Parser
+from minikafka.registry.core import ids
+from minikafka.registry.core.analysis import Analyses, AnalysisNeededError, Parser
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.formats.schema import shortened
 from minikafka.registry.store.store import Store
 from minikafka.registry.store.topic import StoreOptions
 from minikafka.runtime.http.web_server import WebServer
 from minikafka.runtime.tasks import Scope
+
+T = TypeVar("T")
 
 _LOG: Final = logging.getLogger("minikafka.registry")
 _MEDIA_TYPES: Final = (
@@ -69,6 +72,7 @@ class RegistryServer:
         self._listener, self._tls = listener, tls
         self._access = Access(listener.getsockname()[0], passwords)
         self._parser = Parser()
+        self._logged: set[str] = set()
         # The event loop answers lookups while this thread parses and compares schemas.
         self._parser_thread = ThreadPoolExecutor(1, "minikafka-registry")
         self._scope = Scope("registry", lambda name, error: None)  # `wait` raises the failure.
@@ -80,6 +84,7 @@ class RegistryServer:
 
     async def __aenter__(self) -> Self:
         self._following = self._scope.spawn(self.store.follow(), "follow")
+        self._scope.spawn(self._report_conflicts(), "conflicts")
         await self._web.start(self._listener, self._tls)
         return self
 
@@ -128,22 +133,50 @@ class RegistryServer:
         return response
 
     async def _run(self, route: Query | Command, call: Call) -> object:
-        """Run a route's handler and return its result.
+        """Run a route's handler and return its result."""
+        if isinstance(route, Command):
+            command = partial(route.handler, call)
+            return await self._analysed(call.analyses, partial(self.store.write, command))
+        read = partial(self.store.read, partial(route.handler, call))
+        result = await self._analysed(call.analyses, partial(read, is_immutable=route.is_immutable))
+        if route.is_immutable and call.is_guess:
+            result = await self._analysed(call.analyses, read)
+        if call.warning:
+            self._log_once(logging.WARNING, call.warning)
+        return result
 
-        If the handler raises AnalysisNeededError because it needs schemas parsed or compared, do
-        that work in the parser thread and then run the handler again.
+    async def _analysed(self, analyses: Analyses, attempt: Callable[[], Awaitable[T]]) -> T:
+        """Return the result of `attempt`.
+
+        If it raises AnalysisNeededError because it needs schemas parsed or compared, do that work
+        in the parser thread and then call it again.
         """
         loop = asyncio.get_running_loop()
         while True:
             try:
-                if isinstance(route, Command):
-                    return await self.store.write(partial(route.handler, call))
-                query = partial(route.handler, call)
-                return await self.store.read(query, is_immutable=route.is_immutable)
+                return await attempt()
             except AnalysisNeededError as needed:
                 analysis = needed.analysis
             result = await loop.run_in_executor(self._parser_thread, analysis.run, self._parser)
-            call.analyses.add(analysis, result)
+            analyses.add(analysis, result)
+
+    async def _report_conflicts(self) -> NoReturn:
+        """Log each id to which the records of the topic have given several schemas."""
+        while True:
+            context, schema_id = await self.store.next_doubtful_id()
+            analyses = Analyses()
+            check = partial(ids.conflict, analyses=analyses, context=context, schema_id=schema_id)
+            read = partial(self.store.read, check, is_immutable=True)
+            try:
+                if error := await self._analysed(analyses, read):
+                    self._log_once(logging.ERROR, str(error))
+            except Exception:  # noqa: BLE001  # The other ids must still be checked.
+                _LOG.exception("cannot compare the schemas that have the id %d", schema_id)
+
+    def _log_once(self, level: int, message: str) -> None:
+        if message not in self._logged:
+            self._logged.add(message)
+            _LOG.log(level, "%s", shortened(message))
 
 
 async def _content(request: web.Request) -> bytes:

@@ -9,6 +9,8 @@ in a thread and runs the handler again.
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Hashable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
 
@@ -142,6 +144,24 @@ class Reprint:
             except RegistryError:
                 texts.append(None)
         return texts
+
+
+@dataclass(frozen=True)
+class Meaning:
+    """An analysis whose result is equal for schemas that differ only in how they are printed.
+
+    A schema that cannot be parsed is represented by its text.
+    """
+
+    source: Source
+
+    def run(self, parser: Parser) -> Hashable:
+        schema_type, text, dependencies = self.source
+        for normalize in (True, False):  # Normalization refuses more schemas.
+            with suppress(RegistryError):
+                text = parser.parse(self.source, normalize=normalize).text
+                break
+        return schema_type, text, frozenset(dependencies)
 
 
 @dataclass(frozen=True)

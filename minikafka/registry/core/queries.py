@@ -9,13 +9,7 @@ from minikafka.registry.core.content import LATEST
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.core.records import Version
 from minikafka.registry.core.state import RegistryState
-from minikafka.registry.core.subjects import (
-    DEFAULT_CONTEXT,
-    context_of,
-    has_prefix,
-    qualified,
-    split,
-)
+from minikafka.registry.core.subjects import DEFAULT_CONTEXT, context_of, has_prefix
 
 
 def subject_not_found(subject: str) -> RegistryError:
@@ -74,27 +68,6 @@ def latest_with(
         if properties.items() <= each.content.properties.items():
             return each
     raise schema_not_found()
-
-
-def with_id(state: RegistryState, schema_id: int, subject: str = "") -> list[Version]:
-    """Return the schema versions whose id is `schema_id`, in the order in which they were written.
-
-    The id is looked up in the schema context of `subject`. If that is the default context and the
-    id is not found there, the other contexts are searched for a subject with the same name that has
-    this id. This is needed because deserializers derive the subject from the topic name, without a
-    context.
-
-    Raises `SCHEMA_NOT_FOUND` if no version has the id.
-    """
-    context, name = split(subject)
-    if found := state.with_id(context, schema_id) or state.retired.with_id(context, schema_id):
-        return found
-    if name and context == DEFAULT_CONTEXT:
-        for other in sorted(state.highest_ids):
-            found = state.with_id(other, schema_id) or state.retired.with_id(other, schema_id)
-            if any(each.subject == qualified(name, other) for each in found):
-                return found
-    raise schema_not_found(schema_id)
 
 
 def with_guid(state: RegistryState, guid: str) -> list[Version]:

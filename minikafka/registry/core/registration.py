@@ -1,6 +1,8 @@
 """Registers schemas, looks them up, and checks their compatibility."""
 
-from minikafka.registry.core import queries
+from itertools import product
+
+from minikafka.registry.core import ids, queries
 from minikafka.registry.core.analysis import Analyses, Compare
 from minikafka.registry.core.content import LATEST, NUMBER_MAX, Content
 from minikafka.registry.core.contracts import numbered
@@ -17,7 +19,7 @@ from minikafka.registry.core.settings import (
     require_writable,
 )
 from minikafka.registry.core.state import RegistryState
-from minikafka.registry.core.subjects import context_of, require_valid
+from minikafka.registry.core.subjects import context_of, qualified, require_valid
 
 
 def look_up(
@@ -35,9 +37,13 @@ def look_up(
     """
     queries.versions(state, subject, deleted=deleted)
     error = queries.schema_not_found()
+    # A lookup by id may have added the context to the references that the client sends back.
+    prefix = qualified("", context_of(subject)) or ":.:"
+    relative = tuple(r._replace(subject=r.subject.removeprefix(prefix)) for r in request.references)
+    spellings = dict.fromkeys([request.references, relative])
     # The schema may have been registered with normalization, although this request has none.
-    for normalize in sorted({request.normalize, True}):
-        attempt = request._replace(id=None, normalize=normalize)
+    for references, normalize in product(spellings, sorted({request.normalize, True})):
+        attempt = request._replace(id=None, references=references, normalize=normalize)
         try:
             for each in propose(state, analyses, subject, attempt).matches:
                 if deleted or not each.is_deleted:
@@ -88,7 +94,7 @@ def register(
     for reference in proposal.content.references:
         referenced(state, subject, reference, deleted=False)
     if effective_mode(state, subject) == IMPORT:
-        version = _imported(state, subject, request, proposal.content)
+        version = _imported(state, analyses, subject, request, proposal.content)
     else:
         version = _appended(state, analyses, subject, request, proposal)
     return Decision([version], version)
@@ -121,7 +127,7 @@ def _appended(
         )
     # An import may have given one content several ids. The subject's former id comes first.
     for same in (*proposal.matches, *sorted(state.with_schema(context, content), key=_id_of)):
-        if same.content == content:
+        if same.content == content and not ids.conflict(state, analyses, context, same.id):
             return same._replace(subject=subject, version=number, is_deleted=False)
     schema_id = state.retired.id_of(context, content) or _successor(
         state.highest_ids.get(context, 0), f"The ids of context '{context}'"
@@ -130,20 +136,27 @@ def _appended(
 
 
 def _imported(
-    state: RegistryState, subject: str, request: SchemaRequest, content: Content
+    state: RegistryState, analyses: Analyses, subject: str, request: SchemaRequest, content: Content
 ) -> Version:
     if request.id is None:
         text = f"Subject {subject} is in import mode, so the request must give the schema's id"
         raise RegistryError(Code.NOT_PERMITTED, text)
-    if any(each.content != content for each in state.with_id(context_of(subject), request.id)):
+    number = request.version or _next_version(state, subject)
+    version = Version(subject, number, request.id, content, content.guid)
+    replaced = state.version(subject, number)
+    if replaced is not None and (replaced.id, replaced.content) == (request.id, content):
+        return version  # This only undoes a soft deletion.
+    holders = state.with_id(context_of(subject), request.id)
+    # Clients also get the metadata and the rules by id.
+    contracts = {(each.content.metadata, each.content.rule_set) for each in (*holders, version)}
+    if len(contracts) > 1 or ids.differ(state, analyses, [*holders, version]):
         text = f"Overwrite new schema with id {request.id} is not permitted."
         raise RegistryError(Code.NOT_PERMITTED, text)
-    number = request.version or _next_version(state, subject)
-    replaced = state.version(subject, number)
-    if replaced is not None and replaced.content != content:
-        text = f"Version {number} of {subject} has another schema. Delete it permanently first."
+    if replaced is not None:
+        other = "another schema" if replaced.content != content else f"the id {replaced.id}"
+        text = f"Version {number} of {subject} has {other}. Delete it permanently first."
         raise RegistryError(Code.NOT_PERMITTED, text)
-    return Version(subject, number, request.id, content, content.guid)
+    return version
 
 
 def _incompatibilities(

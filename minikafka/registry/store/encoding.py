@@ -28,6 +28,11 @@ from minikafka.registry.core.subjects import GLOBAL, qualified
 T = TypeVar("T")
 
 _ENCODER: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+RESUME_KEY: Final = b'{"magic":0,"keytype":"NOOP"}'
+"""The key of the `HighestIds` record with which writing resumes after batches were lost.
+
+That record may be based on an outdated state, so compaction must not take it for the usual one.
+"""
 _VERSION_FIELDS: Final = frozenset(
     {"subject", "version", "id", "deleted"}
     | {"schemaType", "references", "metadata", "ruleSet", "schema"}

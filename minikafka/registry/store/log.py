@@ -13,6 +13,11 @@ from typing import Final, NamedTuple
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.describe_producers import (
+    DescribeProducersRequest,
+    DescribeProducersResponse,
+    TopicRequest,
+)
 from minikafka.protocol.messages.fetch import (
     FetchPartition,
     FetchRequest,
@@ -98,7 +103,7 @@ class SchemaLog:
         """
         previous, self._cluster = self._cluster, Cluster(self._cluster.config)
         await previous.close()
-        self._rewind()
+        self.rewind()
 
     async def read(self) -> list[Batch]:
         """Return the next committed batches, without waiting for new ones."""
@@ -110,7 +115,7 @@ class SchemaLog:
             return []
         data = await self._fetch()
         if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE or data.diverging_epoch is not None:
-            self._rewind()
+            self.rewind()
             raise BrokerError(ErrorCode.OFFSET_NOT_AVAILABLE, self.topic, "the log was truncated")
         self._check(data.error_code)
         try:
@@ -151,7 +156,23 @@ class SchemaLog:
             for each in topic.partition_responses:
                 self._check(each.error_code, each.error_message)
 
-    def _rewind(self) -> None:
+    async def expected_sequence(self) -> int | None:
+        """Return the sequence number that the leader expects next, or None if it accepts any."""
+        request = DescribeProducersRequest(
+            topics=[TopicRequest(name=self.topic, partition_indexes=[0])]
+        )
+        response = await self._cluster.ask(
+            self._leader(), request, DescribeProducersResponse, self._deadline()
+        )
+        for partition in (each for topic in response.topics for each in topic.partitions):
+            self._check(partition.error_code, partition.error_message)
+            for each in partition.active_producers:
+                if each.producer_id == PRODUCER_ID:
+                    return next_sequence(each.last_sequence, 1)
+        return None
+
+    def rewind(self) -> None:
+        """Increment `generation`, and read the topic again from the beginning."""
         self.generation += 1
         self.sequence, self._offset, self._last_epoch = 0, None, -1
         self._is_located = False
@@ -169,7 +190,7 @@ class SchemaLog:
             topic_id = info.topic_id
         if topic_id != self.topic_id:
             self.topic_id = topic_id
-            self._rewind()
+            self.rewind()
         if topic_id is not None:
             # Unlike Fetch, ListOffsets fails while a new leader's high watermark lags (KIP-207).
             self._end_offset = await self._offset_at(LATEST)

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 from collections.abc import Sequence
 from contextlib import suppress
+from operator import itemgetter
 from typing import Final, NoReturn
 
-from minikafka.registry.core.records import Record, SetConfig
+from minikafka.registry.core.records import HighestIds, Record, SetConfig, Version
 from minikafka.registry.core.settings import unsupported
 from minikafka.registry.core.state import RegistryState
-from minikafka.registry.store.encoding import decode, encode_key, encode_value
+from minikafka.registry.core.subjects import context_of
+from minikafka.registry.store.encoding import RESUME_KEY, decode, encode_key, encode_value
 from minikafka.registry.store.log import Batch, KeyAndValue, SchemaLog
 from minikafka_client import ClientError
 
@@ -36,6 +39,8 @@ class Replica:
         watched: Lets a writer see which batch was appended with a given sequence number. The
             writer adds that number with the value None, and the replica replaces None with the
             batch's keys and values when it reads the batch.
+        doubtful_ids: The contexts and ids that were read with more than one schema text.
+        has_unstored_ids: Set when the topic may have lost the highest ids, which the state keeps.
     """
 
     def __init__(self, log: SchemaLog, *, retires_schemas: bool = False) -> None:
@@ -43,6 +48,8 @@ class Replica:
         self.is_loaded = False
         self.failure: ClientError | None = None
         self.watched: dict[int, list[KeyAndValue] | None] = {}
+        self.doubtful_ids: asyncio.Queue[tuple[str, int]] = asyncio.Queue()
+        self.has_unstored_ids = asyncio.Event()
         self._log = log
         self._retires_schemas = retires_schemas
         self._generation = log.generation
@@ -50,6 +57,10 @@ class Replica:
         self._waiters: list[asyncio.Future[ClientError | None]] = []
         self._wanted = asyncio.Event()
         self._must_reload = False
+        self._replayed_ids: set[tuple[str, int]] = set()
+        self._discarded: list[Version] = []
+        """The versions from before the topic was invalidated, until it has been read again."""
+        self._must_store_ids = False
 
     async def catch_up(self) -> None:
         """Wait until the state includes everything that was committed before this call.
@@ -105,7 +116,8 @@ class Replica:
         the last batch, which a new instance needs in order to learn the next sequence number.
         """
         encoded: list[KeyAndValue] = []
-        for record in (*records, self.state.highest_ids_to_keep(records)):
+        changes = [each for each in records if not isinstance(each, HighestIds)]
+        for record in (*changes, self.state.highest_ids_to_keep(records)):
             key = encode_key(record)
             encoded += [(other, None) for other in sorted(self._other_spellings.get(key, ()))]
             encoded.append((key, encode_value(record)))
@@ -125,9 +137,38 @@ class Replica:
                 self._discard_void_state()
             for batch in batches:
                 self._replay(batch)
-            if self._log.is_at_end:
+            if self.is_loaded and any(r.key == RESUME_KEY for b in batches for r in b.records):
+                self._log.rewind()  # The state may include the batches that were lost.
+                self._discard_void_state()
+            elif self._log.is_at_end:
                 self.is_loaded = True
+                self._report_losses()
+                self._queue_doubtful_ids()
                 return None
+
+    def _report_losses(self) -> None:
+        """Log each version that the topic no longer has, as the body of a request to import it.
+
+        This process may have held its last copy.
+        """
+        discarded, self._discarded = self._discarded, []
+        distinct = {(each.id, *each[:2], each.content): each for each in discarded}
+        for _, old in sorted(distinct.items(), key=itemgetter(0)):
+            new = self.state.version(old.subject, old.version)
+            if new is None or (new.id, new.content) != (old.id, old.content):
+                head = {"subject": old.subject, "version": old.version, "id": old.id}
+                body = json.dumps(head | old.content.to_json(), separators=(",", ":"))
+                _LOG.error("the topic %s has lost this schema: %s", self._log.topic, body)
+        # An operator who has deleted the topic may be about to create or restore it.
+        if self._must_store_ids and self._log.topic_id is not None:
+            self._must_store_ids = False
+            self.has_unstored_ids.set()
+
+    def _queue_doubtful_ids(self) -> None:
+        replayed, self._replayed_ids = self._replayed_ids, set()
+        for key in replayed:
+            if len({each.content.bare for each in self.state.with_id(*key)}) > 1:
+                self.doubtful_ids.put_nowait(key)
 
     def _discard_void_state(self) -> None:
         if self._generation != self._log.generation:
@@ -138,8 +179,12 @@ class Replica:
             state = RegistryState(self.state.highest_ids)
             if self._retires_schemas:
                 state.retired.inherit(self.state.retired)
+            else:
+                self._discarded += (v for s in self.state.subjects.values() for v in s.values())
+                self._must_store_ids = bool(state.highest_ids)
             self.state, self.is_loaded = state, False
             self._other_spellings.clear()
+            self.watched.update(dict.fromkeys(self.watched))
 
     def _replay(self, batch: Batch) -> None:
         if batch.sequence in self.watched:
@@ -154,6 +199,8 @@ class Replica:
                 continue
             if isinstance(record, SetConfig) and (ignored := unsupported(record.config or {})):
                 _LOG.warning("unsupported settings are stored for %r: %s", record.scope, ignored)
+            if isinstance(record, Version):
+                self._replayed_ids.add((context_of(record.subject), record.id))
             if record is not None and key is not None:
                 self.state.replay(record)
                 if batch.sequence is None or value is None:

@@ -12,12 +12,16 @@ from typing import Final, NoReturn, TypeVar
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.registry.core.content import NUMBER_MAX
 from minikafka.registry.core.errors import Code, RegistryError
-from minikafka.registry.core.records import Decision, Record
+from minikafka.registry.core.records import Decision, HighestIds, Record
 from minikafka.registry.core.state import RegistryState
+from minikafka.registry.core.subjects import DEFAULT_CONTEXT
+from minikafka.registry.store.encoding import RESUME_KEY, encode_value
 from minikafka.registry.store.log import SchemaLog
 from minikafka.registry.store.replica import Replica
 from minikafka.registry.store.topic import StoreOptions, prepare_topic
+from minikafka.runtime.tasks import Scope
 from minikafka_client import BrokerError, ClientError
 from minikafka_client.config import ClientConfig
 
@@ -28,6 +32,8 @@ TIMEOUT_S: Final = 15.0
 _PATIENCE_S: Final = 2.0
 """How long a request waits for the cluster before it is answered from memory."""
 _RETRY_S: Final = 0.1
+_MISSING_BATCH_S: Final = 3.0
+"""How long a writer waits for the batch that has taken its sequence number to become readable."""
 _LOG: Final = logging.getLogger("minikafka.registry")
 _SEQUENCE_TAKEN: Final = (
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -56,7 +62,20 @@ class Store:
         """Keep the registry's in-memory state up to date with its topic until the task is
         cancelled.
         """
-        await self._replica.follow()
+        scope = Scope("store", lambda name, error: None)  # `result` raises the failure.
+        tasks = [
+            scope.spawn(self._replica.follow(), "replica"),
+            scope.spawn(self._store_highest_ids(), "highest ids"),
+        ]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when="FIRST_COMPLETED")
+            done.pop().result()
+        finally:
+            await scope.close()
+
+    async def next_doubtful_id(self) -> tuple[str, int]:
+        """Wait for a context and an id that the topic has with more than one schema text."""
+        return await self._replica.doubtful_ids.get()
 
     async def open(self) -> None:
         """Load the registry's state, create its topic if necessary, and check the topic's settings.
@@ -126,6 +145,24 @@ class Store:
                     self._write_failure = None
                     return decision.result
 
+    async def _store_highest_ids(self) -> NoReturn:
+        """Write the highest ids when the topic has lost them, so that they survive a restart."""
+
+        def command(state: RegistryState) -> Decision[None]:
+            record = state.highest_ids_to_keep([])
+            return Decision([record] if record.ids and self._log.topic_id else [], None)
+
+        wanted = self._replica.has_unstored_ids
+        while True:
+            await wanted.wait()
+            wanted.clear()
+            try:
+                await self.write(command)
+            except RegistryError as error:
+                _LOG.warning("cannot store the highest schema ids yet: %s", error)
+                wanted.set()
+                await asyncio.sleep(TIMEOUT_S if error.code is Code.STORE_ERROR else _RETRY_S)
+
     @property
     def _is_prepared(self) -> bool:
         return self._log.topic_id is not None and self._log.topic_id == self._checked_topic_id
@@ -153,6 +190,8 @@ class Store:
         generation, sequence, batch = log.generation, log.sequence, self._replica.encode(records)
         watched.clear()
         watched[sequence] = None
+        now_s = asyncio.get_running_loop().time
+        resume_at_s, has_resumed = now_s() + _MISSING_BATCH_S, False
         while True:
             failure = None
             try:
@@ -161,14 +200,44 @@ class Store:
                 failure = error
             await self._replica.catch_up()
             if (log.generation, log.sequence) != (generation, sequence):
-                return log.generation == generation and watched[sequence] == batch
+                if has_resumed and watched[sequence] is None:
+                    _LOG.error(
+                        "the topic %s has lost its last changes, which may include schemas; see "
+                        "docs/operating/recovery.md#recovering-schemas",
+                        log.topic,
+                    )
+                return watched[sequence] == batch
+            if failure is not None and not _is_taken(failure):
+                resume_at_s = now_s() + _MISSING_BATCH_S
+            elif now_s() >= resume_at_s:
+                failure, has_resumed = await self._resume(), True
+                resume_at_s = now_s() + _MISSING_BATCH_S
             await self._back_off(failure)
+
+    async def _resume(self) -> ClientError | None:
+        """Make the topic end with the sequence number that its leader expects, or return an error.
+
+        The two disagree if the last batches were lost, as in a repair, and the leader would refuse
+        every write until the producer id expires. The missing batches may also just be waiting for
+        a replica, so the new batch changes no schema. It only skips the ids that they may hold.
+        """
+        log, sequence = self._log, self._log.sequence
+        try:
+            expected = await log.expected_sequence()
+            if expected is None or expected == sequence or log.sequence != sequence:
+                return None
+            highest = {DEFAULT_CONTEXT: 0} | self._replica.state.highest_ids
+            missing = max(expected - sequence, 0)
+            ids = {context: min(each + missing, NUMBER_MAX) for context, each in highest.items()}
+            await log.append(expected, [(RESUME_KEY, encode_value(HighestIds(ids)))])
+        except ClientError as error:
+            return error
+        return None
 
     async def _back_off(self, error: ClientError | None) -> None:
         """Wait before the next attempt to write, or raise `error` if retrying cannot help."""
         if error is not None:
-            # Another instance's batch has the sequence number, but is not committed yet.
-            is_taken = isinstance(error, BrokerError) and error.code in _SEQUENCE_TAKEN
+            is_taken = _is_taken(error)
             if not (error.retriable or is_taken):
                 raise error
             if self._write_failure is None and not is_taken:
@@ -207,3 +276,8 @@ class Store:
             raise RegistryError(
                 Code.STORE_ERROR, f"Cannot use the topic {topic}: {error}"
             ) from None
+
+
+def _is_taken(error: ClientError) -> bool:
+    """Return whether a write failed because another batch has its sequence number."""
+    return isinstance(error, BrokerError) and error.code in _SEQUENCE_TAKEN

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from itertools import count
@@ -12,6 +13,7 @@ from harness.schemas.registry_requests import handler_for, record
 from harness.waiting import eventually
 
 from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.store.encoding import RESUME_KEY
 from minikafka.registry.store.log import SchemaLog
 from minikafka.registry.store.store import Store
 from minikafka.registry.store.topic import StoreOptions, UnsuitableTopicError
@@ -371,6 +373,74 @@ def test_new_topic_is_replicated_and_compacted():
         ]
 
     play(scenario, brokers=3)
+
+
+def test_topic_of_a_small_cluster_follows_the_brokers_minimum():
+    async def scenario(world: World) -> None:
+        world.options = world.options._replace(replication_factor=2)
+        await world.instance().register("s", record("R"))
+        async with Admin(world.bootstrap) as admin:
+            configs = await admin.describe_configs(ResourceType.TOPIC, "_schemas")
+        assert [configs[key].value for key in ("flush.messages", "min.insync.replicas")] == [
+            "1",
+            "2",
+        ]
+
+    play(scenario, brokers=3, **{"min.insync.replicas": "2"})
+
+
+def test_lost_schemas_are_logged_and_their_ids_are_stored_at_once(caplog):
+    async def scenario(world: World) -> None:
+        instance = world.instance()
+        for subject in ("s", ":.eu:s"):
+            await instance.register(subject, record("Lost"))
+        async with Admin(world.bootstrap) as admin:
+            await admin.delete_topic("_schemas")
+            await asyncio.sleep(3)
+        await world.create_topic()  # This fails if the registry has created it.
+        await eventually(world.records)
+        instance.machine.crash(power=False)
+        fresh = world.instance()
+        assert [await fresh.register(each, record("New")) for each in ("t", ":.eu:t")] == [2, 2]
+
+    with caplog.at_level("ERROR", "minikafka.registry"):
+        play(scenario)
+    assert [json.loads(each) for each in re.findall("lost this schema: (.*)", caplog.text)] == [
+        {"subject": subject, "version": 1, "id": 1, **record("Lost")} for subject in (":.eu:s", "s")
+    ]
+
+
+def test_batch_that_only_waits_for_a_replica_is_not_lost_or_applied_twice(caplog):
+    """The second writer cannot tell it from a batch that a repair has removed."""
+
+    async def scenario(world: World) -> None:
+        world.options = world.options._replace(replication_factor=3)
+        one, other = world.instance(), world.instance()
+        for fields in ("", "a", "ab"):
+            await one.register("s", record("R", *fields))
+        await other.ask("PUT", "/config/t", {"compatibility": "NONE"})
+        await other.register("t", record("T"))
+        async with Admin(world.bootstrap) as admin:
+            (partition,) = (await admin.describe_topic("_schemas")).partitions.values()
+            brokers = {each.node_id: each for each in (await admin.describe_cluster()).nodes}
+        leader = f"{brokers[partition.leader].host}:{brokers[partition.leader].port}"
+        follower = next(each for each in world.nodes if each.address != leader)
+        follower.machine.pause()
+        deletion = one.ask("DELETE", "/subjects/t")
+        await asyncio.sleep(0.5)
+        late = other.ask("POST", "/subjects/u/versions", record("U"))
+        await asyncio.sleep(4)
+        follower.machine.resume()
+        assert await deletion == [1]
+        schema_id = (await late)["id"]
+        assert RESUME_KEY in dict(await world.records())
+        fresh = world.instance()
+        assert await fresh.ask("GET", "/subjects") == ["s", "u"]
+        assert await fresh.ask("GET", f"/schemas/ids/{schema_id}") == record("U")
+
+    with caplog.at_level("ERROR", "minikafka.registry"):
+        play(scenario, brokers=3, **{"broker.session.timeout.ms": "20000"})
+    assert "has lost" not in caplog.text
 
 
 @pytest.mark.parametrize(("partitions", "policy"), [(2, "compact"), (1, "compact,delete")])
