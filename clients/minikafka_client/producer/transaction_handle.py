@@ -10,7 +10,12 @@ from collections.abc import Coroutine, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Generic, cast
 
-from minikafka_client.errors import ConfigError, SerializationError, TransactionStateError
+from minikafka_client.errors import (
+    ClientError,
+    ConfigError,
+    SerializationError,
+    TransactionStateError,
+)
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.method_proxy import M, MethodProxy
 from minikafka_client.producer.bulk_send import send_many
@@ -171,7 +176,8 @@ class TransactionHandle(Generic[K, V]):
         """Count a call as unfinished, until it has run inside the returned context manager."""
         own, token = self._transaction, object()
         if own.phase is Phase.OPEN and not own.is_sealed:
-            own.unfinished_calls[token] = name
+            text = f"{name}() had not finished before the commit"
+            own.unfinished_calls[token] = TransactionStateError(text)
         return self._running(token)
 
     @contextmanager
@@ -182,5 +188,8 @@ class TransactionHandle(Generic[K, V]):
             yield
         except _ARGUMENT_ERRORS:
             unfinished.pop(token, None)
+            raise
+        except ClientError as error:
+            unfinished[token] = error  # The commit reports it, and whether a retry can help.
             raise
         unfinished.pop(token, None)

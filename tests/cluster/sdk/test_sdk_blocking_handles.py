@@ -76,12 +76,14 @@ def test_a_record_is_accepted_or_refused_wherever_its_transaction_ends(stage, pr
         producer.begin_transaction()
 
     def post():
-        with suppress(TransactionError):
+        with suppress(TransactionStateError if ending == "commit" else TransactionAborted):
             handle.post(stage.topic, value := b"%d" % next(numbers))
             accepted.append(value)
 
     accepted, numbers = [], count()
-    for race in Holds("blocking.outbox", "producer.transaction_handle"):
+    for race in Holds(
+        "blocking.outbox", "producer.transaction_handle", "producer.transaction_manager"
+    ):
         with suppress(TransactionAborted), producer.transaction() as handle:
             race(post, end_and_begin)
         in_thread(producer.commit_transaction).result()

@@ -219,6 +219,34 @@ def test_other_greenlets_run_during_a_call(run_program):
     assert run_program(program, first="import gevent.monkey; gevent.monkey.patch_all()") == ""
 
 
+def test_a_greenlet_writes_only_to_the_transaction_of_its_handle(run_program, stage):
+    program = """
+        def send_late(handle):
+            has_begun.wait()
+            try:
+                handle.send(topic, b"1")
+            except ClientError as error:
+                return type(error).__name__
+
+        has_begun = threading.Event()
+        with Producer(bootstrap, transactional_id=topic) as producer:
+            try:
+                with producer.transaction() as first:
+                    leftover = gevent.spawn(send_late, first)
+                    gevent.spawn(first.send, topic, b"0").get()
+                    raise KeyError
+            except KeyError:
+                pass
+            with producer.transaction() as second:
+                has_begun.set()
+                assert leftover.get() == "TransactionAborted"
+                gevent.spawn(second.send_many, topic, [b"2"]).get()
+                gevent.spawn(second.post, topic, b"3").get()
+    """
+    assert run_program(program, first="import gevent.monkey; gevent.monkey.patch_all()") == ""
+    assert numbers(stage) == [2, 3]
+
+
 @posix_only
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", ["", "--preload --threads=4", "-kgevent", "--preload -kgevent"])

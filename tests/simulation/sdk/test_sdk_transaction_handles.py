@@ -166,8 +166,12 @@ async def test_an_unfinished_bulk_send_fails_the_commit(world, state, has_consum
 
     tasks = []
     async with producing(world) as producer, member(world, []) as consumer:
-        with pytest.raises(TransactionAborted, match=r"send_many\(\) had not finished"):
+        has_timed_out = state == "timed out"
+        reason = "0 of 1 records" if has_timed_out else r"send_many\(\) had not finished"
+        with pytest.raises(TransactionAborted, match=reason) as caught:
             await block()
+        assert isinstance(caught.value.__cause__, DeliveryTimeout) == has_timed_out
+        assert caught.value.retriable == has_timed_out
         async with producer.transaction() as handle:
             with pytest.raises((TransactionAborted, DeliveryTimeout, asyncio.CancelledError)):
                 await tasks[0]
