@@ -125,6 +125,42 @@ def test_a_block_commits_the_last_chunk_of_its_worker_thread(stage, producer, el
     assert values(stage) == [b"first", b"last"]
 
 
+async def test_an_asyncio_block_commits_the_last_chunk_of_its_worker_thread(stage):
+    def export():
+        for call in (
+            shared.send_many(stage.topic, [b"first"]),
+            shared.commit_transaction(),
+            shared.begin_transaction(),
+            shared.send_many(stage.topic, [b"last"]),
+        ):
+            asyncio.run_coroutine_threadsafe(call, loop).result()
+
+    loop = asyncio.get_running_loop()
+    async with (
+        AsyncProducer(stage.bootstrap, transactional_id=stage.topic) as shared,
+        shared.transaction(),
+    ):
+        await asyncio.to_thread(export)
+    assert values(stage) == [b"first", b"last"]
+
+
+async def test_an_asyncio_block_spares_a_thread_that_it_has_not_started(stage, elsewhere):
+    def make(call):
+        return asyncio.run_coroutine_threadsafe(call(), loop).result()
+
+    async def call_elsewhere(call):
+        await asyncio.to_thread(elsewhere, lambda: make(call))
+
+    loop = asyncio.get_running_loop()
+    async with AsyncProducer(stage.bootstrap, transactional_id=stage.topic) as shared:
+        async with shared.transaction():
+            await call_elsewhere(shared.commit_transaction)
+            await call_elsewhere(shared.begin_transaction)
+            await call_elsewhere(lambda: shared.send_many(stage.topic, [b"half"]))
+        await call_elsewhere(shared.abort_transaction)
+    assert values(stage) == []
+
+
 async def test_threads_that_call_an_asyncio_producer_are_told_apart(stage):
     def call(method):
         return asyncio.run_coroutine_threadsafe(method(), loop).result()
