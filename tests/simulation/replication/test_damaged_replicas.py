@@ -329,6 +329,36 @@ def test_follower_saves_the_committed_records_that_an_unclean_leader_lacks(caplo
     run(scenario, configs={"unclean.leader.election.enable": "true"})
 
 
+@pytest.mark.parametrize("is_full", [False, True])
+def test_repair_keeps_the_saved_records_of_the_old_log(monkeypatch, is_full):
+    def rename_if_there_is_room(disk, source, target):
+        if is_full and source.endswith(".cut"):
+            raise OSError(errno.ENOSPC, "full")
+        rename(disk, source, target)
+
+    def saved(node):
+        return {path: data for path, data in node.copy_files("/data").items() if ".cut" in path}
+
+    async def scenario(world, first, second, third):
+        await rejoin_an_unclean_leader(world, first, second, third)
+        node = world.nodes[second]
+        before = saved(node)
+        await world.stop(second)
+        world.rewrite(second, world.segment(second, -1), zero_tail)
+        await world.start(second)
+        await world.until(lambda: world.replicas(second).repairs.repaired_count)
+        await asyncio.sleep(65)  # The old log is removed.
+        names = node.disk.mount().listdir("/data")
+        assert sum(name.startswith("t-0.") for name in names) == is_full
+        assert len(before) == 1
+        assert list(saved(node).values()) == list(before.values())
+        assert is_full or saved(node) == before
+
+    rename = Mount.rename
+    monkeypatch.setattr(Mount, "rename", rename_if_there_is_room)
+    run(scenario, configs={"unclean.leader.election.enable": "true"})
+
+
 def test_follower_truncates_without_a_copy_that_a_full_disk_has_lost(caplog, monkeypatch):
     async def lose_copies(disk, paths):
         if paths and paths[0].endswith(".cut"):
