@@ -6,9 +6,11 @@ from pathlib import Path
 import pytest
 from harness.injection import InjectedError
 from harness.waiting import eventually
+from unit.log.making import batch
 from unit.replication.test_alter_log_dirs import append, move, run
 
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
+from minikafka.records.batch import read_header
 from minikafka.runtime.slices import run_to_completion
 from minikafka.runtime.tasks import Scope
 from minikafka.server.log.damage.saved_tail import save_tail
@@ -17,11 +19,12 @@ from minikafka.server.metadata.replay import replay_record
 AWAY = {"replicas": [2], "isr": [2], "leader": 2}
 
 
-def save_records(broker):
+def save_records(broker, topic="t"):
     """Create a log that has saved its records, and return the name of that file."""
-    broker.create("t", replicas=(1, 2))
-    append(broker)
-    (path,) = run_to_completion(save_tail(broker.replicas.partition("t", 0).log, 0, 17, int))
+    broker.create(topic, replicas=(1, 2))
+    data = batch(1)
+    broker.replicas.partition(topic, 0).append(data, read_header(data), acks=1, wall_ms=0)
+    (path,) = run_to_completion(save_tail(broker.replicas.partition(topic, 0).log, 0, 17, int))
     broker.disk.sync_paths_now([path])
     return Path(path).name
 
@@ -81,6 +84,15 @@ async def test_deleted_topic_keeps_nothing(simulated, is_recreated):
     assert await left(simulated) == set()
 
 
+async def test_topic_with_the_longest_name_takes_its_saved_records_along(broker):
+    topic = "t" * 249
+    saved = save_records(broker, topic)
+    broker.change(topic, **AWAY)
+    assert saved in await left(broker)
+    broker.commit(broker.delete_records(topic))
+    assert await left(broker) == set()
+
+
 async def test_full_disk_keeps_the_whole_log_instead(simulated, sim_disk):
     saved = save_records(simulated)
     sim_disk.fail("mkdir", "/sim", error=ENOSPC)
@@ -90,14 +102,22 @@ async def test_full_disk_keeps_the_whole_log_instead(simulated, sim_disk):
     assert (await left(simulated), simulated.offline) == (set(), [])
 
 
-@pytest.mark.parametrize("has_batch", [False, True])
-async def test_tail_that_recovery_has_saved_is_kept_only_if_it_has_records(broker, has_batch):
+@pytest.mark.parametrize(
+    ("tail", "has_batch"),
+    [
+        pytest.param(lambda data: data[:100], False, id="torn"),
+        pytest.param(lambda data: b"\xff" * 100, False, id="garbage"),
+        pytest.param(lambda data: data[:100] + data, True, id="intact batch"),
+        pytest.param(lambda data: data[:100] + bytes([data[100] ^ 1]) + data[101:], True, id="bit"),
+    ],
+)
+async def test_tail_that_recovery_has_saved_is_kept_only_if_it_has_records(broker, tail, has_batch):
     broker.create("t", replicas=(1, 2))
     append(broker)
     await broker.close()
     segment = broker.paths[0] / "t-0" / f"{0:020d}.log"
     data = segment.read_bytes()
-    segment.write_bytes(data + data[:100] + data * has_batch)
+    segment.write_bytes(data + tail(data))
     await broker.restart(clean=False)
     (saved,) = segment.parent.glob("*.cut")
     broker.change("t", **AWAY)

@@ -7,11 +7,10 @@ from minikafka.records.crc import crc32c
 from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.log.damage.marked_segments import damage_matters_from
 from minikafka.server.log.errors import is_unreadable
-from minikafka.server.log.formats.batches import NoBatchError
+from minikafka.server.log.formats.batches import WRONG_CRC, NoBatchError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.reading.batch_verifier import WRONG_CRC
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments

@@ -16,6 +16,8 @@ from minikafka.records.batch import (
 from minikafka.runtime.disk import DataFile
 from minikafka.server.log.errors import CorruptLogError
 
+WRONG_CRC = "the batch does not match its CRC"
+
 _SHORT_HEADER = Struct(">qi4xb6xi")
 """The header fields needed for a search: base offset, batch length, magic and last offset delta."""
 

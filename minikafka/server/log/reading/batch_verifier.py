@@ -22,15 +22,13 @@ from minikafka.records.batch import (
 from minikafka.records.crc_chain import RESTART, is_intact_chain, write_link
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.formats.batches import NoBatchError
+from minikafka.server.log.formats.batches import WRONG_CRC, NoBatchError
 from minikafka.server.log.formats.blocks import Block
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.segments.empty_markers import note_empty_markers
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
-
-WRONG_CRC = "the batch does not match its CRC"
 
 _MINIMUM_LENGTH = HEADER_BYTES - LOG_OVERHEAD_BYTES
 _unpack_checked = Struct(">qiibI2xi30xi").unpack_from

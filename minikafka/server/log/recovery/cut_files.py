@@ -22,6 +22,7 @@ from typing import Final, NamedTuple
 from minikafka.runtime.disk import DataFile, Disk
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import is_shortage
+from minikafka.server.log.formats.batches import WRONG_CRC
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.scan_past_damage import Read, WholeBatch, scan_for_damage
@@ -36,7 +37,8 @@ class CutBytes(NamedTuple):
     """A summary of the data that is removed from a segment, up to byte position `end`.
 
     The record count and offsets describe the complete batches in that data. `is_torn` is true if
-    the data is only the beginning of a single batch.
+    the data is only the beginning of a single batch. `has_batch` is true if `dump-log` can print a
+    batch from it, which includes one that only fails its CRC check.
     """
 
     end: int
@@ -44,10 +46,11 @@ class CutBytes(NamedTuple):
     first_offset: int = -1
     last_offset: int = -1
     is_torn: bool = True
+    has_batch: bool = False
 
     def __str__(self) -> str:
         if self.first_offset < 0:
-            return "no complete batch"
+            return "no intact batch" if self.has_batch else "no complete batch"
         offsets = f"offsets {self.first_offset} to {self.last_offset}"
         return f"{self.record_count} readable records at {offsets}"
 
@@ -71,9 +74,12 @@ def examine_range(read: Read, position: int, end: int, base_offset: int) -> Step
             header = part.header
             first_offset = header.base_offset if found.first_offset < 0 else found.first_offset
             count = found.record_count + header.record_count
-            found = CutBytes(found.end, count, first_offset, header.last_offset, is_torn=False)
+            found = CutBytes(
+                found.end, count, first_offset, header.last_offset, is_torn=False, has_batch=True
+            )
         elif not part.is_torn:
-            found = found._replace(is_torn=False)
+            has_batch = found.has_batch or part.reason == WRONG_CRC
+            found = found._replace(is_torn=False, has_batch=has_batch)
         yield
     return found
 
@@ -135,7 +141,7 @@ class CutFiles:
 
     def for_tail(self, cut: CutBytes) -> "CutFiles":
         """Return the files in which crash recovery saves `cut`."""
-        suffix = CUT_SUFFIX if cut.record_count else _TORN_SUFFIX
+        suffix = CUT_SUFFIX if cut.has_batch else _TORN_SUFFIX
         return CutFiles(self._disk, self._directory, self._wall_ms, suffix=suffix)
 
     def keep_file(self, source: str, offset: int) -> str:

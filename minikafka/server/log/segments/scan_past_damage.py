@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from minikafka.records.batch import ATTRIBUTES_AT, HEADER_BYTES, MAGIC, BatchHeader, read_header
 from minikafka.records.crc import crc32c
-from minikafka.server.log.formats.batches import NoBatchError, check_header
+from minikafka.server.log.formats.batches import WRONG_CRC, NoBatchError, check_header
 from minikafka.server.log.formats.blocks import BLOCK_BYTES
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
 
@@ -82,7 +82,7 @@ def _whole_batch(read: Read, position: int, end: int) -> Generator[Pause, None, 
         yield Pause(start)
         crc = crc32c(read(min(BLOCK_BYTES, batch_end - start), start), crc)
     if crc != header.crc:
-        raise NoBatchError(position, "the batch does not match its CRC")
+        raise NoBatchError(position, WRONG_CRC)
     return header
 
 

@@ -20,6 +20,7 @@ from minikafka.server.log.directories.partition_directories import (
     create_partition_directory,
     read_topic_id,
     renamed_directory_name,
+    renamed_partition,
 )
 from minikafka.server.log.errors import UnusableNameError
 from minikafka.server.log.recovery.cut_files import may_hold_records
@@ -115,7 +116,7 @@ class SavedCopies:
             if kept.topic_id in image.topics_by_id:
                 self._by_topic.setdefault(topic, []).append(kept)
             elif kept.directory.failure is None:
-                _delete(kept, self._wall_clock.now_ms())
+                _delete(kept, random_uuid(self._random), self._wall_clock.now_ms())
 
 
 def _stray_path(directory: LogDirectory, key: TopicPartition, unique: UUID) -> str:
@@ -141,8 +142,10 @@ def _move_files(
     )
 
 
-def _delete(kept: _Kept, wall_ms: int) -> None:
-    deleted = kept.path.removesuffix(STRAY_SUFFIX) + DELETE_SUFFIX
+def _delete(kept: _Kept, unique: UUID, wall_ms: int) -> None:
+    # The new suffix is longer, so a long topic name may have to be shortened further.
+    name = renamed_directory_name(*renamed_partition(kept.path), unique, DELETE_SUFFIX)
+    deleted = f"{kept.directory.path}/{name}"
     try:
         kept.directory.disk.rename(kept.path, deleted)
     except FileNotFoundError:
