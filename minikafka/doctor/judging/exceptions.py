@@ -23,7 +23,8 @@ def judge_failed_replicas(health: Health) -> Iterator[Finding]:
             "The broker tries again, normally within 30 s, so wait. If the replica keeps failing, "
             'search that broker\'s log for "Traceback". For a MemoryError, give the node more '
             "memory. Anything else is a bug, so please report it. Do not delete the replica's "
-            "files.",
+            "files. If it never recovers, see "
+            "docs/reference/failures.md#giving-up-a-failed-replica.",
             names,
         )
 

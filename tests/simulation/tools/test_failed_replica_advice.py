@@ -106,6 +106,42 @@ async def test_failed_replica_is_not_elected(world, monkeypatch, lost):
     assert ("has failed" in skipped, partition(world).leader_epoch) == (True, epoch)
 
 
+@pytest.mark.parametrize("replicas", [[1], [1, 2]])
+@on_three_brokers
+async def test_partition_restarts_empty_if_no_replica_ever_recovers(world, monkeypatch, replicas):
+    await world.create(replicas)
+    await write(world, b"given up")
+    faults = {each: await fail(world, monkeypatch, each) for each in replicas}
+    elect = f"{ELECT} --lost {','.join(map(str, replicas))}"
+    (skipped,) = await run(world, elect)
+    for advice in skipped, (await findings(world))["replica-failed"].remedy:
+        assert "failures.md#giving-up-a-failed-replica" in advice
+    for broker_id, fault in faults.items():
+        node = world.nodes[broker_id]
+        node.stop()
+        await node.down.wait()
+        node.disk.mount().rename("/data/t-0", "/t-0")
+        fault.end()  # The log's data was the cause.
+        node.start()
+        await asyncio.sleep(3)
+        if not node.is_serving:
+            await start(world, broker_id)
+    assert await run(world, elect) == []
+    await write(world, b"new")
+    await until(lambda: len(partition(world).isr) == len(replicas))
+    assert await world.stored() == [b"new"]
+
+
+@on_three_brokers
+async def test_failed_replica_that_never_recovers_can_be_moved_away(world, monkeypatch):
+    await world.create([1, 2])
+    await write(world, b"kept")
+    await fail(world, monkeypatch, 1)
+    assert await run(world, "partitions reassign t --brokers 2,3 --execute") == []
+    assert (sorted(partition(world).isr), await world.stored()) == ([2, 3], [b"kept"])
+    assert "replica-failed" not in await findings(world)
+
+
 @on_three_brokers
 async def test_doctor_blames_no_disk_and_offers_no_election(world, monkeypatch):
     await leave_the_records_on_a_failed_replica(world, monkeypatch)
