@@ -13,11 +13,24 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatResponse
 from minikafka.protocol.messages.describe_groups import DescribeGroupsResponse
 from minikafka.protocol.messages.sync_group import SyncGroupResponse
-from minikafka_client import Admin, BrokerError, Consumer, NewTopic, Producer
+from minikafka_client import (
+    Acl,
+    AclOperation,
+    AclResourceType,
+    Admin,
+    BrokerError,
+    Consumer,
+    NewTopic,
+    Producer,
+)
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
 SETTINGS = {"auto.create.topics.enable": "false"}
+AUTHORIZER = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found": "true",
+}
 STYLES = {
     "range": {"assignors": ["range"]},
     "cooperative": {},
@@ -247,6 +260,24 @@ async def test_a_static_follower_accepts_a_leader_whose_subscription_lacks_field
         follower = await group.start("y", "a")
         assert (follower.failure, waiting) == (None, [])
         assert (owned(leader), owned(follower)) == ("a2 a3", "a0 a1")
+
+
+@simulated(1, SETTINGS | AUTHORIZER)
+async def test_a_pattern_does_not_match_a_forbidden_topic_of_another_member(world):
+    async with Group(world, "range") as group:
+        elsewhere = asyncio.get_running_loop().machine("elsewhere")
+        others = Group(world, "range")
+        leader = await elsewhere.start(lambda: others.start(None, "b"))
+        (described,) = (await group.admin.describe_group("g")).members
+        host = described.client_host.removeprefix("/")
+        await group.admin.create_acls(
+            [Acl(AclResourceType.TOPIC, "b", "User:*", AclOperation.READ, host=host)]
+        )
+        follower = await group.start("y", pattern="[ab]")
+        others.revoked.clear()
+        follower = await group.restart(follower, "y", pattern="[ab]")
+        assert (owned(leader), owned(follower)) == ("b0 b1 b2 b3", "a0 a1 a2 a3")
+        assert (others.revoked, await topics_read(follower)) == ([], "")
 
 
 @pytest.mark.parametrize("heartbeat_ms", [500, 14_000])
