@@ -55,13 +55,15 @@ class Faults:
     async def disturb_links(self, random, instances):
         """Reset, slow down or cut an instance's links, for much less than a session."""
         victim, network = random.choice(list(instances.values())), self._world.network
-        name, victim.disturbed_until = victim.name, inf
+        name, period = victim.name, [self._loop.now, inf]
         hosts = [node.host for node in self._world.nodes]
         way = random.choice(["reset", "slow", "cut", "cut for responses"])
         self._promises.note(f"the links of {name} are {way}")
         links = [network.link(host, name) for host in hosts]
         if way != "cut for responses":
             links += [network.link(name, host) for host in hosts]
+        if way != "reset":
+            victim.disturbances.append(period)
         usual_s = links[0].latency_s
         for link in links:
             if way == "slow":
@@ -76,7 +78,7 @@ class Faults:
             link.latency_s = usual_s
             if link.cuts:
                 link.heal()
-        victim.disturbed_until = self._loop.now
+        period[1] = self._loop.now
 
     async def cut_off(self, random, instances):
         with self.unreachable(random.choice(list(instances.values())), random):
@@ -87,7 +89,7 @@ class Faults:
         """Cut an instance off from all brokers. The block must last for more than a session."""
         network, resets = self._world.network, random.random() < 0.5
         self._promises.note(f"{instance.name} is cut off")
-        instance.cut_off_until = inf
+        instance.cut_off_at, instance.cut_off_until = self._loop.now, inf
         for node in self._world.nodes:
             network.cut(instance.name, node.host, lose=resets)
         yield
@@ -104,9 +106,9 @@ class Faults:
         way = random.choice(["stopped", "killed"] + ["replaced"] * (len(nodes) - 1))
         self._promises.note(f"the coordinator {node.host} is {way}")
         moves.append(inf)
-        victims = [each for each in self._promises.instances if each.ended_at == inf]
-        for victim in victims:
-            victim.disturbed_until = inf
+        period = [self._loop.now, inf]
+        for instance in self._promises.instances:
+            instance.disturbances.append(period)
         if way == "replaced":
             replicas = sorted(partition.replicas, key=lambda each: each == partition.leader)
             await admin.alter_partition_reassignments({_OFFSETS: replicas})
@@ -117,7 +119,5 @@ class Faults:
             await asyncio.sleep(random.uniform(0, 2))
             node.start()
             await until(lambda: node.is_serving)
-        moves[-1] = self._loop.now
-        for victim in victims:
-            victim.disturbed_until = self._loop.now
+        moves[-1] = period[1] = self._loop.now
         self._promises.note("the coordinator is back")

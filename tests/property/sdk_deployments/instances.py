@@ -18,8 +18,10 @@ class Instance:
         started_at: When the process started, or last subscribed to other topics.
         stopping_at: When the process began to shut down gracefully.
         ended_at: When the process stopped or crashed.
-        disturbed_until: The end of the last shorter fault of its links or its coordinator.
-        cut_off_until: When the member will have noticed its last outage of a whole session.
+        lost_at: When the member last lost partitions without having revoked them.
+        disturbances: The start and the end of each shorter fault of its links or its coordinator.
+        cut_off_at, cut_off_until: When the last outage of a whole session began, and when the
+            member will have noticed it.
         successor: The instance that was started with the same instance id while this one ran.
     """
 
@@ -28,8 +30,9 @@ class Instance:
         self.slot, self.release = slot, release
         self.name = f"pod{slot}-{len(promises.instances)}"
         self.owned = set()
-        self.started_at, self.ended_at, self.cut_off_until = self._loop.now, inf, -inf
-        self.stopping_at, self.disturbed_until = inf, -inf
+        self.started_at, self.stopping_at, self.ended_at = self._loop.now, inf, inf
+        self.lost_at = self.cut_off_at = self.cut_off_until = -inf
+        self.disturbances = []
         self.is_revoking = self.has_crashed = False
         self.successor = None
         self._promises = promises
@@ -138,5 +141,6 @@ class Instance:
         self._promises.note_change(self, "gives up", partitions)
 
     def _lost(self, partitions):
+        self.lost_at = self._loop.now
         self.owned.difference_update(partitions)
         self._promises.note_change(self, "loses", partitions)

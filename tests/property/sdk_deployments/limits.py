@@ -3,7 +3,7 @@
 The manual names each of them in `docs/reference/api/consumer.md#limits-of-deployments`.
 """
 
-from property.sdk_deployments.plans import ASSIGNORS, SESSION_S
+from property.sdk_deployments.plans import ASSIGNORS, HEARTBEAT_S, SESSION_S
 
 from minikafka.protocol.errors import ErrorCode
 
@@ -12,14 +12,19 @@ _FORGOTTEN_AFTER_S = 2 * SESSION_S
 _STARTUP_S = 0.1
 _FINAL_COMMIT_S = 4
 """The part of the default `close_timeout_ms` after which a consumer gives up its last commit."""
+_RECONNECT_S = 2
+"""How long retransmissions and the backoff between connections may outlast a short fault."""
 
 
 def is_shut_out(instance, at):
-    """Return whether the group may have given an instance's partitions away without telling it.
-
-    The instance then is a second owner, and cannot commit what it has read.
-    """
+    """Return whether an instance may be unable to commit what it has read at this time."""
     return instance.is_replaced or at <= instance.cut_off_until
+
+
+def excuses_second_owner(instance, now):
+    """Return whether the group may have given an instance's partitions away without telling it."""
+    expires_at = instance.cut_off_at + SESSION_S - 2 * HEARTBEAT_S
+    return instance.is_replaced or expires_at <= now <= instance.cut_off_until
 
 
 def excuses_repeat(first, first_at, second, now, instances):
@@ -27,9 +32,13 @@ def excuses_repeat(first, first_at, second, now, instances):
     if _has_vanished(first, now) or is_shut_out(first, first_at) or is_shut_out(second, now):
         return True
     # A classic member can lose its generation when the last KIP-848 members leave.
-    return not first.release.is_modern and any(
+    # One that is closing learns of that only from its last commit.
+    lost_at = first.lost_at if first.lost_at >= first_at else first.stopping_at
+    if first.release.is_modern or lost_at > now:
+        return False
+    return any(
         each.release.is_modern and (each.is_stopping or each.is_replaced or each.has_crashed)
-        for each in _members_since(first_at, instances)
+        for each in _members_since(lost_at, instances)
     )
 
 
@@ -67,9 +76,10 @@ def first_owed_at(reader):
 
 def _has_vanished(instance, now):
     """Return whether an instance has crashed, or a fault has used up its time for closing."""
+    gives_up_at = instance.stopping_at + _FINAL_COMMIT_S
     return instance.has_crashed or (
-        instance.stopping_at < instance.disturbed_until
-        and instance.stopping_at + _FINAL_COMMIT_S < min(instance.ended_at, now)
+        gives_up_at < min(instance.ended_at, now)
+        and any(start < gives_up_at < end + _RECONNECT_S for start, end in instance.disturbances)
     )
 
 

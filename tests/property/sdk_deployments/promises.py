@@ -80,7 +80,7 @@ class Promises:
         owners = [
             each.name
             for each in self.instances
-            if partition in each.owned and not limits.is_shut_out(each, now)
+            if partition in each.owned and not limits.excuses_second_owner(each, now)
         ]
         self.check(len(owners) <= 1, f"{text}, which has the owners {owners}")
         if value in self._deliveries:
