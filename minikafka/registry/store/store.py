@@ -72,6 +72,7 @@ class Store:
             done.pop().result()
         finally:
             await scope.close()
+        raise AssertionError("the store's background tasks must not return")
 
     async def next_doubtful_id(self) -> tuple[str, int]:
         """Wait for a context and an id that the topic has with more than one schema text."""
