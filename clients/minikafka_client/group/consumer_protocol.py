@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from struct import Struct
 from struct import error as struct_error
 from typing import Final, TypeVar
@@ -52,7 +52,7 @@ def read_subscription(data: bytes, instance_id: str | None) -> Subscription:
     )
 
 
-def read_topics(data: bytes) -> list[str]:
+def read_topics(data: bytes) -> Sequence[str]:
     """Decode the topics of a member's subscription. Raise BrokerError if they are malformed.
 
     Like Kafka's broker, this ignores the fields of later versions, which some clients omit.
