@@ -7,7 +7,7 @@ import pytest
 from simulation.sdk_world import simulated
 
 from minikafka.sim.cluster.topologies import SASL_PORT
-from minikafka_client import Admin, ClientError, Consumer, Producer
+from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer
 
 
 @simulated(3)
@@ -137,3 +137,18 @@ def cancel_client_tasks():
     assert tasks
     for task in sorted(tasks, key=asyncio.Task.get_name):
         task.cancel()
+
+
+@simulated(1)
+async def test_a_recreated_topic_is_ready_although_a_broker_described_its_predecessor(world):
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("t", 3))
+        outdated, describe = [admin._cluster.topics["t"]], admin._cluster.topic
+        await admin.delete_topic("t")
+
+        async def describe_with_lag(*arguments):
+            return outdated.pop() if outdated else await describe(*arguments)
+
+        admin._cluster.topic = describe_with_lag
+        created = await admin.create_topic(NewTopic("t", 1), timeout_ms=10_000)
+        assert (created.partitions, outdated) == (1, [])
