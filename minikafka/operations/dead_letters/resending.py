@@ -28,6 +28,7 @@ from minikafka.operations.dead_letters.scanning import Scan
 from minikafka.operations.errors import OperationError
 from minikafka.operations.topic_changes import ordinary_topic
 from minikafka.operations.topics import Topics, describe_topics
+from minikafka.records.builder import build_batch
 from minikafka.records.compression import best_codec
 from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client import BrokerError, Delivery, Producer
@@ -201,6 +202,11 @@ async def _restore(letter: DeadLetter, originals: Originals, plan: ResendPlan) -
     return letter
 
 
+def _batch_bytes(letter: DeadLetter) -> int:
+    """Return the size of an uncompressed batch that holds only the record to resend."""
+    return len(build_batch([(0, letter.key, letter.record.value, letter.headers)]))
+
+
 class Resender:
     """Sends the dead letters of a `ResendPlan`, and counts how many were resent and how many
     failed.
@@ -219,6 +225,8 @@ class Resender:
         self._plan = plan
         self._client = client
         self._producers: dict[str | None, Producer] = {}
+        self._accepted_bytes: Counter[str] = Counter()
+        """The size of the largest record that each topic has accepted without compression."""
 
     async def resend(self) -> None:
         """Send the dead letters in order, and wait until the brokers have acknowledged them.
@@ -237,7 +245,10 @@ class Resender:
                         continue
                     chunk.append((letter, topic))
                     chunk_bytes += size_bytes(letter.record)
-                    if len(chunk) >= _CHUNK_RECORDS or chunk_bytes >= _CHUNK_BYTES:
+                    # A record that may be too large ends its chunk. Otherwise its successors would
+                    # overtake the second, compressed attempt.
+                    may_not_fit = _batch_bytes(letter) > self._accepted_bytes[topic]
+                    if may_not_fit or len(chunk) >= _CHUNK_RECORDS or chunk_bytes >= _CHUNK_BYTES:
                         await self._send_chunk(chunk)
                         chunk, chunk_bytes = [], 0
             await self._send_chunk(chunk)
@@ -268,6 +279,8 @@ class Resender:
                 raise
             codec = best_codec(letter.key, letter.record.value, letter.headers)
             await self._send(await self._producer(codec), letter, topic)
+        else:
+            self._accepted_bytes[topic] = max(self._accepted_bytes[topic], _batch_bytes(letter))
 
     def _send(self, producer: Producer, letter: DeadLetter, topic: str) -> Delivery:
         origin, partition = letter.origin, None

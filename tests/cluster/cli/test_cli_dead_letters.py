@@ -241,6 +241,15 @@ def test_large_records_are_compressed_or_reported(topics: Topics) -> None:
     assert topics.resent() == [b"first", bytes(600_000), b"last"]
 
 
+def test_a_record_that_fits_only_when_compressed_is_not_overtaken(topics: Topics) -> None:
+    topics.original = asyncio.run(new_topic(topics.broker, 1, {"max.message.bytes": "2000"}))
+    sizes = [5000, 10, 1900, *[300] * 20, 5000, 10, *range(1920, 1940), 10]
+    values = [bytes([number]) * size for number, size in enumerate(sizes)]
+    topics.write(*((value, topics.headers(n)) for n, value in enumerate(values)))
+    topics.run("resend", "--all")
+    assert topics.resent() == values
+
+
 async def test_a_resend_covers_only_what_was_committed_when_it_was_planned(
     shared_broker: RunningBroker,
 ) -> None:
