@@ -32,11 +32,17 @@ class Job:
         self.context = copy_context()
         self.outcome: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self.has_ended = False
+        self.ended: asyncio.Future[None] = self.outcome.get_loop().create_future()
+        """The loop thread's view of `has_ended`. Unlike `outcome`, it is never cancelled."""
         self._claim: dict[None, object] = {}
 
     @property
     def has_begun(self) -> bool:
         return bool(self._claim)
+
+    async def result(self) -> None:
+        """Wait for the function. If it returns an awaitable, await that here."""
+        await complete_call(await self.outcome)
 
     def run(self, call: Callable[[Callable[[], object]], object] = operator.call) -> None:
         """Call the function and pass on its outcome, unless the job has begun or was cancelled."""
@@ -63,6 +69,8 @@ class Job:
         def store_once() -> None:
             if not self.outcome.done():
                 store(value)
+            if not self.ended.done():
+                self.ended.set_result(None)
 
         self.has_ended = True
         self.outcome.get_loop().call_soon_threadsafe(store_once)
@@ -77,11 +85,15 @@ class Relay:
 
     async def call(self, function: Callable[[], object]) -> None:
         """Have a serving thread call `function`. If it returns an awaitable, await that here."""
+        await self.submit(function).result()
+
+    def submit(self, function: Callable[[], object]) -> Job:
+        """Queue a call of `function` for a serving thread."""
         job = Job(function)
         self._jobs[job] = None
         for waiter in [*self._waiters]:
             waiter.wake()
-        await complete_call(await job.outcome)
+        return job
 
     def serve(self, call: Future[T], waiter: Waiter, run: Callable[[Job], None]) -> T:
         """Pass jobs to `run` until `call` is done, and return its result."""

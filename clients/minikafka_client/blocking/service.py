@@ -20,6 +20,7 @@ from minikafka_client.fetched import ConsumerRecord, TopicPartition
 from minikafka_client.serialization.records import DeserializerLike, K, V
 from minikafka_client.service import Health
 from minikafka_client.service import Service as AsyncService
+from minikafka_client.service.work import ThreadCall
 
 
 class Service(Generic[K, V]):
@@ -27,7 +28,8 @@ class Service(Generic[K, V]):
 
     The handler runs in up to `concurrency` threads, with fresh context variables for each record.
     A handler that exceeds `handler_timeout_ms` or `drain_timeout_ms` is abandoned but keeps
-    running, because a thread cannot be cancelled. Any thread may call the methods.
+    running, because a thread cannot be cancelled. After `handler_timeout_ms`, the record's key
+    waits for that thread for at most five more timeouts. Any thread may call the methods.
 
         def pack(order: ConsumerRecord) -> None:
             print("packing", order.value)
@@ -152,7 +154,12 @@ async def _abort(service: AsyncService[Any, Any]) -> None:
 
 def _relayed(relay: Relay, function: Callable[[Any], object]) -> Callable[[Any], Any]:
     check_hook(function)
-    return lambda argument: relay.call(partial(operator.call, function, argument))
+
+    def call(argument: object) -> ThreadCall:
+        job = relay.submit(partial(operator.call, function, argument))
+        return ThreadCall(job.result(), job.ended)
+
+    return call
 
 
 class _Workers:

@@ -32,7 +32,7 @@ from minikafka_client.observability.tracing import Tracer, records_spans
 from minikafka_client.serialization.records import K, RecordDeserializer, V
 from minikafka_client.service.dead_letters import DeadLetters, leaves
 from minikafka_client.service.outages import LastAttempts
-from minikafka_client.service.work import Work
+from minikafka_client.service.work import ThreadCall, Work
 
 logger = logging.getLogger(__name__)
 
@@ -42,6 +42,8 @@ function returns.
 """
 
 _TIMER_RESOLUTION_S: Final = 0.001
+_TIMEOUTS_FOR_THREAD: Final = 5
+"""How many more timeouts a key waits for an overdue thread, which may never return."""
 
 
 @dataclass(frozen=True)
@@ -230,7 +232,7 @@ class RecordProcessor:
             job.allowed_until = began + self.timeout_ms / 1000
         try:
             with self._span(job, record):
-                await self._call_in_time(record)
+                await self._call_in_time(job, record)
         except NeverRuns:
             raise
         except (Exception, asyncio.CancelledError) as error:
@@ -243,7 +245,7 @@ class RecordProcessor:
         self._handled.value += 1
         self._latency.record(now() - began)
 
-    async def _call_in_time(self, record: ConsumerRecord[Any, Any]) -> None:
+    async def _call_in_time(self, job: Work, record: ConsumerRecord[Any, Any]) -> None:
         """Call the application's record handler, and raise TimeoutError after `handler_timeout_ms`.
 
         The error is raised even if the handler suppresses or re-raises the cancellation.
@@ -251,10 +253,17 @@ class RecordProcessor:
         if self.timeout_ms is None:
             await complete_call(self.handler(record))
             return
-        timeout = asyncio.timeout(self.timeout_ms / 1000)
+        timeout_s, call = self.timeout_ms / 1000, None
+        timeout = asyncio.timeout(timeout_s)
         try:
             async with timeout:
-                await complete_call(self.handler(record))
+                call = self.handler(record)
+                await complete_call(call)
+        except TimeoutError:
+            if isinstance(call, ThreadCall) and not call.ended.done():
+                now = asyncio.get_running_loop().time()
+                job.overdue_call = (call, now + _TIMEOUTS_FOR_THREAD * timeout_s)
+            raise
         except asyncio.CancelledError:
             if not timeout.expired():
                 raise

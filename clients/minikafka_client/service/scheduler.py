@@ -32,8 +32,9 @@ _UNWIND_S: Final = 0.1
 class Scheduler:
     """Runs a service's handler for several records concurrently, and schedules retries.
 
-    A job is the work on one record. Only running jobs count towards `concurrency`. The exceptions
-    of `processor` are passed to `on_failure`. `on_progress` is called after each finished job.
+    A job is the work on one record. A job that waits for a retry or for an overdue thread does not
+    count towards `concurrency`. The exceptions of `processor` are passed to `on_failure`.
+    `on_progress` is called after each finished job.
     """
 
     def __init__(
@@ -52,6 +53,8 @@ class Scheduler:
         self._numbers = count()
         self._ready: list[tuple[int, Job]] = []
         self._running: dict[Job, asyncio.Task[None]] = {}
+        self._overdue: set[Job] = set()
+        """The jobs in `_running` that only wait for a thread."""
         self._retries: dict[Job, tuple[float, asyncio.TimerHandle]] = {}
         self._postponed: dict[Job, None] = {}
         self._probes: dict[PartitionWindow, asyncio.TimerHandle] = {}
@@ -142,6 +145,7 @@ class Scheduler:
                 self._postponed.pop(job, None)
             else:
                 job.is_abandoned = True
+                self._overdue.discard(job)
                 cancelled.append(self._running.pop(job))
                 cancelled[-1].cancel()
         self._start_ready()
@@ -167,7 +171,7 @@ class Scheduler:
         self._start_ready()
 
     def _start_ready(self) -> None:
-        while self._ready and len(self._running) < self._concurrency:
+        while self._ready and len(self._running) - len(self._overdue) < self._concurrency:
             number, job = heappop(self._ready)
             window, now = job.window, asyncio.get_running_loop().time()
             if number > window.cutoff:
@@ -209,13 +213,14 @@ class Scheduler:
             delay_s = await self._processor.attempt(job)
             if job.is_abandoned:
                 return  # The handler suppressed its cancellation, so its work may be incomplete.
+            if delay_s is not None and is_first and window.note_first_failure(job, loop.time()):
+                logger.warning(
+                    "%s-%d: slowing down until a record succeeds, because several have failed",
+                    *window.topic_partition,
+                )
+            waited_s = 0.0 if job.overdue_call is None else await self._wait_for_thread(job)
             if delay_s is not None:
-                self._retry_later(job, delay_s)
-                if is_first and window.note_first_failure(job, loop.time()):
-                    logger.warning(
-                        "%s-%d: slowing down until a record succeeds, because several have failed",
-                        *window.topic_partition,
-                    )
+                self._retry_later(job, max(0.0, delay_s - waited_s))
                 return
             if (successor := window.finish(job)) is not None:
                 heappush(self._ready, (successor.number, successor))
@@ -231,3 +236,30 @@ class Scheduler:
         finally:
             self._running.pop(job, None)
             self._start_ready()
+
+    async def _wait_for_thread(self, job: Job) -> float:
+        """Hold back a job's retry and its successors while its overdue call is still running.
+
+        That call could otherwise overwrite their effects. Return the number of seconds waited.
+        """
+        assert job.overdue_call is not None, "the job's last attempt must have timed out"
+        (call, until), job.overdue_call = job.overdue_call, None
+        if not job.window.is_ordered(job):
+            return 0.0
+        now = asyncio.get_running_loop().time
+        began, obstacle = now(), job.obstacle
+        job.obstacle = "the handler has exceeded handler_timeout_ms, and is still running"
+        self._overdue.add(job)
+        try:
+            self._start_ready()
+            await asyncio.wait([call.ended], timeout=max(0.0, until - began))
+        finally:
+            self._overdue.discard(job)
+        job.obstacle = obstacle
+        if not call.ended.done():
+            logger.warning(
+                "%s-%d at offset %d: the order of records may break, because the service no longer "
+                "waits for a handler that is still running long after handler_timeout_ms",
+                *job.record[:3],
+            )
+        return now() - began

@@ -221,6 +221,10 @@ class PartitionWindow:
         """
         self.cutoff = min(self.cutoff, number)
 
+    def is_ordered(self, job: Job) -> bool:
+        """Return whether later records may have to wait for this one."""
+        return self._lane_key(job) is not job
+
     def _lane_key(self, job: Job) -> Hashable:
         if self._order == "partition":
             return None

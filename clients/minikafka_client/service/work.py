@@ -2,13 +2,30 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Awaitable, Generator
 from contextvars import Context
 from dataclasses import dataclass
 from math import inf
+from typing import Any
 
 from minikafka.channel.backoff import Backoff
 from minikafka_client.errors import ClientError
 from minikafka_client.fetched import ConsumerRecord
+
+
+@dataclass(slots=True)
+class ThreadCall:
+    """A call of the handler in another thread, which continues even if `result` is cancelled.
+
+    `ended` is done when the thread has left the handler.
+    """
+
+    result: Awaitable[None]
+    ended: asyncio.Future[None]
+
+    def __await__(self) -> Generator[Any, None, None]:
+        return self.result.__await__()
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -28,6 +45,10 @@ class Work:
     """
     failed_at: float = -inf
     """The event loop time at which the handler last failed for the record."""
+    overdue_call: tuple[ThreadCall, float] | None = None
+    """The call that has exceeded `handler_timeout_ms` in its thread, and the event loop time until
+    which the record's key waits for it.
+    """
     backoff: Backoff | None = None
     failure: ClientError | None = None
     """The error after which the handler is not called again for the record. Once it is set, the
