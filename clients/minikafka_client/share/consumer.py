@@ -152,7 +152,8 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
 
         Args:
             drain: Whether the loops first receive the records that are already acquired. Otherwise
-                those records are released, which uses up one of their deliveries.
+                `close` releases those records, which uses up one of their deliveries. After the
+                last one, the broker archives a record although no worker has seen it.
         """
         if self._runtime is not None:
             self._runtime.stop(drain=drain)
@@ -160,7 +161,8 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
     async def close(self, timeout_ms: float | None = None) -> None:
         """Stop iterating, send pending acknowledgements, leave the group and disconnect.
 
-        Records that are not acknowledged are released. A ClientError in these steps is only logged.
+        Records that are not acknowledged are released. A warning names the unread ones for which
+        this may have been the last delivery. A ClientError in these steps is only logged.
 
         Args:
             timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`.

@@ -62,6 +62,11 @@ class Holdings:
         """Whether acquired records are waiting to be returned to the application."""
         return bool(self._waiting)
 
+    @property
+    def unread(self) -> list[ShareRecord]:
+        """The records whose latest delivery has not been returned to the application."""
+        return [each.record for each in self._waiting if self._held.get(each.record[:3]) is each]
+
     def add(
         self,
         locks: Locks,
@@ -82,7 +87,9 @@ class Holdings:
             lock = locks.grant(partition, record.offset, fetch_number, now)
             if (held := self._held.get(key := record[:3])) is not None:
                 held.lock.ends = -inf
-                if record.delivery_count < last_delivery and self._continues(held, partition, now):
+                if record.delivery_count < last_delivery and _continues(
+                    held, partition, record, now
+                ):
                     lock.is_waiting, lock.renew_until = held.lock.is_waiting, held.keep_until
                     held.locks, held.lock = locks, lock
                     held.record.delivery_count = record.delivery_count
@@ -92,12 +99,6 @@ class Holdings:
             lock.is_waiting, lock.renew_until = True, now + self._max_hold_s
             held = self._held[key] = Held(record, locks, lock, lock.renew_until)
             self._waiting.append(held)
-
-    def _continues(self, held: Held, partition: SharePartition, now: float) -> bool:
-        return (
-            held.lock.partition == partition  # A recreated topic has another id.
-            and held.keep_until > now
-        )
 
     def _supersede(self, held: Held) -> None:
         self._superseded[held.record[:3], held.record._delivery] = held
@@ -162,3 +163,11 @@ class Holdings:
             del self._held[key]
         else:
             self._superseded.pop((key, held.record._delivery), None)
+
+
+def _continues(held: Held, partition: SharePartition, record: ShareRecord, now: float) -> bool:
+    return (
+        held.lock.partition == partition  # A recreated topic has another id.
+        and held.record == record  # After a truncation, another record can have this offset.
+        and held.keep_until > now
+    )

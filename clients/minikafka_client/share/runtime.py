@@ -24,6 +24,7 @@ from minikafka_client.share.reader import ShareReader
 from minikafka_client.share.record import SharePartition
 from minikafka_client.share.session import ShareSession
 from minikafka_client.share.settings import ShareSettings
+from minikafka_client.share.unread import warn_of_last_deliveries
 from minikafka_client.share.worker import Worker
 
 logger = logging.getLogger(__name__)
@@ -83,7 +84,7 @@ class ShareRuntime:
             worker.trouble.clear(_LOOKUPS.format(name))
         worker.settings = replace(worker.settings, topics=topics)
         worker.membership.subscribe(topics)
-        worker.holdings.release_unsubscribed(topics, worker.now())
+        worker.release_unsubscribed()
         self.reader.joining.extend(self.cluster.deadline())
         self._route()
         return worker.settings
@@ -264,6 +265,8 @@ class ShareRuntime:
                     Timeout(cluster.explain("the consumer closed before the broker responded"))
                 )
         finally:
+            # This comes last, because a fetch that was in flight may have acquired more records.
+            warn_of_last_deliveries(self.worker.holdings.unread)
             await self._disconnect()
 
     async def _disconnect(self) -> None:

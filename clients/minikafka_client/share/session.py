@@ -224,7 +224,7 @@ class ShareSession:
                 locks.acknowledge(lock, AcknowledgeType.RELEASE, now)
             worker.back_off(partition, acquired.unreadable[0].error)
         if partition.topic_partition.topic not in worker.settings.topics:
-            worker.holdings.release_unsubscribed(worker.settings.topics, now)
+            worker.release_unsubscribed()
 
     async def _acknowledge(self, outbox: Outbox, epoch: int) -> None:
         """Send a ShareAcknowledge request with the acknowledgements or lock renewals that are due

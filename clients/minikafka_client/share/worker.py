@@ -21,6 +21,7 @@ from minikafka_client.share.record import SharePartition
 from minikafka_client.share.settings import ACQUIRE_MODES, ShareSettings
 from minikafka_client.share.trouble import FailureTracker
 from minikafka_client.share.turns import FetchTurns
+from minikafka_client.share.unread import warn_of_last_deliveries
 from minikafka_client.wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
@@ -94,6 +95,12 @@ class Worker:
             self.turns.longest_wait_s(),
             max(0.0, deadline - now),
         )
+
+    def release_unsubscribed(self) -> None:
+        """Release the unread records of topics to which the consumer no longer subscribes."""
+        topics = self.settings.topics
+        warn_of_last_deliveries(each for each in self.holdings.unread if each.topic not in topics)
+        self.holdings.release_unsubscribed(topics, self.now())
 
     def failed(self, what: str, error: ClientError) -> None:
         """Record that a share consumer's operation has failed, and schedule a metadata refresh.
