@@ -9,6 +9,7 @@ from mutants.mutant import Mutant, Plant
 from mutants.transaction_mutants import assign_what_others_own, replace, wrap
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.broker_services.share import led_partition
 from minikafka.server.broker_services.share.dead_letters import writer
 from minikafka.server.broker_services.share.dead_letters.originals import Originals
 from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
@@ -96,6 +97,11 @@ def reset_start_offset_at_each_load(original: Any, led: Any, result: Any) -> Any
     if led._config().auto_offset_reset == "latest":
         result.start_offset, result.state_batches = -1, []
     return original(led, result)
+
+
+@wrap(led_partition, "rewind")
+def rewind_past_the_first_record(original: Any, stored: Any, log_start_offset: int) -> Any:
+    return original(stored, log_start_offset + 1)
 
 
 @wrap(ShareCoordinatorShard, "first_needed_offset")
@@ -201,6 +207,12 @@ MUTANTS = {
     ),
     "latest applied at each load": mutant(
         reset_start_offset_at_each_load, NONE_SKIPPED, faults=("kill",)
+    ),
+    "state beyond the log's end kept": mutant(
+        replace(led_partition, "stored_end_offset", 0), AVAILABLE, faults=()
+    ),
+    "state beyond the log's end resumed too late": mutant(
+        rewind_past_the_first_record, NONE_SKIPPED, faults=()
     ),
     "snapshots pruned": mutant(prune_everything, AVAILABLE, faults=("clean stop",)),
     "lone markers delivered": mutant(replace(LogBatches, "next_record", -1), NOT_EMPTY, faults=()),

@@ -34,6 +34,8 @@ FOUND_SOON = (
     "queues: an update replaces the batches",
     "queues: added partitions begin at their end",
     "queues: latest applied at each load",
+    "queues: state beyond the log's end kept",
+    "queues: state beyond the log's end resumed too late",
     "queues: aborted records delivered",
     "queues: lone markers delivered",
     "queues: no dead letter at the delivery limit",

@@ -98,20 +98,31 @@ class QueueOperator:
             await client.call_once(Call(Route(JOBS, index), request, 2, lambda _: 0))
 
     async def _alter_offsets(self, random: Random) -> None:
-        """Make the consumers leave their share group, and try to move the group's start offset to a
-        random offset in some partitions.
-        """
+        """Try to move the group's start offset to a random offset in some partitions."""
+        queue = self._context.queue
+        offsets: dict[int, int] = {}
+        for index in queue.indexes():
+            if not offsets or random() < 0.7:
+                offsets[index] = int(random() * (queue.log(index).end_offset + 1))
+        await self._alter(offsets)
+
+    async def move_beyond_end(self, random: Random) -> None:
+        """Give one partition the state that a truncation leaves: a start beyond the log's end."""
+        queue = self._context.queue
+        index = int(random() * len(queue.indexes()))
+        await self._alter({index: queue.log(index).end_offset + 1 + int(random() * 3)})
+
+    async def _alter(self, offsets: dict[int, int]) -> None:
+        """Make the consumers leave their share group, and try to set its start offsets."""
         context = self._context
-        partitions: list[alter.AlterShareGroupOffsetsRequestPartition] = []
-        for index in context.queue.indexes():
-            if not partitions or random() < 0.7:
-                offset = int(random() * (context.queue.log(index).end_offset + 1))
-                context.queue.altering(index, offset)
-                partitions.append(
-                    alter.AlterShareGroupOffsetsRequestPartition(
-                        partition_index=index, start_offset=offset
-                    )
+        partitions = []
+        for index, offset in offsets.items():
+            context.queue.altering(index, offset)
+            partitions.append(
+                alter.AlterShareGroupOffsetsRequestPartition(
+                    partition_index=index, start_offset=offset
                 )
+            )
         topic = alter.AlterShareGroupOffsetsRequestTopic(topic_name=JOBS, partitions=partitions)
         request = alter.AlterShareGroupOffsetsRequest(group_id=GROUP, topics=[topic])
         call = Call(Route(CONSUMER_OFFSETS_TOPIC, GROUP), request, 0, _error_of_alteration)

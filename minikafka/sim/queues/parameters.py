@@ -79,6 +79,7 @@ BRANCHES: Final = (
     "queue began at the end",
     "added partition delivered",
     "offsets altered",
+    "state beyond the end rewound",
     "state snapshot written",
     "state log pruned",
     "share coordinator changed",

@@ -162,14 +162,14 @@ class QueueChecker:
         """Describe the partitions that the share group has not consumed to the end, or return an
         empty string if there are none.
 
-        A partition is consumed when its start offset in `__share_group_state` has reached the log
-        end offset.
+        A partition is consumed when its start offset in `__share_group_state` equals the log end
+        offset.
         """
         starts = {index: self._partition(index).current.stored_start for index in self.indexes()}
         return "; ".join(
-            f"{JOBS}-{index} is finished only up to offset {start} of {self.log(index).end_offset}"
+            f"{JOBS}-{index} starts at offset {start}, but ends at {self.log(index).end_offset}"
             for index, start in starts.items()
-            if start < self.log(index).end_offset
+            if start != self.log(index).end_offset
         )
 
     def _partition(self, index: int) -> _Partition:
@@ -373,7 +373,7 @@ class QueueChecker:
         if is_snapshot and partition.made == (value.state_epoch, value.create_timestamp):
             self._findings.reach("state snapshot written")
         elif is_snapshot:
-            self._initialized(partition, value)
+            self._initialized(partition, self.log(index), value)
         current = partition.current
         if current.begin is None and value.start_offset >= 0:
             self._findings.reach("queue began at the end")
@@ -388,12 +388,15 @@ class QueueChecker:
             loop = self._cluster.loop
             loop.at(loop.now, self._check_finished, index, current, finished)
 
-    def _initialized(self, partition: _Partition, value: ShareSnapshotValue) -> None:
+    def _initialized(
+        self, partition: _Partition, log: CommittedLog, value: ShareSnapshotValue
+    ) -> None:
         """Handle a record that initializes the state of a share partition.
 
         If the operator requested the new start offset, and the alteration has its own state epoch,
-        the checker starts tracking the partition afresh from that offset. Otherwise the checker
-        keeps its current state, so skipped or repeated records count as violations.
+        the checker starts tracking the partition afresh from that offset. A state beyond the
+        log's end must go back to the log's start. Otherwise the checker keeps its current state,
+        so skipped or repeated records count as violations.
         """
         partition.made = value.state_epoch, value.create_timestamp
         before = partition.passes.get(value.state_epoch)
@@ -405,6 +408,10 @@ class QueueChecker:
             # See docs/design/coordinators.md#initializing-share-state.
             is_checked = before is None or (before.is_checked and not before.deliveries)
             partition.current = _Pass(value.start_offset, is_checked)
+        elif partition.current.stored_start > log.end_offset:
+            self._findings.reach("state beyond the end rewound")
+            # The pass stays, because the callback that committed this may have delivered records.
+            partition.current.begin = partition.current.stored_start = log.deleted_end
         partition.passes[value.state_epoch] = partition.current
 
     def _check_finished(self, index: int, current: _Pass, offsets: list[int]) -> None:

@@ -7,7 +7,8 @@ form a streams group with standby tasks. All cluster faults occur, but those tha
 cache only in seeds that flush every record.
 
 Within 20 s of the last fault, all records must be finished, and exactly the live threads must run
-all tasks and standbys.
+all tasks and standbys. Some runs then move the group beyond a log's end, from where it must return
+and finish the log again.
 """
 
 import asyncio
@@ -42,6 +43,7 @@ from minikafka.sim.queues.worker import run_worker
 from minikafka.sim.runner import Options, Part, Patches, Plan, simulate
 
 _AFTER_FAULTS_S: Final = 0.5
+_BEYOND_END_SHARE: Final = 0.2
 _WORKERS: Final[dict[str, ClientMain]] = {
     RAW: run_worker,
     CONSUMER: run_consumer,
@@ -90,6 +92,9 @@ class Queues(Part):
         await cluster.recover()
         await cluster.until(RECOVERY_TIMEOUT_S, context.queue.describe_unfinished)
         await cluster.until(RECOVERY_TIMEOUT_S, context.tasks.describe_unconverged)
+        if (random := cluster.loop.stream("beyond the end").random)() < _BEYOND_END_SHARE:
+            await self._operator.move_beyond_end(random)
+            await cluster.until(RECOVERY_TIMEOUT_S, context.queue.describe_unfinished)
         context.is_over = True
         await cluster.within(RECOVERY_TIMEOUT_S, self._clients, "some clients have not exited")
         states = cluster.metadata.image.topics.get(SHARE_GROUP_STATE_TOPIC)

@@ -1,0 +1,271 @@
+"""A share partition whose state reaches beyond its log's end repeats records, but skips none."""
+
+import asyncio
+import re
+from random import Random
+
+import pytest
+from harness.guides import blocks
+from harness.protocol import share_worker
+from harness.protocol.share_worker import ACCEPT, Queue
+from simulation.sdk_world import simulated
+from simulation.stopped_cluster import until
+from simulation.tools.test_moving_replicas import SETTINGS, image, run
+from simulation.tools.test_unclean_elections import kill, partition, start
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.server.broker_services.share.persister import Persister
+from minikafka.sim.cluster.watcher import partitions_of
+from minikafka_client import Admin, NewTopic, Producer, ShareConsumer, TopicPartition
+
+FIRST = TopicPartition("t", 0)
+ERROR = "but the group's state reaches offset"
+on_three_brokers = simulated(
+    "1+3",
+    SETTINGS
+    | share_worker.SETTINGS
+    | {
+        "auto.leader.rebalance.enable": "false",
+        "min.insync.replicas": "1",
+        "offsets.topic.num.partitions": "1",
+        "offsets.topic.replication.factor": "1",
+    },
+)
+
+
+async def create(world):
+    """Create a queue on brokers 1 and 2, whose coordinators are on broker 3."""
+    queue = Queue(world.nodes[3].address, "t")
+    async with Admin(queue.bootstrap) as admin:
+        for name in "__consumer_offsets", "__share_group_state":
+            await admin.create_topic(NewTopic(name, assignments={0: [3]}))
+    await queue.create(NewTopic("t", assignments={0: [1, 2]}))
+    return queue
+
+
+async def lose_records(world, queue, kept, *acks):
+    """Acknowledge some of ten records, and elect broker 2, which has only the first `kept`."""
+    await queue.put(*[1] * kept)
+    await kill(world, 2)
+    await queue.put(10 - kept)
+    worker = await queue.worker()
+    assert await worker.take() == [(0, 9, 1)]
+    assert await worker.acknowledge(*((*each, ACCEPT) for each in acks)) == ErrorCode.NONE
+    await fail_over(world, 1, 2)
+
+
+async def fail_over(world, lost, winner):
+    await kill(world, lost)
+    await start(world, winner)
+    assert await run(world, f"partitions elect t --unclean --lost {lost}") == []
+    await until(lambda: partition(world).leader == winner)
+    await asyncio.sleep(1)
+
+
+async def restart(world, broker_id):
+    await kill(world, broker_id)
+    await start(world, broker_id)
+
+
+async def available(queue):
+    """Return the offsets that a new worker acquires."""
+    acquired = await (await queue.worker()).fetch(max_wait_ms=2000)
+    return [offset for first, last, _ in acquired for offset in range(first, last + 1)]
+
+
+def consumer_of(queue, **options):
+    return ShareConsumer(queue.bootstrap, "t", group="t", **options)
+
+
+async def write(queue, *values):
+    async with Producer(queue.bootstrap) as producer:
+        await producer.send_many("t", values)
+
+
+async def work(queue):
+    async with consumer_of(queue) as consumer:
+        return [job.value async for job in consumer.records(3000)]
+
+
+@pytest.mark.parametrize("kept", [0, 3])
+@pytest.mark.parametrize(
+    "acks", [[(0, 9)], [(0, 4), (6, 9)], [(1, 9)], [(9, 9)]], ids=["start", "both", "batch", "far"]
+)
+@on_three_brokers
+async def test_lost_offsets_stay_available_after_a_reload(world, caplog, kept, acks):
+    async with await create(world) as queue:
+        await lose_records(world, queue, kept, *acks)
+        await queue.put(2)
+        assert await available(queue) == [*range(kept + 2)]
+        await queue.put(10)
+        await restart(world, 3)
+        await restart(world, 2)
+        assert await available(queue) == [*range(kept + 12)]
+    assert [each.levelname for each in caplog.records if ERROR in each.message] == ["ERROR"]
+
+
+@on_three_brokers
+async def test_later_leader_changes_do_not_hide_the_truncation(world):
+    async with await create(world) as queue:
+        await lose_records(world, queue, 3, (0, 9))
+        for _ in range(3):
+            await queue.put(2)
+            await restart(world, 2)
+        assert await available(queue) == [*range(9)]
+
+
+@pytest.mark.parametrize("acks", [(0, 9), (1, 9)])
+@pytest.mark.parametrize("is_stored", [False, True])
+@on_three_brokers
+async def test_crash_during_the_reset_skips_nothing(world, monkeypatch, is_stored, acks):
+    def initialize(persister, key, epoch, offset, _):
+        if is_stored:
+            original(persister, key, epoch, offset, lambda _: None)
+
+    async with await create(world) as queue:
+        await lose_records(world, queue, 3, acks)
+        await queue.put(2)
+        with monkeypatch.context() as patch:
+            original = Persister.initialize
+            patch.setattr(Persister, "initialize", initialize)
+            assert await available(queue) == []
+            await restart(world, 2)
+        assert await available(queue) == [*range(5)]
+
+
+@pytest.mark.parametrize("is_altered", [False, True])
+@on_three_brokers
+async def test_delayed_reset_outlasts_regrowth_but_yields_to_an_operator(
+    world, monkeypatch, is_altered
+):
+    def initialize(persister, key, epoch, offset, done):
+        if is_failing and offset == 0:
+            done(unavailable)
+        else:
+            original(persister, key, epoch, offset, done)
+
+    unavailable = share_worker.initialize.PartitionResult(error_code=ErrorCode.NOT_COORDINATOR)
+    async with await create(world) as queue:
+        await lose_records(world, queue, 3, (0, 9))
+        original, is_failing = Persister.initialize, True
+        monkeypatch.setattr(Persister, "initialize", initialize)
+        worker = await queue.worker()
+        assert await worker.fetch() == []
+        await queue.put(10)
+        if is_altered:
+            await queue.initialize(3, state_epoch=2)
+        await asyncio.sleep(2)
+        is_failing = False
+        assert await worker.take() == [(3 if is_altered else 0, 12, 1)]
+
+
+@on_three_brokers
+async def test_lagging_high_watermark_resets_nothing(world, caplog):
+    async with await create(world) as queue:
+        await queue.put(10)
+        await queue.store(8, (9, 9, 2, 1), delivery_complete_count=1)
+        world.nodes[2].machine.pause()
+        (leader,) = (each for each in partitions_of(world.nodes[1].broker) if each.topic == "t")
+        leader.high_watermark = 2  # A new leader has not heard from its follower yet.
+        worker = await queue.worker()
+        assert (await worker.fetch(), leader.high_watermark) == ([], 2)
+        world.nodes[2].machine.resume()
+        await queue.put(1)
+        assert await worker.take() == [(8, 8, 1), (10, 10, 1)]
+    assert ERROR not in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("trimmed", "offset", "resumed"),
+    [(0, 10, 10), (10, 10, 10), (4, 2, 4), (0, 11, 0), (4, 11, 4), (10, 2**63 - 1, 10)],
+)
+@on_three_brokers
+async def test_offset_of_an_operator_holds_unless_it_is_beyond_the_end(
+    world, caplog, trimmed, offset, resumed
+):
+    async with await create(world) as queue, Admin(queue.bootstrap) as admin:
+        await queue.put(10)
+        await admin.delete_records({FIRST: trimmed})
+        await queue.initialize(offset, state_epoch=2)
+        assert await available(queue) == [*range(resumed, 10)]
+        await queue.put(2)
+        assert await available(queue) == [10, 11]
+    assert (ERROR in caplog.text) == (offset > 10)
+
+
+@on_three_brokers
+async def test_return_of_the_lost_log_repeats_records_and_skips_none(world):
+    async with await create(world) as queue:
+        await lose_records(world, queue, 3, (0, 9))
+        assert await available(queue) == [0, 1, 2]
+        await fail_over(world, 2, 1)
+        await queue.put(1)
+        assert await available(queue) == [*range(11)]
+
+
+@pytest.mark.parametrize("source", ["output", "manual", "manual, before the log regrows"])
+@on_three_brokers
+async def test_advised_reset_delivers_the_new_jobs(world, capsys, source):
+    new = [b"new %d" % number for number in range(12)]
+    async with await create(world) as queue:
+        await write(queue, b"kept")
+        await kill(world, 2)
+        await queue.put(9)
+        assert len(await work(queue)) == 10
+        await fail_over(world, 1, 2)
+        if source == "output":
+            line = re.search("`minikafka (groups .*?)`", capsys.readouterr().err)[1]
+        else:
+            (block,) = blocks("operating/recovery.md", "Share groups after a loss of records")
+            line = block.text.removeprefix("minikafka ")
+        line = re.sub("GROUP|renderers", "t", re.sub("TOPIC:PARTITION|orders:0", "t:0", line))
+        if source.endswith("regrows"):
+            assert await run(world, line.replace("--to-earliest", "--to-current")) == []
+            await write(queue, *new)
+            assert await work(queue) == new
+        else:
+            await write(queue, *new)
+            assert await work(queue) == new[9:]
+            assert await run(world, line) == []
+            assert await work(queue) == [b"kept", *new]
+
+
+@on_three_brokers
+async def test_consumer_that_still_holds_a_lost_job_receives_its_replacement(world):
+    async with await create(world) as queue, consumer_of(queue) as consumer:
+        await kill(world, 2)
+        await write(queue, b"slow", b"done")
+        _, done = await consumer.next_batch()
+        consumer.accept(done)
+        await consumer.commit()
+        await fail_over(world, 1, 2)
+        await write(queue, b"new")
+        assert [job.value for job in await consumer.next_batch(20_000)] == [b"new"]
+        await consumer.close()
+        # The reset has taken the next state epoch, which must not fence the operator.
+        assert await run(world, "groups reset-offsets t --to-latest --execute") == []
+        assert await queue.finished() == 1
+
+
+@pytest.mark.parametrize("seed", range(3))
+@on_three_brokers
+async def test_every_job_that_survives_repeated_truncations_is_delivered(world, seed):
+    random, leader, other = Random(seed), 1, 2
+    async with await create(world) as queue:
+        for number in range(4):
+            await kill(world, other)
+            await queue.put(8)
+            worker = await queue.worker()
+            last = (await worker.take())[-1][1]
+            first = last - random.choice([0, 3, 7])
+            assert await worker.acknowledge((first, last, ACCEPT)) == ErrorCode.NONE
+            await fail_over(world, leader, other)
+            leader, other = other, leader
+            jobs = [b"%d.%d" % (number, each) for each in range(random.randint(1, 3))]
+            for job in jobs:
+                await write(queue, job)
+                if random.random() < 0.5:
+                    await restart(world, random.choice([leader, 3]))
+            assert set(jobs) <= set(await work(queue))
+            await start(world, other)
+            await until(lambda: len(image(world).partition("t", 0).isr) == 2)
