@@ -18,7 +18,7 @@ class Instance:
         started_at: When the process started, or last subscribed to other topics.
         stopping_at: When the process began to shut down gracefully.
         ended_at: When the process stopped or crashed.
-        lost_at: When the member last lost partitions without having revoked them.
+        released_at: When the member last revoked or lost partitions.
         disturbances: The start and the end of each shorter fault of its links or its coordinator.
         cut_off_at, cut_off_until: When the last outage of a whole session began, and when the
             member will have noticed it.
@@ -31,7 +31,7 @@ class Instance:
         self.name = f"pod{slot}-{len(promises.instances)}"
         self.owned = set()
         self.started_at, self.stopping_at, self.ended_at = self._loop.now, inf, inf
-        self.lost_at = self.cut_off_at = self.cut_off_until = -inf
+        self.released_at = self.cut_off_at = self.cut_off_until = -inf
         self.disturbances = []
         self.is_revoking = self.has_crashed = False
         self.successor = None
@@ -136,11 +136,11 @@ class Instance:
     async def _revoked(self, partitions):
         self.is_revoking = True
         await asyncio.sleep(self.release.revocation_s)
-        self.is_revoking = False
+        self.is_revoking, self.released_at = False, self._loop.now
         self.owned.difference_update(partitions)
         self._promises.note_change(self, "gives up", partitions)
 
     def _lost(self, partitions):
-        self.lost_at = self._loop.now
+        self.released_at = self._loop.now
         self.owned.difference_update(partitions)
         self._promises.note_change(self, "loses", partitions)

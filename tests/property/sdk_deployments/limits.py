@@ -32,13 +32,12 @@ def excuses_repeat(first, first_at, second, now, instances):
     if _has_vanished(first, now) or is_shut_out(first, first_at) or is_shut_out(second, now):
         return True
     # A classic member can lose its generation when the last KIP-848 members leave.
-    # One that is closing learns of that only from its last commit.
-    lost_at = first.lost_at if first.lost_at >= first_at else first.stopping_at
-    if first.release.is_modern or lost_at > now:
+    # It then loses its partitions, or fails to commit when it revokes them.
+    if first.release.is_modern or first.released_at < first_at:
         return False
     return any(
         each.release.is_modern and (each.is_stopping or each.is_replaced or each.has_crashed)
-        for each in _members_since(lost_at, instances)
+        for each in _members_since(first.released_at, instances)
     )
 
 
