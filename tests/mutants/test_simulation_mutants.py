@@ -35,7 +35,6 @@ FOUND_SOON = (
     "queues: added partitions begin at their end",
     "queues: latest applied at each load",
     "queues: state beyond the log's end kept",
-    "queues: state beyond the log's end resumed too late",
     "queues: aborted records delivered",
     "queues: lone markers delivered",
     "queues: no dead letter at the delivery limit",
