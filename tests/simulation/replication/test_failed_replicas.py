@@ -4,11 +4,12 @@ import asyncio
 from contextlib import suppress
 
 import pytest
-from harness.injection import inject
+from harness.injection import InjectedError, inject
 from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
 from minikafka.server.log.directories import future_log
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segments.log_segments import LogSegments
@@ -178,6 +179,21 @@ def test_records_after_an_interrupted_move_survive_a_restart(monkeypatch, owner,
         node.crash(power=False)
         await world.start(broker)
         assert await world.read(end=COUNT + len(MORE)) == VALUES + MORE
+
+    run(scenario, {"log.dirs": f"{LOG_DIR},{SECOND_DIR}"}, topology="1")
+
+
+def test_move_that_could_not_start_can_be_repeated(monkeypatch):
+    async def scenario(world, broker):
+        replicas = world.replicas(broker)
+        (target,) = (d for d in replicas.log_manager.online_directories if not d.logs)
+        inject(monkeypatch, DirectoryCheckpoints, "first_dirty", times=1)
+        with pytest.raises(InjectedError):
+            replicas.alter_log_dirs.move(replicas.partition("t", 0), target)
+        assert list(replicas.alter_log_dirs) == []
+        replicas.alter_log_dirs.move(replicas.partition("t", 0), target)
+        await world.until(lambda: ("t", 0) in target.logs)
+        assert await world.read() == VALUES
 
     run(scenario, {"log.dirs": f"{LOG_DIR},{SECOND_DIR}"}, topology="1")
 

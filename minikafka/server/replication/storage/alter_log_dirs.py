@@ -195,10 +195,15 @@ class ReplicaAlterLogDirsManager:
             random_uuid(self._random),
             self._wall_clock.now_ms(),
         )
-        future = self._futures[key] = FutureReplica(partition, directory, log)
-        if source := self._replicas.log_manager.directory_of(*key):
-            future.first_dirty = source.checkpoints.first_dirty(partition.log)
-        future.task = self._scope.spawn(self._move(future), f"move {partition.name}")
+        future = FutureReplica(partition, directory, log)
+        try:
+            if source := self._replicas.log_manager.directory_of(*key):
+                future.first_dirty = source.checkpoints.first_dirty(partition.log)
+            future.task = self._scope.spawn(self._move(future), f"move {partition.name}")
+        except Exception:
+            self._discard(future)  # Without its task, the move would never end.
+            raise
+        self._futures[key] = future
 
     def cancel(self, topic: str, index: int) -> None:
         """Cancel a replica's move to another log directory, if there is one, and discard the
