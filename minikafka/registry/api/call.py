@@ -39,6 +39,7 @@ class Call:
         query: The values of each query parameter.
         context: The schema context that the path names with the prefix `/contexts/NAME`, if any.
         accepts_new_fields: Whether the client tolerates response fields that it does not know.
+        is_confluent_client: Whether the request has the header `Confluent-Client-Version`.
         is_guess: Set by a handler whose otherwise immutable result could be changed by a record
             that the registry has not read yet.
         warning: Set by a handler to a message that the server logs, unless it has done so before.
@@ -49,6 +50,7 @@ class Call:
     content: bytes = b""
     context: str | None = None
     accepts_new_fields: bool = False
+    is_confluent_client: bool = False
     analyses: Analyses = field(default_factory=Analyses)
     is_guess: bool = False
     warning: str = ""

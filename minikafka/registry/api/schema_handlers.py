@@ -97,9 +97,9 @@ def _version(call: Call, state: RegistryState) -> Version:
 def get_version(call: Call, state: RegistryState) -> Json:
     found = _version(call, state)
     fields = _described(call, state, found)
-    # Clients follow a reference with `deleted`, and Confluent's then looks for the next reference
-    # in the context of its URL.
-    is_followed = call.flag("deleted") and state.referring_to(found)
+    # Confluent's Python client follows a reference with `deleted`, and then looks for the next one
+    # in the context of its URL. Other clients need the stored form, for example to copy a context.
+    is_followed = call.is_confluent_client and call.flag("deleted") and state.referring_to(found)
     if is_followed and context_of(found.subject) != context_of(call.qualified("")):
         _name_contexts(fields, found)
     return fields

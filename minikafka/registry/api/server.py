@@ -118,7 +118,7 @@ class RegistryServer:
             route, values, context = find_route(request.method, request.raw_path.partition("?")[0])
             query = {name: request.query.getall(name) for name in request.query}
             content = await _content(request) if request.method in ("POST", "PUT") else b""
-            call = Call(values, query, content, context, _accepts_new_fields(request.headers))
+            call = Call(values, query, content, context, *_client_traits(request.headers))
             return _response(request, await self._run(route, call))
         except RegistryError as error:
             code, message = error.code, str(error)
@@ -192,10 +192,12 @@ async def _content(request: web.Request) -> bytes:
         raise RegistryError(Code.BAD_REQUEST, "The request's body cannot be read") from None
 
 
-def _accepts_new_fields(headers: Mapping[str, str]) -> bool:
+def _client_traits(headers: Mapping[str, str]) -> tuple[bool, bool]:
+    """Return whether the client accepts unknown fields, and whether it is one of Confluent's."""
     # Confluent's Python client sends only its version with a GET, and needs the GUID there too.
     is_declared = headers.get("Confluent-Accept-Unknown-Properties", "").lower() == "true"
-    return is_declared or "Confluent-Client-Version" in headers
+    is_confluent = "Confluent-Client-Version" in headers
+    return is_declared or is_confluent, is_confluent
 
 
 def _response(request: web.Request, result: object, status: int = 200) -> web.Response:

@@ -9,7 +9,7 @@ from minikafka.registry.core.content import AVRO, Content, Json, Reference, cano
 from minikafka.registry.core.contracts import has_metadata, merge_metadata, merge_rule_sets
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.core.records import Version
-from minikafka.registry.core.references import pinned, source_of
+from minikafka.registry.core.references import pinned, relative, source_of
 from minikafka.registry.core.settings import IMPORT, effective_config, effective_mode
 from minikafka.registry.core.state import RegistryState
 from minikafka.registry.core.subjects import context_of
@@ -64,7 +64,7 @@ def propose(
     else:
         raise RegistryError(Code.INVALID_SCHEMA, "Invalid schema: the field 'schema' is missing")
     normalize = request.normalize or bool(config.get("normalize"))
-    schema, same, flaw = _identify(state, analyses, subject, sent, normalize=normalize)
+    schema, same, flaw = _identify(state, analyses, subject, sent, request.id, normalize=normalize)
     plain = schema._replace(
         metadata=canonical(request.metadata), rule_set=canonical(request.rule_set)
     )
@@ -90,7 +90,13 @@ def propose(
 
 
 def _identify(
-    state: RegistryState, analyses: Analyses, subject: str, sent: Content, *, normalize: bool
+    state: RegistryState,
+    analyses: Analyses,
+    subject: str,
+    sent: Content,
+    schema_id: int | None,
+    *,
+    normalize: bool,
 ) -> tuple[Content, list[Version], str | None]:
     """Look for the schema `sent` among the versions of `subject`.
 
@@ -99,17 +105,23 @@ def _identify(
     only other registries tolerate.
     """
 
-    def stored(content: Content) -> list[Version]:
+    def own(content: Content) -> list[Version]:
         found = state.with_schema(context_of(subject), content)
         return [each for each in found if each.subject == subject]
 
+    def stored(content: Content) -> list[Version]:
+        # A lookup by id may have added the context to the references that the client sends back.
+        plain = content._replace(references=relative(subject, content.references))
+        return own(content) or [each for each in own(plain) if schema_id in (None, each.id)]
+
     # Clients must find what they were given, even if only another registry's parser accepts it.
-    if not normalize and any(not each.is_deleted for each in stored(sent)):
-        return sent, stored(sent), None
+    same = stored(sent)
+    if not normalize and any(not each.is_deleted for each in same):
+        return same[0].content.bare, same, None
     text, flaw = analyses.result(Print(source_of(state, subject, sent), normalize))
     printed = sent._replace(text=text)
     if same := stored(printed):
-        return printed, same, flaw
+        return same[0].content.bare, same, flaw
     # A soft deletion rewrites the record, so a deleted version may come from elsewhere too.
     others = [
         each

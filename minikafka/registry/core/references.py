@@ -56,6 +56,12 @@ def pinned(
     )
 
 
+def relative(subject: str, references: Iterable[Reference]) -> tuple[Reference, ...]:
+    """Return `references` without the prefixes that name the schema context of `subject`."""
+    prefix = f":{context_of(subject)}:"
+    return tuple(each._replace(subject=each.subject.removeprefix(prefix)) for each in references)
+
+
 def source_of(state: RegistryState, subject: str, content: Content) -> Source:
     """Return the text of a schema together with all schemas that it depends on, directly or
     indirectly.

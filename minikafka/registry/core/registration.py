@@ -1,7 +1,5 @@
 """Registers schemas, looks them up, and checks their compatibility."""
 
-from itertools import product
-
 from minikafka.registry.core import ids, queries
 from minikafka.registry.core.analysis import Analyses, Compare
 from minikafka.registry.core.content import LATEST, NUMBER_MAX, Content
@@ -19,7 +17,7 @@ from minikafka.registry.core.settings import (
     require_writable,
 )
 from minikafka.registry.core.state import RegistryState
-from minikafka.registry.core.subjects import context_of, qualified, require_valid
+from minikafka.registry.core.subjects import context_of, require_valid
 
 
 def look_up(
@@ -37,13 +35,9 @@ def look_up(
     """
     queries.versions(state, subject, deleted=deleted)
     error = queries.schema_not_found()
-    # A lookup by id may have added the context to the references that the client sends back.
-    prefix = qualified("", context_of(subject)) or ":.:"
-    relative = tuple(r._replace(subject=r.subject.removeprefix(prefix)) for r in request.references)
-    spellings = dict.fromkeys([request.references, relative])
     # The schema may have been registered with normalization, although this request has none.
-    for references, normalize in product(spellings, sorted({request.normalize, True})):
-        attempt = request._replace(id=None, references=references, normalize=normalize)
+    for normalize in sorted({request.normalize, True}):
+        attempt = request._replace(id=None, normalize=normalize)
         try:
             for each in propose(state, analyses, subject, attempt).matches:
                 if deleted or not each.is_deleted:

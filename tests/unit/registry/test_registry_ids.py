@@ -70,11 +70,31 @@ def test_references_name_the_context_that_the_client_cannot_know(registry):
         assert registry.get(f"{path}?subject=s") == {"guid": guid, **order(":.eu:money")}
         for other in (path, f"{path}?subject=t", f"/contexts/.eu{path}"):
             assert registry.get(other) == {"guid": guid, **order()}
-    assert registry.post("/subjects/:.eu:s", order(":.eu:money"))["id"] == 2
+
+
+def test_schema_from_a_lookup_by_id_is_recognized_when_it_is_sent_back(registry):
+    registry.register(":.eu:money", A)
+    registry.register(":.eu:s", order())
+    found = registry.get("/schemas/ids/2?subject=s")
+    assert registry.post("/subjects/:.eu:s", found)["id"] == 2
+    assert registry.register(":.eu:s", found) == 2
+    registry.put("/mode?force=true", mode="IMPORT")
+    assert registry.register(":.eu:s", found | {"id": 2, "version": 1}) == 2
+    assert registry.get("/subjects/:.eu:s/versions") == [1]
+    # An import with another id keeps its spelling, on which its GUID depends.
+    assert registry.register(":.eu:s", found | {"id": 9}) == 9
+    assert registry.get("/contexts/.eu/schemas/ids/9") == order(":.eu:money")
+
+
+def test_context_can_be_copied_with_its_deleted_versions(registry):
     outer = {"schema": '["Order"]', "references": [{"name": "Order", "subject": "s", "version": 1}]}
-    registry.register(":.eu:outer", outer)
-    for query, target in (("", "money"), ("?deleted=true", ":.eu:money")):
-        assert registry.get(f"/subjects/:.eu:s/versions/1{query}").items() >= order(target).items()
+    schemas, target = {"money": A, "s": order(), "outer": outer}, OfflineRegistry()
+    target.put("/mode", mode="IMPORT")
+    numbers = [registry.register(f":.eu:{name}", body) for name, body in schemas.items()]
+    copies = {
+        name: registry.get(f"/subjects/:.eu:{name}/versions/1?deleted=true") for name in schemas
+    }
+    assert [target.register(f":.copy:{name}", body) for name, body in copies.items()] == numbers
 
 
 def test_import_cannot_change_an_id_but_may_take_a_freed_one(registry):
