@@ -10,9 +10,10 @@ from harness.tools.advice import flip_bit
 EXPORT, FROM_LOG, IMPORT = shell_blocks("operating/recovery.md", "Recovering schemas")
 PARTITION = "var/lib/minikafka/data/_schemas-0"
 EVERYTHING = "/schemas?subjectPrefix=:*:&deleted=true"
-PAYMENT = record("Payment", price="Money") | {
+# Commands rewrite the SDK's argument names, such as `linger_ms`, in other log messages.
+PAYMENT = record("Payment", "linger_ms", price="Money") | {
     "references": [{"name": "Money", "subject": "shop/money", "version": 1}],
-    "metadata": {"properties": {"owner": 'Zoë "\\ %s\n'}},
+    "metadata": {"properties": {"owner": 'Zoë "\\ %s\n has lost this schema: {}'}},
 }
 
 

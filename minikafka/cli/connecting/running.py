@@ -38,8 +38,13 @@ C = TypeVar("C", bound=_Client)
 
 
 class _OneLine(logging.Formatter):
+    """Formats a message as one line that has the command's settings in place of the SDK's
+    arguments. A record with the attribute `is_verbatim` quotes users' data, and keeps its words.
+    """
+
     def formatMessage(self, record: logging.LogRecord) -> str:
-        return printable(with_option_names(super().formatMessage(record)))
+        text = super().formatMessage(record)
+        return printable(text if hasattr(record, "is_verbatim") else with_option_names(text))
 
 
 class _Once(logging.Filter):

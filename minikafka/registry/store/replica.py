@@ -158,7 +158,12 @@ class Replica:
             if new is None or (new.id, new.content) != (old.id, old.content):
                 head = {"subject": old.subject, "version": old.version, "id": old.id}
                 body = json.dumps(head | old.content.to_json(), separators=(",", ":"))
-                _LOG.error("the topic %s has lost this schema: %s", self._log.topic, body)
+                _LOG.error(
+                    "the topic %s has lost this schema: %s",
+                    self._log.topic,
+                    body,
+                    extra={"is_verbatim": True},
+                )
         # An operator who has deleted the topic may be about to create or restore it.
         if self._must_store_ids and self._log.topic_id is not None:
             self._must_store_ids = False

@@ -153,16 +153,20 @@ class Store:
             record = state.highest_ids_to_keep([])
             return Decision([record] if record.ids and self._log.topic_id else [], None)
 
-        wanted = self._replica.has_unstored_ids
+        wanted, is_failing = self._replica.has_unstored_ids, False
         while True:
             await wanted.wait()
             wanted.clear()
             try:
                 await self.write(command)
             except RegistryError as error:
-                _LOG.warning("cannot store the highest schema ids yet: %s", error)
+                if not is_failing:
+                    _LOG.warning("cannot store the highest schema ids yet: %s", error)
+                is_failing = True
                 wanted.set()
-                await asyncio.sleep(TIMEOUT_S if error.code is Code.STORE_ERROR else _RETRY_S)
+                await asyncio.sleep(_RETRY_S if error.code is Code.STORE_TIMEOUT else TIMEOUT_S)
+            else:
+                is_failing = False
 
     @property
     def _is_prepared(self) -> bool:
@@ -211,29 +215,27 @@ class Store:
             if failure is not None and not _is_taken(failure):
                 resume_at_s = now_s() + _MISSING_BATCH_S
             elif now_s() >= resume_at_s:
-                failure, has_resumed = await self._resume(), True
-                resume_at_s = now_s() + _MISSING_BATCH_S
+                # The write may still succeed, even on a broker that lacks DescribeProducers.
+                with suppress(ClientError):
+                    await self._resume()
+                resume_at_s, has_resumed = now_s() + _MISSING_BATCH_S, True
             await self._back_off(failure)
 
-    async def _resume(self) -> ClientError | None:
-        """Make the topic end with the sequence number that its leader expects, or return an error.
+    async def _resume(self) -> None:
+        """Make one attempt to end the topic with the sequence number that its leader expects.
 
         The two disagree if the last batches were lost, as in a repair, and the leader would refuse
         every write until the producer id expires. The missing batches may also just be waiting for
         a replica, so the new batch changes no schema. It only skips the ids that they may hold.
         """
         log, sequence = self._log, self._log.sequence
-        try:
-            expected = await log.expected_sequence()
-            if expected is None or expected == sequence or log.sequence != sequence:
-                return None
-            highest = {DEFAULT_CONTEXT: 0} | self._replica.state.highest_ids
-            missing = max(expected - sequence, 0)
-            ids = {context: min(each + missing, NUMBER_MAX) for context, each in highest.items()}
-            await log.append(expected, [(RESUME_KEY, encode_value(HighestIds(ids)))])
-        except ClientError as error:
-            return error
-        return None
+        expected = await log.expected_sequence()
+        if expected is None or expected == sequence or log.sequence != sequence:
+            return
+        highest = {DEFAULT_CONTEXT: 0} | self._replica.state.highest_ids
+        missing = max(expected - sequence, 0)
+        ids = {context: min(each + missing, NUMBER_MAX) for context, each in highest.items()}
+        await log.append(expected, [(RESUME_KEY, encode_value(HighestIds(ids)))])
 
     async def _back_off(self, error: ClientError | None) -> None:
         """Wait before the next attempt to write, or raise `error` if retrying cannot help."""

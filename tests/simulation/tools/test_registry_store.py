@@ -12,6 +12,7 @@ import pytest
 from harness.schemas.registry_requests import handler_for, record
 from harness.waiting import eventually
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.store.encoding import RESUME_KEY
 from minikafka.registry.store.log import SchemaLog
@@ -20,7 +21,7 @@ from minikafka.registry.store.topic import StoreOptions, UnsuitableTopicError
 from minikafka.runtime.tasks import Scope
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.loop import SimLoop, simulation
-from minikafka_client import Admin, Consumer, NewTopic, Producer, ResourceType
+from minikafka_client import Admin, BrokerError, Consumer, NewTopic, Producer, ResourceType
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -410,8 +411,34 @@ def test_lost_schemas_are_logged_and_their_ids_are_stored_at_once(caplog):
     ]
 
 
-def test_batch_that_only_waits_for_a_replica_is_not_lost_or_applied_twice(caplog):
+def test_ids_that_cannot_be_stored_are_reported_once_and_stored_later(caplog):
+    async def scenario(world: World) -> None:
+        await world.instance().register("s", record("Lost"))
+        async with Admin(world.bootstrap) as admin:
+            await admin.delete_topic("_schemas")
+            await world.create_topic(**{"cleanup.policy": "delete"})
+            await asyncio.sleep(60)
+            await admin.delete_topic("_schemas")
+        await world.create_topic()
+        await asyncio.sleep(20)
+        assert await world.instance().register("t", record("New")) == 2
+
+    with caplog.at_level("WARNING", "minikafka.registry"):
+        play(scenario)
+    assert caplog.text.count("cannot store the highest schema ids") == 1
+
+
+@pytest.mark.parametrize("describes_producers", [True, False])
+def test_batch_that_only_waits_for_a_replica_is_not_lost_or_applied_twice(
+    caplog, monkeypatch, describes_producers
+):
     """The second writer cannot tell it from a batch that a repair has removed."""
+
+    async def unsupported(_: SchemaLog) -> None:
+        raise BrokerError(ErrorCode.UNSUPPORTED_VERSION, "DescribeProducers")
+
+    if not describes_producers:
+        monkeypatch.setattr(SchemaLog, "expected_sequence", unsupported)
 
     async def scenario(world: World) -> None:
         world.options = world.options._replace(replication_factor=3)
@@ -433,7 +460,7 @@ def test_batch_that_only_waits_for_a_replica_is_not_lost_or_applied_twice(caplog
         follower.machine.resume()
         assert await deletion == [1]
         schema_id = (await late)["id"]
-        assert RESUME_KEY in dict(await world.records())
+        assert (RESUME_KEY in dict(await world.records())) == describes_producers
         fresh = world.instance()
         assert await fresh.ask("GET", "/subjects") == ["s", "u"]
         assert await fresh.ask("GET", f"/schemas/ids/{schema_id}") == record("U")
