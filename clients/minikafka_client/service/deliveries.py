@@ -20,9 +20,9 @@ from typing import Final, NamedTuple
 
 from minikafka_client.service.processor import Retry
 from minikafka_client.share import ShareRecord
+from minikafka_client.share.unread import LOWEST_DELIVERY_LIMIT
 
 _DEFAULT_LIMIT: Final = 5
-_LOWEST_LIMIT: Final = 2
 _RELEASES_AT_MOST: Final = 4096
 _SINGLE_READS: Final = 32
 """For how many reads a worker asks for one record after it has started or has met a suspect."""
@@ -49,7 +49,7 @@ class DeliveryBudget:
         topic. If `limit` is None, it is assumed to equal `retry.attempts`, or Kafka's default if
         that is not set.
         """
-        limit = limit or max(_LOWEST_LIMIT, retry.attempts or _DEFAULT_LIMIT)
+        limit = limit or max(LOWEST_DELIVERY_LIMIT, retry.attempts or _DEFAULT_LIMIT)
         attempts = min(limit - has_dead_letters, retry.attempts or limit)
         return cls(limit, attempts, has_dead_letters)
 

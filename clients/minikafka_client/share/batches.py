@@ -190,6 +190,7 @@ def _placeholders(
         if offset in decoded.records:
             record = EncodedRecord(batch.topic, batch.partition, offset, -1, None, None, ())
             record.delivery_count, record.batch = count, shared
+            record.restored_hash = hash(decoded.records[offset])
             yield record
 
 

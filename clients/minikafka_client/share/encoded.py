@@ -36,6 +36,10 @@ class EncodedRecord(ShareRecord[bytes, bytes]):
     """A placeholder for an acquired record whose contents are still in `batch`."""
 
     batch: EncodedBatch
+    restored_hash: int
+
+    def _fingerprint(self) -> int:
+        return self.restored_hash
 
     def restored(self) -> ShareRecord:
         """Return the complete record. Its batch must have been decoded."""

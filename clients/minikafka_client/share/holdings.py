@@ -168,6 +168,7 @@ class Holdings:
 def _continues(held: Held, partition: SharePartition, record: ShareRecord, now: float) -> bool:
     return (
         held.lock.partition == partition  # A recreated topic has another id.
-        and held.record == record  # After a truncation, another record can have this offset.
+        # After a truncation, another record can have this offset. Either may be a placeholder.
+        and held.record._fingerprint() == record._fingerprint()
         and held.keep_until > now
     )

@@ -36,6 +36,10 @@ class ShareRecord(ConsumerRecord[K, V], Generic[K, V]):
         changed.__dict__.update(self.__dict__)
         return changed
 
+    def _fingerprint(self) -> int:
+        """Return a hash of the record's position and contents."""
+        return hash(self)
+
 
 class UnreadableRecord(ShareRecord[bytes, bytes]):
     """A placeholder for an acquired record whose batch cannot be decoded. It has no key and no

@@ -14,12 +14,12 @@ from minikafka_client.share.record import ShareRecord
 
 logger = logging.getLogger(__name__)
 
-_LOWEST_DELIVERY_LIMIT: Final = 2
+LOWEST_DELIVERY_LIMIT: Final = 2
 
 
 def warn_of_last_deliveries(records: Iterable[ShareRecord]) -> None:
     """Log the offsets of those unread records whose delivery may have been their last."""
-    at_risk = (each for each in records if each.delivery_count >= _LOWEST_DELIVERY_LIMIT)
+    at_risk = (each for each in records if each.delivery_count >= LOWEST_DELIVERY_LIMIT)
     ranges: list[tuple[tuple[str, int, int], int, int]] = []
     for record in sorted(at_risk, key=lambda each: each[:3]):
         kind, first = (record.topic, record.partition, record.delivery_count), record.offset
