@@ -53,8 +53,10 @@ class Scheduler:
         self._numbers = count()
         self._ready: list[tuple[int, Job]] = []
         self._running: dict[Job, asyncio.Task[None]] = {}
-        self._overdue: set[Job] = set()
-        """The jobs in `_running` that only wait for a thread."""
+        self._overdue: dict[Job, bool] = {}
+        """The jobs in `_running` that only wait for a thread, and whether each has been moved to
+        the dead-letter topic.
+        """
         self._retries: dict[Job, tuple[float, asyncio.TimerHandle]] = {}
         self._postponed: dict[Job, None] = {}
         self._probes: dict[PartitionWindow, asyncio.TimerHandle] = {}
@@ -137,15 +139,17 @@ class Scheduler:
                 timer.cancel()
         cancelled = []
         for job in [each for each in self.in_progress if each.window in windows]:
-            logger.warning(
-                "%s-%d at offset %d is unfinished and will be delivered again", *job.record[:3]
-            )
+            if self._overdue.pop(job, False) and not job.window.is_closed:
+                job.window.finish(job)  # Otherwise the next owner would repeat its dead letter.
+            else:
+                logger.warning(
+                    "%s-%d at offset %d is unfinished and will be delivered again", *job.record[:3]
+                )
             if job in self._retries:
                 self._retries.pop(job)[1].cancel()
                 self._postponed.pop(job, None)
             else:
                 job.is_abandoned = True
-                self._overdue.discard(job)
                 cancelled.append(self._running.pop(job))
                 cancelled[-1].cancel()
         self._start_ready()
@@ -218,7 +222,9 @@ class Scheduler:
                     "%s-%d: slowing down until a record succeeds, because several have failed",
                     *window.topic_partition,
                 )
-            waited_s = 0.0 if job.overdue_call is None else await self._wait_for_thread(job)
+            waited_s = 0.0
+            if job.overdue_call is not None:
+                waited_s = await self._wait_for_thread(job, is_dead_letter=delay_s is None)
             if delay_s is not None:
                 self._retry_later(job, max(0.0, delay_s - waited_s))
                 return
@@ -237,7 +243,7 @@ class Scheduler:
             self._running.pop(job, None)
             self._start_ready()
 
-    async def _wait_for_thread(self, job: Job) -> float:
+    async def _wait_for_thread(self, job: Job, *, is_dead_letter: bool) -> float:
         """Hold back a job's retry and its successors while its overdue call is still running.
 
         That call could otherwise overwrite their effects. Return the number of seconds waited.
@@ -249,12 +255,12 @@ class Scheduler:
         now = asyncio.get_running_loop().time
         began, obstacle = now(), job.obstacle
         job.obstacle = "the handler has exceeded handler_timeout_ms, and is still running"
-        self._overdue.add(job)
+        self._overdue[job] = is_dead_letter
         try:
             self._start_ready()
             await asyncio.wait([call.ended], timeout=max(0.0, until - began))
         finally:
-            self._overdue.discard(job)
+            self._overdue.pop(job, None)
         job.obstacle = obstacle
         if not call.ended.done():
             logger.warning(

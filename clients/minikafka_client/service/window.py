@@ -76,7 +76,7 @@ class PartitionWindow:
         passed to the handler. It is infinite until the service stops working on the partition.
         """
         self.drain_deadline = inf
-        self.paused = False
+        self.paused = self.is_closed = False
         self.topic_id: UUID | None = None
         self.slowdown = Slowdown()
         self._at_risk: set[Job] = set()
@@ -186,6 +186,7 @@ class PartitionWindow:
 
     def close(self) -> None:
         """Remove the partition from the service's totals."""
+        self.is_closed = True
         self._totals.partition_count -= 1
         self._totals.memory_bytes -= self._memory_bytes
 

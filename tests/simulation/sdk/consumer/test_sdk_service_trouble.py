@@ -10,6 +10,7 @@ from harness.sdk.consumer_scenario import PROTOCOLS, World, every_protocol, scen
 from harness.waiting import eventually
 
 from minikafka_client import ConsumerRecord, NewTopic, Retry, Service
+from minikafka_client.service.work import ThreadCall
 
 NO_AUTO_CREATE = {"auto.create.topics.enable": "false"}
 
@@ -183,3 +184,28 @@ async def test_the_block_ends_in_time_while_the_brokers_are_unreachable(world: W
         began = now()
     assert now() - began < 26
     node.loop.network.heal("client", node.machine.name)
+
+
+@pytest.mark.parametrize(("attempts", "committed"), [(1, 2), (2, 1)])
+@scenario(simulated="1")
+async def test_a_stop_does_not_repeat_the_dead_letter_of_an_overdue_thread(
+    world: World, attempts: int, committed: int
+) -> None:
+    await world.create(records=3)
+    await world.create(topic="dead")
+    now, called = asyncio.get_running_loop().time, []
+
+    def handle(record: ConsumerRecord) -> ThreadCall | None:
+        called.append(record.offset)
+        return ThreadCall(asyncio.Future(), asyncio.Future()) if record.offset == 1 else None
+
+    options = {"handler_timeout_ms": 2000, "drain_timeout_ms": 1000, "order": "partition"}
+    async with service_of(
+        world, handle, retry=Retry(attempts), dead_letter_topic="dead", **options
+    ) as service:
+        await within(10, lambda: len(called) == 2)
+        await asyncio.sleep(3)
+        assert dead_letter_count(service) == (attempts == 1)
+        stopped_at = now()
+    assert now() - stopped_at < 2
+    assert (called, await world.committed()) == ([0, 1], {0: committed})
