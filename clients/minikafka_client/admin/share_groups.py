@@ -182,7 +182,8 @@ class ShareGroupAdmin(AdminCalls):
         """Reset the start offsets of a share group that has no members, creating it if needed.
 
         Records from the new offsets on are delivered again even if they were finished, and their
-        delivery counts restart at 1.
+        delivery counts restart at 1. minikafka treats an offset beyond a partition's end as a
+        truncation, and delivers that partition again from its start.
 
         Args:
             group_id: The id of the group.

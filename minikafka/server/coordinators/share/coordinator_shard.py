@@ -1,7 +1,8 @@
 """The share coordinator for one partition of `__share_group_state`.
 
 Two epochs fence stale writers. A new partition leader raises the *leader epoch* when it reads the
-state. The group coordinator sets the *state epoch* each time it initializes the state.
+state. The group coordinator sets the *state epoch* each time it initializes the state. A leader may
+also raise it after a truncation (`broker_services/share/truncation.py`).
 """
 
 from __future__ import annotations
