@@ -59,8 +59,8 @@ def conflict(
         Code.NOT_PERMITTED,
         f"Schema id {schema_id} has different schemas in context '{context}', such as "
         f"{' and '.join(named[:_VERSIONS_NAMED])}. To repair it, permanently delete the versions "
-        "that should not have this id, with `minikafka schemas delete SUBJECT --version N "
-        "--permanent`, and register their schemas again.",
+        "that should not have this id, with the options --version and --permanent of "
+        "`minikafka schemas delete`, and register their schemas again.",
     )
 
 
