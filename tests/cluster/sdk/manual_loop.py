@@ -21,7 +21,7 @@ from pathlib import Path
 from harness.documents import load_examples, load_program
 from harness.waiting import wait_until
 
-from minikafka_client import ClientError, Timeout
+from minikafka_client import ClientError, Timeout, TransactionHandle
 
 TOPIC = "numbers"
 SESSION_TIMEOUT_MS = 4000
@@ -118,17 +118,14 @@ class Process:
             if self._is_impatient:
                 for name in ("transaction_timeout_ms", "delivery_timeout_ms"):
                     options[name] = CALL_TIMEOUT_MS
-            producer = kind(bootstrap, **options)
-            post = producer.post
+            return kind(bootstrap, **options)
 
-            def handle_and_post(topic, value, **fields):
-                self._handle(value)
-                post(topic, value, **fields)
-
-            producer.post = handle_and_post
-            return producer
+        def handle_and_post(transaction, topic, value, **fields):
+            self._handle(value)
+            post(transaction, topic, value, **fields)
 
         kind, self._page.Producer = self._page.Producer, new_producer
+        post, TransactionHandle.post = TransactionHandle.post, handle_and_post
         self._page.start()
 
     def billing(self):
