@@ -39,6 +39,8 @@ async def outage(world: World, random: Random) -> None:
     await _close_and_stay_silent(world, random)
     await asyncio.sleep(2.0)  # A fencing is committed only when the quorum works again.
     cluster.metadata.after.remove(note_fenced)
+    if "stale names" in world.parts:
+        return  # A controller may be watching its own listener, which no gateway can close.
     # A crash or a disk error that an earlier fault has prepared can strike at any time.
     if all(node.broker is process and node.is_serving for node, process in processes.items()):
         world.findings.require(not fenced, NOBODY_FENCED, f"brokers {sorted(fenced)} were fenced")
