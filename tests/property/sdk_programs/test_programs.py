@@ -41,6 +41,12 @@ def test_features_that_have_found_a_bug(kind, features, seed):
     run_program(kind, seed, set(features.split()))
 
 
+@pytest.mark.slow
+def test_a_rebalance_that_interrupts_a_reset_to_the_start_skips_no_record():
+    features = "aborted blocked eager faults give_back grow latest retention"
+    run_program("pipeline", 70569153, set(features.split()))
+
+
 @pytest.mark.parametrize(
     ("kind", "bug"),
     [
