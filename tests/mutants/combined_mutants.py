@@ -404,6 +404,12 @@ MUTANTS: dict[str, Mutant] = {
     "shared network failure counts as deaths": mutant(
         judge_each_absence_alone, "long sessions, gateway outage", NOBODY_FENCED, topology="1+3"
     ),
+    "shared network failure counts as deaths after stale names": mutant(
+        judge_each_absence_alone,
+        "long sessions, stale names, gateway outage",
+        NOBODY_FENCED,
+        topology="1+3",
+    ),
     "late fetch never corrected": mutant(
         keep_offset_of_late_fetch, "short fetch timeout, idle outage", WHILE_IDLE, topology="1+3"
     ),

@@ -5,7 +5,8 @@ a leader that was fenced would lose the records that it acknowledges with `acks=
 (docs/design/quorum.md#shared-failures).
 
 Nobody may be fenced if all connections between the nodes close, and the network is then silent for
-less than a session.
+less than a session. The only exception is the limit that the design page names: a stale name has
+led a controller's connection for another broker to its own machine, where no gateway closes it.
 """
 
 import asyncio
@@ -14,10 +15,11 @@ from typing import Final
 from unittest.mock import patch
 
 from minikafka.server.controller_core.nodes.sessions import MIN_ABSENCE_MS
-from minikafka.server.controller_runtime.liveness import LAST_RETRY_S
+from minikafka.server.controller_runtime.liveness import LAST_RETRY_S, IdleConnection
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.sim.cluster.parameters import Random
 from minikafka.sim.combined.world import World
+from minikafka.sim.node import BrokerNode
 
 NOBODY_FENCED: Final = "a network failure that is shorter than a session fences no broker"
 _SPREAD_S: Final = 0.3
@@ -31,6 +33,7 @@ async def outage(world: World, random: Random) -> None:
     if world.describe_unrecovered():
         return
     processes = {node: node.broker for node in cluster.nodes.values()}
+    is_misled = "stale names" in world.parts and any(map(_watches_itself, processes))
 
     def note_fenced(image: MetadataImage, _: object) -> None:
         fenced.update(broker_id for broker_id, broker in image.brokers.items() if broker.fenced)
@@ -39,11 +42,20 @@ async def outage(world: World, random: Random) -> None:
     await _close_and_stay_silent(world, random)
     await asyncio.sleep(2.0)  # A fencing is committed only when the quorum works again.
     cluster.metadata.after.remove(note_fenced)
-    if "stale names" in world.parts:
-        return  # A controller may be watching its own listener, which no gateway can close.
+    if is_misled:
+        return
     # A crash or a disk error that an earlier fault has prepared can strike at any time.
     if all(node.broker is process and node.is_serving for node, process in processes.items()):
         world.findings.require(not fenced, NOBODY_FENCED, f"brokers {sorted(fenced)} were fenced")
+
+
+def _watches_itself(node: BrokerNode) -> bool:
+    """Return whether a controller takes its own listener for that of another broker."""
+    process = node.machine.process
+    if process is None or not node.settings.is_controller:
+        return False
+    local = (each for each in process.transports if each.peer_machine == node.machine.name)
+    return any(each.has_protocol(IdleConnection) for each in local)
 
 
 async def _close_and_stay_silent(world: World, random: Random) -> None:
