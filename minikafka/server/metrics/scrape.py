@@ -119,4 +119,5 @@ class _BrokerScraper:
         await self._ends.wait_for_responses()
         await in_slices(self._groups.write_offsets(out, self._starts, self._ends))
         await in_slices(self._groups.write_omitted(out, consumed, self._starts, self._ends))
+        await in_slices(self._groups.write_unsubscribed(out))
         await in_slices(write_backlog(out, self._services, self._starts, self._ends))

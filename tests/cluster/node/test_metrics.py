@@ -20,7 +20,7 @@ from minikafka.protocol.messages.create_topics import (
 from minikafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from minikafka.records.builder import build_batch
 from minikafka.testing import Cluster
-from minikafka_client import Admin, Producer, SaslError, ShareConsumer, TopicPartition
+from minikafka_client import Admin, Producer, SaslError, ShareConsumer, TopicPartition, blocking
 
 TRAFFIC = "kafka_server_brokertopicmetrics_"
 CONTROLLER = "kafka_controller_kafkacontroller_"
@@ -374,3 +374,18 @@ def test_a_streams_group_has_members_and_lag(cluster):
     def check(found):
         assert found.values("kafka_consumergroup_members", consumergroup="app") == [1]
         assert found.values("kafka_consumergroup_lag", consumergroup="app") == [3]
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_topic_that_no_member_subscribes_to_is_marked(cluster, protocol):
+    name, group = "minikafka_consumergroup_unsubscribed", f"moved-{protocol}"
+    for topic in ("former", "present"):
+        cluster.create_topic(topic, 1)
+        commit(cluster, group, topic, [0])
+    assert scrape(cluster).values(name, consumergroup=group) == []
+    with blocking.Consumer(cluster.bootstrap, "present", group=group, group_protocol=protocol):
+
+        @wait_for_metrics(cluster)
+        def check(found):
+            assert found.values(name, consumergroup=group, topic="former") == [1]
+            assert found.values(name, consumergroup=group, topic="present") == []

@@ -77,6 +77,7 @@ overtaken = series("minikafka_overtaken_fetches_total", instance="n3", topic="t"
 _GROUP = {"consumergroup": "g", "topic": "t"}
 members = series("kafka_consumergroup_members", consumergroup="g")
 commit = series("kafka_consumergroup_current_offset", partition=0, **_GROUP)
+unsubscribed = series("minikafka_consumergroup_unsubscribed", **_GROUP)
 commit_sum = series("kafka_consumergroup_current_offset_sum", **_GROUP)
 lag = series("kafka_consumergroup_lag", partition=0, **_GROUP)
 lag_sum = series("kafka_consumergroup_lag_sum", **_GROUP)
@@ -252,8 +253,17 @@ PROGRESS = [
     fires(
         "KafkaGroupStuck",
         (9, 15, 27),
-        "an unsubscribed topic, until its offsets are deleted",
+        "another topic is unsubscribed",
         *group("1x30", "4x20 stale", "9+9x20 stale"),
+        unsubscribed("1x30", topic="other"),
+    ),
+    fires(
+        "KafkaGroupAbandoned",
+        (1559, 1561, 1572),
+        "an unsubscribed topic, until its offsets are deleted",
+        *group("1x1575", "4x1565 stale", "9+9x1565 stale"),
+        lag_ms("0+60000x1565 stale"),
+        unsubscribed("1x1565 stale"),
     ),
 ]
 

@@ -59,6 +59,19 @@ class GroupSeries:
                     members.add(len(group.members), label("consumergroup", group_id))
                 yield
 
+    def write_unsubscribed(self, out: Exposition) -> Steps[None]:
+        unsubscribed = out.gauge(
+            "minikafka_consumergroup_unsubscribed",
+            "1 if the group has members and offsets in the topic, but no member subscribes to it.",
+        )
+        for state in self._states():
+            for group_id in list(state.offsets):
+                for topic in list(state.offsets.get(group_id, ())):
+                    if _has_unsubscribed(state, group_id, topic):
+                        labels = f"{label('consumergroup', group_id)},{label('topic', topic)}"
+                        unsubscribed.add(1, labels)
+                    yield
+
     def find_consumed(self, image: MetadataImage, consumed: dict[str, set[int]]) -> Steps[None]:
         """Add the partitions of every topic that has a committed offset to `consumed`."""
         names = set()
@@ -158,3 +171,12 @@ class GroupSeries:
                     total -= sizes.get((topic, index), 0)
             if total:
                 omitted.add(total, f"{label('consumergroup', group_id)},{label('topic', topic)}")
+
+
+def _has_unsubscribed(state: GroupsState, group_id: str, topic: str) -> bool:
+    """Return whether a group has members whose subscriptions are known and omit `topic`."""
+    if (modern := state.modern_groups.get(group_id)) is not None:
+        return bool(modern.members) and not modern.is_subscribed_to(topic)
+    classic = state.groups.get(group_id)
+    topics = classic.subscribed_topics() if classic is not None and classic.members else None
+    return topics is not None and topic not in topics
