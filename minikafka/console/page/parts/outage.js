@@ -23,9 +23,9 @@ export function tally({ total, missing, isComplete = !missing.length }, noun) {
 }
 
 /**
- * Return the text for an empty list, which is `none` only if the whole cluster has responded.
+ * Return the text for an empty list, which is `none` only if no outage or ACL hides a part.
  * @param {Incomplete} list @param {string} none
  */
 export function noneOrUnknown({ missing }, none) {
-  return missing.length ? "Unknown, because a part of the cluster did not respond." : none;
+  return missing.length ? "Unknown, because the console cannot see all of the cluster." : none;
 }
