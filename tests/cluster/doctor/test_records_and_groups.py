@@ -242,3 +242,25 @@ async def test_stalled_share_group_and_unready_streams_group_are_reported(
         "workers has members and a backlog of 20 records" in found(report, "queue-stands").problem
     )
     assert found(report, "streams-group-not-ready").subjects == ("counting",)
+
+
+async def test_aborted_records_at_the_end_of_a_log_are_no_lag(
+    broker: RunningBroker, admin: Admin
+) -> None:
+    at = broker.bootstrap
+    await admin.create_topic(NewTopic("tail", 1))
+    async with Producer(at, transactional_id="aborts") as producer:
+        for end in (producer.abort_transaction, producer.commit_transaction) * 2:
+            await producer.begin_transaction()
+            await producer.send("tail", b"x")
+            await end()
+        await producer.begin_transaction()
+        await producer.send_many("tail", [b"x"] * 5)
+        await producer.abort_transaction()
+    for group, offset in {"running": 7, "finished": 7, "behind": 3}.items():
+        await admin.alter_group_offsets(group, {TopicPartition("tail", 0): offset})
+    async with Consumer(at, "tail", group="running", auto_commit_ms=None) as member:
+        await anext(aiter(member))
+        report = await examine(at, watch_s=0.1)
+    assert found(report, "no-members").subjects == ("behind",)
+    assert all(each.code != "group-stands" for each in (*report.findings, *report.notes))
