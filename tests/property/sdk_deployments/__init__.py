@@ -12,5 +12,5 @@ everything. These promises hold unless a rule in `limits.py` excuses the case:
 - Static members that restart unchanged disturb no other member.
 
 `plans.py` draws a plan, `deployment.py` carries out its steps, and `faults.py` injects its faults.
-`instances.py` has the application, and `promises.py` the checks.
+`instances.py` has the application, `commits.py` observes its commits, and `promises.py` checks it.
 """

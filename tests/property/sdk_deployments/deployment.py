@@ -4,6 +4,7 @@ import asyncio
 from contextlib import suppress
 from random import Random
 
+from property.sdk_deployments.commits import report_commits
 from property.sdk_deployments.faults import Faults, until
 from property.sdk_deployments.instances import GROUP, Instance
 from property.sdk_deployments.plans import HEARTBEAT_S, NEXT_STYLES, SESSION_S, SUBSCRIPTIONS
@@ -127,7 +128,7 @@ class Deployment:
         old = self._running.get(slot)
         self._running[slot] = Instance(self._promises, self._world.bootstrap, slot, release)
         if release.is_static and old is not None and old.ended_at > self._loop.now:
-            old.successor = self._running[slot]
+            old.successor, old.replaced_at = self._running[slot], self._loop.now
 
     def _slots(self, random):
         return random.sample(sorted(self._running), len(self._running))
@@ -202,6 +203,7 @@ class Deployment:
 
     async def _create_topic(self, topic, count):
         self._promises.note(f"{topic} is created")
+        self._promises.note_created(topic)
         await self._admin.create_topic(NewTopic(topic, count, len(self._world.nodes)))
         self._counts[topic] = count
 
@@ -279,7 +281,10 @@ def run_plan(plan):
         loop.set_exception_handler(on_error)
         loop.at(2000, promises.check, False, "a step has not ended")
         loop.machine("app").start(main)
-        with report_logged_exceptions(lambda text: promises.check(False, text)):
+        with (
+            report_logged_exceptions(lambda text: promises.check(False, text)),
+            report_commits(promises.note_committed),
+        ):
             loop.run_forever()
         # Closing the loop runs the instances' `finally` blocks, which are not part of the run.
         failure, timeline = promises.failure, "\n".join(promises.timeline)

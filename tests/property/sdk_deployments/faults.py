@@ -89,13 +89,14 @@ class Faults:
         """Cut an instance off from all brokers. The block must last for more than a session."""
         network, resets = self._world.network, random.random() < 0.5
         self._promises.note(f"{instance.name} is cut off")
-        instance.cut_off_at, instance.cut_off_until = self._loop.now, inf
+        period = [self._loop.now, inf]
+        instance.cut_offs.append(period)
         for node in self._world.nodes:
             network.cut(instance.name, node.host, lose=resets)
         yield
         for node in self._world.nodes:
             network.heal(instance.name, node.host)
-        instance.cut_off_until = self._loop.now + _RECOVERY_S
+        period[1] = self._loop.now + _RECOVERY_S
         self._promises.note(f"{instance.name} is reachable again")
 
     async def move_coordinator(self, random):

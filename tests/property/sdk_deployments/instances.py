@@ -1,6 +1,7 @@
 """The application: a consumer or a service, which a supervisor restarts after a failure."""
 
 import asyncio
+from dataclasses import dataclass
 from math import inf
 
 from property.sdk_deployments.plans import ASSIGNORS, HEARTBEAT_S, SESSION_S
@@ -10,29 +11,39 @@ from minikafka_client import ClientError, Consumer, Service
 GROUP = "g"
 
 
+@dataclass(eq=False)
+class Ownership:
+    """The period from an instance's `on_assigned` for a partition to the hook that releases it."""
+
+    instance: "Instance"
+    assigned_at: float
+    released_at: float = inf
+
+
 class Instance:
     """One process of the application. Its successors have the same slot and instance id.
 
     Attributes:
         owned: The partitions that the rebalance hooks have announced.
+        ownerships: The latest `Ownership` of each partition that the instance has ever owned.
+        joined_at: When the member received its first assignment.
         started_at: When the process started, or last subscribed to other topics.
         stopping_at: When the process began to shut down gracefully.
         ended_at: When the process stopped or crashed.
-        released_at: When the member last revoked or lost partitions.
         disturbances: The start and the end of each shorter fault of its links or its coordinator.
-        cut_off_at, cut_off_until: When the last outage of a whole session began, and when the
-            member will have noticed it.
+        cut_offs: When each outage of a whole session began, and when the member must have noticed.
         successor: The instance that was started with the same instance id while this one ran.
+        replaced_at: When that successor was started.
     """
 
     def __init__(self, promises, bootstrap, slot, release):
         self._loop = asyncio.get_running_loop()
         self.slot, self.release = slot, release
         self.name = f"pod{slot}-{len(promises.instances)}"
-        self.owned = set()
+        self.owned, self.ownerships = set(), {}
         self.started_at, self.stopping_at, self.ended_at = self._loop.now, inf, inf
-        self.released_at = self.cut_off_at = self.cut_off_until = -inf
-        self.disturbances = []
+        self.joined_at = self.replaced_at = inf
+        self.disturbances, self.cut_offs = [], []
         self.is_revoking = self.has_crashed = False
         self.successor = None
         self._promises = promises
@@ -91,7 +102,7 @@ class Instance:
                 await self._consume()
             except ClientError as error:
                 self._promises.check_failure(self, error)
-                self.owned.clear()
+                self._release(list(self.owned))
                 await asyncio.sleep(2)
 
     async def _consume(self):
@@ -130,17 +141,23 @@ class Instance:
         await asyncio.sleep(0.05)
 
     def _assigned(self, partitions):
+        self.joined_at = min(self.joined_at, self._loop.now)
         self.owned.update(partitions)
+        self.ownerships |= {each: Ownership(self, self._loop.now) for each in partitions}
         self._promises.note_change(self, "gets", partitions)
 
     async def _revoked(self, partitions):
         self.is_revoking = True
         await asyncio.sleep(self.release.revocation_s)
-        self.is_revoking, self.released_at = False, self._loop.now
-        self.owned.difference_update(partitions)
+        self.is_revoking = False
+        self._release(partitions)
         self._promises.note_change(self, "gives up", partitions)
 
     def _lost(self, partitions):
-        self.released_at = self._loop.now
-        self.owned.difference_update(partitions)
+        self._release(partitions)
         self._promises.note_change(self, "loses", partitions)
+
+    def _release(self, partitions):
+        self.owned.difference_update(partitions)
+        for each in partitions:
+            self.ownerships[each].released_at = self._loop.now

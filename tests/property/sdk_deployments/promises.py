@@ -31,9 +31,13 @@ class Promises:
         self._loop = loop
         self._unread = {}
         self._deliveries = {}
+        # For each partition, this has the offsets of the delivered values that await a commit.
+        self._uncommitted = {}
+        self._committed_at = {}
         # With `start="latest"`, these say from when the records of each partition must be read.
         self._read_since = {}
         self._settled_since = {}
+        self._committed_since = {}
 
     def note(self, event):
         self.timeline.append(f"{self._loop.now:9.3f} s  {event}")
@@ -60,6 +64,19 @@ class Promises:
         if value not in self._deliveries:
             self._unread[value] = partition, sent_at
 
+    def note_committed(self, partition, offset):
+        self._committed_since.setdefault(partition, self._loop.now)
+        waiting = self._uncommitted.get(partition, {})
+        for value in [each for each in waiting if waiting[each] < offset]:
+            self._committed_at.setdefault(value, self._loop.now)
+            del waiting[value]
+
+    def note_created(self, topic):
+        """Forget the commits of a former topic of this name, which can arrive until it is gone."""
+        for commits in (self._committed_since, self._uncommitted):
+            for partition in [each for each in commits if each[0] == topic]:
+                del commits[partition]
+
     def note_deleted(self, topic):
         self._unread = {value: at for value, at in self._unread.items() if at[0].topic != topic}
         for times in (self._read_since, self._settled_since):
@@ -83,14 +100,23 @@ class Promises:
             if partition in each.owned and not limits.excuses_second_owner(each, now)
         ]
         self.check(len(owners) <= 1, f"{text}, which has the owners {owners}")
-        if value in self._deliveries:
-            first, first_at = self._deliveries[value]
-            is_excused = limits.excuses_repeat(first, first_at, instance, now, self.instances)
-            self.check(is_excused, f"{text}, which {first.name} received at {first_at:.3f} s")
-        if value not in self._deliveries or not limits.is_shut_out(instance, now):
-            self._deliveries[value] = instance, now
+        self.check(partition in instance.owned, f"{text}, of a partition that it does not own")
+        if self.failure is None:
+            self._check_repeat(instance.ownerships[partition], value, text)
+        self._uncommitted.setdefault(partition, {})[value] = record.offset
         self._unread.pop(value, None)
         self._read_since.setdefault(partition, limits.first_owed_at(instance))
+
+    def _check_repeat(self, ownership, value, text):
+        now, committed_at = self._loop.now, self._committed_at.get(value, inf)
+        if committed_at < inf:
+            text += f" (committed at {committed_at:.3f} s)"
+        for first, first_at in self._deliveries.setdefault(value, []):
+            self.check(
+                limits.excuses_repeat(first, ownership, committed_at, now, self.instances),
+                f"{text}, which {first.instance.name} received at {first_at:.3f} s",
+            )
+        self._deliveries[value].append((ownership, now))
 
     def complaint_about(self, partitions):
         """Return why the running instances have not settled on these partitions yet, or None."""
@@ -119,4 +145,5 @@ class Promises:
             return -inf
         if partition in self._settled_since:
             return self._settled_since[partition]
-        return inf if self.is_start_uncertain else self._read_since.get(partition, inf)
+        read_since = inf if self.is_start_uncertain else self._read_since.get(partition, inf)
+        return min(read_since, self._committed_since.get(partition, inf))

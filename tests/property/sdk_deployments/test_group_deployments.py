@@ -4,11 +4,13 @@ from dataclasses import replace
 
 import pytest
 from property.sdk_deployments.deployment import run_plan
+from property.sdk_deployments.instances import Instance
 from property.sdk_deployments.plans import draw_plan
 from property.sdk_programs.program import BrokenPromise
 
 from minikafka_client.consumer.topics import TopicTracker
 from minikafka_client.group.classic import ClassicMembership
+from minikafka_client.group_coordinator import GroupCoordinator
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -54,6 +56,24 @@ def test_a_planted_bug_is_found(bug, plan, complaint, monkeypatch):
     run_plan(plan)
     monkeypatch.setattr(*bug)
     with pytest.raises(BrokenPromise, match=complaint):
+        run_plan(plan)
+
+
+def test_a_crash_excuses_no_repeat_of_a_committed_record(monkeypatch):
+    plan, crash = draw_plan(3).only([0]), Instance.crash
+    fetch_offsets = GroupCoordinator.fetch_offsets
+
+    async def resume_one_record_early(*arguments, **options):
+        offsets, failures = await fetch_offsets(*arguments, **options)
+        return {key: at._replace(offset=at.offset - 1) for key, at in offsets.items()}, failures
+
+    def plant_and_crash(instance, *, power):
+        monkeypatch.setattr(GroupCoordinator, "fetch_offsets", resume_one_record_early)
+        crash(instance, power=power)
+
+    run_plan(plan)
+    monkeypatch.setattr(Instance, "crash", plant_and_crash)
+    with pytest.raises(BrokenPromise, match="committed at"):
         run_plan(plan)
 
 
