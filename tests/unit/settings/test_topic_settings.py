@@ -6,7 +6,11 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.describe import describe_topic
-from minikafka.server.settings.topic import TopicSettings, validate_topic_configs
+from minikafka.server.settings.topic import (
+    TopicSettings,
+    describe_kept_records,
+    validate_topic_configs,
+)
 
 BROKER = BrokerSettings.parse({})
 
@@ -134,3 +138,17 @@ def test_internal_segment_size_takes_effect_and_is_described_only_if_set() -> No
     usual, changed = ({e.name: e.value for e in describe_topic(own, broker)} for own in ({}, small))
     assert "internal.segment.bytes" not in usual
     assert changed == usual | small
+
+
+@pytest.mark.parametrize("text", ["14", " 1000000 ", "+0001048575"])
+def test_stored_segment_size_below_the_minimum_acts_as_the_minimum(text: str) -> None:
+    own, default = {"segment.bytes": text}, {"log.segment.bytes": text}
+    larger = {"log.segment.bytes": "3000000"}
+    for topic, broker, cluster in (own, larger, {}), ({}, default, larger), ({}, {}, default):
+        assert TopicSettings.resolve(topic, BROKER, broker, cluster).segment_bytes == 1 << 20
+    assert all("acts as 1 MiB" in describe_kept_records(each) for each in (own, default))
+
+
+@pytest.mark.parametrize("text", ["auto", "99999999999"])
+def test_other_invalid_segment_size_is_skipped(text: str) -> None:
+    assert TopicSettings.resolve({"segment.bytes": text}, BROKER).segment_bytes == 1 << 30
