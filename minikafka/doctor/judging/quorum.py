@@ -10,6 +10,7 @@ from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.host import ANOTHER_CLUSTER, cluster_id_of, judge_own_port
 from minikafka.doctor.judging.wording import command, named
 from minikafka.doctor.observations import ANOTHER_NODE, Host, Obstacle, Probe, Voter
+from minikafka.text.cluster_ids import BACKSLASH_ADVICE, differ_only_in_backslashes
 
 if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings
@@ -43,6 +44,15 @@ def judge_quorum(
     is_static = bool(settings.controller_quorum_voters)
     key = f"controller.quorum.{'voters' if is_static else 'bootstrap.servers'}"
     cluster_id = cluster_id_of(host)
+    for voter in voters:
+        if differ_only_in_backslashes(cluster_id, voter.probe.cluster_id):
+            path = host.directories[0].path
+            problem = (
+                f"The cluster id in {path}/meta.properties ({cluster_id}) and that of the node at "
+                f"{voter.probe.address} ({voter.probe.cluster_id}) differ only in backslashes."
+            )
+            yield Finding("another-cluster", problem, BACKSLASH_ADVICE, (path,))
+            return
     yield from _other_clusters(host, [each.probe for each in voters], cluster_id)
     problems, has_leader = {}, False
     for voter in voters:

@@ -63,6 +63,10 @@ class ControllerConnection:
         channel = await self._connected()
         return await channel.call(request, response, self._timeout_s, at_most=version)
 
+    async def version_of(self, api_key: int, at_most: int) -> int:
+        """Return the highest version of an API that both nodes support, up to `at_most`."""
+        return (await self._connected()).version_of(api_key, at_most)
+
     async def _connected(self) -> Channel:
         async with self._connecting:  # Concurrent requests share one connection.
             endpoint = None if self._is_closed else self._quorum.leader_endpoint()

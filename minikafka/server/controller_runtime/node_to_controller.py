@@ -13,8 +13,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from minikafka.channel.backoff import Backoff
-from minikafka.channel.errors import ChannelError
-from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
+from minikafka.channel.errors import ChannelError, UnsupportedApi
+from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnsupportedVersion
 from minikafka.server.controller_core.commands import timeout_ms
 from minikafka.server.controller_runtime.remote import RemoteController
 
@@ -110,8 +110,7 @@ class NodeToControllerChannel:
                 if isinstance(error, ProtocolError) and caller is not None:
                     raise  # The dispatcher decides whether the client is to blame.
                 _LOG.exception("%s failed", type(request).__name__)
-                if caller is None:  # Some of the node's tasks would retry within milliseconds.
-                    await asyncio.sleep(_LAST_BACKOFF_MS / 1000)
+                await _slow_down(caller)
                 raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR) from error
             with suppress(TimeoutError):
                 async with asyncio.timeout(backoff.next_delay_s()):
@@ -127,9 +126,19 @@ class NodeToControllerChannel:
             remote = self._remote = RemoteController(self._quorum, self._settings)
             if self._is_closed:
                 remote.close()
-        if caller is not None:
-            return await remote.forward(request, version, client_id, caller)
-        return await remote.send(request, version)
+        try:
+            if caller is not None:
+                return await remote.forward(request, version, client_id, caller)
+            return await remote.send(request, version)
+        except (UnsupportedApi, UnsupportedVersion) as error:
+            await _slow_down(caller)
+            reason = f"The active controller is too old for this request: {error}."
+            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, reason) from None
+
+
+async def _slow_down(caller: Caller | None) -> None:
+    if caller is None:  # Some of the node's tasks would retry within milliseconds.
+        await asyncio.sleep(_LAST_BACKOFF_MS / 1000)
 
 
 def _limit_s(request: Message) -> float:

@@ -1,7 +1,8 @@
 """Sends requests to an active controller that runs in another process.
 
-This node's own requests are sent directly. A client's request is forwarded unchanged in an Envelope
-request (KIP-590), together with the client's principal and address.
+This node's own requests are sent directly. A client's request is forwarded in an Envelope request
+(KIP-590), together with the client's principal and address. An older controller receives it in an
+older version, if that version has the same meaning (docs/design/quorum.md#older-peers).
 """
 
 from __future__ import annotations
@@ -17,10 +18,14 @@ from minikafka.protocol.apis import (
     response_header_version,
 )
 from minikafka.protocol.codec import decode, encode
-from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.protocol.errors import ErrorCode, KafkaError, UnsupportedVersion, error_code
 from minikafka.protocol.headers import RequestHeader, ResponseHeader
 from minikafka.protocol.messages.default_principal_data import DefaultPrincipalData
 from minikafka.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
+from minikafka.protocol.messages.update_features import (
+    UpdateFeaturesRequest,
+    UpdateFeaturesResponse,
+)
 from minikafka.server.controller_runtime.connection import CloseOn, ControllerConnection
 
 if TYPE_CHECKING:
@@ -37,6 +42,8 @@ _LIFECYCLE: Final = frozenset(
 """The APIs that a node sends to the active controller over a separate connection, so that
 heartbeats never wait behind other requests.
 """
+_ATOMIC_UPDATES: Final = 2
+"""The first version of UpdateFeatures in which all updates succeed or fail together."""
 _PRINCIPAL_VERSION: Final = b"\0\0"
 _MAPPED_IPV4: Final = "::ffff:"
 _CORRELATION_IDS: Final = 1 << 31
@@ -91,7 +98,28 @@ class RemoteController:
     ) -> Message:
         """Forward a client's request to the active controller in an Envelope request, and return
         the controller's response, which may contain error codes.
+
+        Raises `UnsupportedApi` or `UnsupportedVersion` if the controller is too old for it.
         """
+        key = ApiKey(request.api_key)
+        channel = self._voter_removals if key is ApiKey.REMOVE_RAFT_VOTER else self._forwarded
+        common = await channel.version_of(key, version)
+        if isinstance(request, UpdateFeaturesRequest) and common < _ATOMIC_UPDATES <= version:
+            if len(request.feature_updates) > 1 and not request.validate_only:
+                raise UnsupportedVersion("it cannot update several features atomically")
+            return _with_first_error(
+                await self._send_envelope(channel, request, common, client_id, caller)
+            )
+        return await self._send_envelope(channel, request, common, client_id, caller)
+
+    async def _send_envelope(
+        self,
+        channel: ControllerConnection,
+        request: Message,
+        version: int,
+        client_id: str | None,
+        caller: Caller,
+    ) -> Message:
         key = ApiKey(request.api_key)
         self._correlation_id = (self._correlation_id + 1) % _CORRELATION_IDS
         header = RequestHeader(
@@ -107,7 +135,6 @@ class RemoteController:
             request_principal=_PRINCIPAL_VERSION + encode(principal, 0),
             client_host_address=_packed(caller.host),
         )
-        channel = self._voter_removals if key is ApiKey.REMOVE_RAFT_VOTER else self._forwarded
         answer = await channel.call(envelope, EnvelopeResponse, 0)
         if answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
             # This node lacks the permission, so the client should not get an authorization error.
@@ -123,6 +150,15 @@ class RemoteController:
         assert inside is not None, "a successful Envelope response must contain data"
         _, position = decode(ResponseHeader, response_header_version(key, version), inside)
         return decode(response_class(key), version, inside, position)[0]
+
+
+def _with_first_error(response: Message) -> Message:
+    """Copy a feature's error to the top level, which is all that the client's version has."""
+    assert isinstance(response, UpdateFeaturesResponse)
+    for result in response.results:
+        if result.error_code and not response.error_code:
+            response.error_code, response.error_message = result.error_code, result.error_message
+    return response
 
 
 def _packed(host: str) -> bytes:

@@ -26,6 +26,7 @@ from minikafka.server.settings.environment.bitnami import CONFIG
 from minikafka.server.settings.environment.data_directory import BITNAMI_DATA, DataDirectory
 from minikafka.server.settings.environment.mounts import MOUNT_TABLE
 from minikafka.server.settings.environment.translation import Sources, Translation, translate
+from minikafka.text.cluster_ids import names_cluster
 from minikafka.text.text_file import TextFileError
 
 _NAMES_PER_LINE: Final = 40
@@ -135,7 +136,7 @@ def _report_other_cluster_id(translation: Translation, path: str) -> None:
         stored = stored_properties(path).get("cluster.id")
     except OSError:
         return  # The start reads the file again, and reports a lasting error.
-    if stored and stored != translation.cluster_id:
+    if stored and not names_cluster(translation.cluster_id, stored.strip()):
         _LOG.warning(
             "ignoring %s, because the directory %s already belongs to a different cluster, %s",
             translation.cluster_id_variable,

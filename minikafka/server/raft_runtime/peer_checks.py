@@ -29,6 +29,7 @@ from minikafka.server.raft_runtime.history_check import (
 from minikafka.server.raft_runtime.inspection import inspect_batches, inspect_snapshot
 from minikafka.server.raft_runtime.replay import image_of_snapshot
 from minikafka.server.raft_runtime.storage import StorageError
+from minikafka.text.cluster_ids import BACKSLASH_ADVICE, explain_backslashes, may_be_misread
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -148,6 +149,8 @@ class PeerChecks:
             f"this node belongs to cluster {self._cluster_id}, but node {event.node_id} of its "
             "quorum does not"
         )
+        if backslashes := _suspect_backslashes(self._cluster_id, event.other_cluster_id):
+            evidence = f"node {event.node_id} of the quorum has refused this node: {backslashes}"
         if event.node_id not in foreign_nodes:
             _LOG.error("%s", evidence)
         committed = foreign_nodes[event.node_id] = self._history.committed.end_offset
@@ -155,6 +158,8 @@ class PeerChecks:
             return
         if not self._is_misconfigured(event):
             return
+        if backslashes:
+            raise StorageError(evidence)
         if committed:
             raise HistoryConflictError(
                 f"{evidence} (pass this node's cluster id with --cluster-id when you start a node "
@@ -190,3 +195,18 @@ class PeerChecks:
         """
         is_starting = self._node.initial_high_watermark < 0
         return is_starting and self._node.addresses.is_configured(rejection.address)
+
+
+def _suspect_backslashes(own_id: str, other_id: str | None) -> str | None:
+    """Return the advice for a peer that may only read this node's cluster id differently.
+
+    This advice is harmless if it is wrong, whereas that for a conflict moves data away.
+    """
+    if other_id is not None:
+        return explain_backslashes(own_id, other_id)
+    if may_be_misread(own_id):
+        return (
+            f"check whether its cluster id and {own_id} differ only in backslashes. "
+            f"{BACKSLASH_ADVICE}"
+        )
+    return None

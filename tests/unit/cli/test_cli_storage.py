@@ -107,6 +107,12 @@ def test_formatted_directories_are_not_changed(
     assert node.format("-g") == 0
     assert node.meta().directory_id == before
     assert node.meta(1).cluster_id == CLUSTER
+    # The spelling in Kafka's file gives a new directory the same id as the others.
+    file = node.paths[0] / "meta.properties"
+    file.write_text(file.read_text().replace(CLUSTER, r"abc\=\="))
+    (node.paths[1] / "meta.properties").unlink()
+    assert node.format("-g", cluster=r"abc\=\=") == 0
+    assert node.meta(1).cluster_id == "abc=="
 
 
 def test_broker_accepts_the_formatted_directories(tmp_path: Path) -> None:

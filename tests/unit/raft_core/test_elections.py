@@ -122,6 +122,16 @@ def test_leader_refuses_a_pre_vote() -> None:
 # -- counting votes -------------------------------------------------------------------------------
 
 
+@pytest.mark.parametrize("unsupported", [True, False])
+def test_only_an_unsupported_pre_vote_counts_as_granted(unsupported: bool) -> None:
+    driven = DrivenNode().become("Prospective")
+    epoch = driven.node.epoch
+    for _ in range(2):  # The second request is for a real vote if the first was granted.
+        driven.step(RequestFailed(3, driven.last(VoteRequest).message, unsupported=unsupported))
+        assert driven.node.epoch == epoch + unsupported
+        assert driven.node.leader_id != 1
+
+
 def test_vote_from_an_earlier_election_does_not_count() -> None:
     driven = DrivenNode().become("Candidate")
     earlier = driven.last(VoteRequest)

@@ -29,6 +29,7 @@ from minikafka.server.raft_core.voters import Voter, VoterSet
 from minikafka.server.raft_runtime.storage import DYNAMIC_KRAFT_VERSION, own_voter
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.keys.listeners import parse_host_and_port
+from minikafka.text.cluster_ids import explain_backslashes, names_cluster
 
 _VOTERS_KNOWN: Final = (
     "You cannot specify controller.quorum.voters and format the node with --initial-controllers or "
@@ -92,7 +93,11 @@ def _format_empty(
     report: Callable[[str], None],
 ) -> None:
     metadata_directory, paths = settings.metadata_directory, settings.directories
-    fresh = [path for path in paths if not _is_formatted(settings, options, disk, path)]
+    stored = (meta.cluster_id for path in paths if (meta := LogDirectory.read_meta(disk, path)))
+    cluster_id = next(
+        (each for each in stored if names_cluster(options.cluster_id, each)), options.cluster_id
+    )
+    fresh = [path for path in paths if not _is_formatted(settings, options, cluster_id, disk, path)]
     if not fresh:
         report("All of the log directories are already formatted.")
         return
@@ -111,11 +116,13 @@ def _format_empty(
                 voters = VoterSet([own_voter(settings, directory_id)])
             what = _metadata_directory_kind(settings, voters)
         report(f"Formatting {what} {path} with metadata.version {release}.")
-        meta = MetaProperties(settings.node_id, options.cluster_id, directory_id)
+        meta = MetaProperties(settings.node_id, cluster_id, directory_id)
         format_directory(disk, path, meta, FirstMetadata(first.records(), voters, wall_ms))
 
 
-def _is_formatted(settings: BrokerSettings, options: Namespace, disk: Disk, path: str) -> bool:
+def _is_formatted(
+    settings: BrokerSettings, options: Namespace, cluster_id: str, disk: Disk, path: str
+) -> bool:
     """Return whether the directory is already formatted.
 
     Raises FormatError if the directory belongs to another cluster or node, or if it is formatted
@@ -124,8 +131,10 @@ def _is_formatted(settings: BrokerSettings, options: Namespace, disk: Disk, path
     meta = LogDirectory.read_meta(disk, path)
     if meta is None:
         return False
+    if backslashes := explain_backslashes(meta.cluster_id, cluster_id):
+        raise FormatError(f"{path}: {backslashes}")
     for key, expected, found in (
-        ("cluster.id", options.cluster_id, meta.cluster_id),
+        ("cluster.id", cluster_id, meta.cluster_id),
         ("node.id", settings.node_id, meta.node_id),
     ):
         if expected != found:
