@@ -69,13 +69,20 @@ def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
             found.append(word)
         elif equals:
             found.append(value)
-        elif not _starts_with_name(words[index + 1 : index + 3]) or _lacks_action(tool, found):
+        elif not _is_followed_by_name(tool, words, index) or _lacks_action(tool, found):
             raise UsageError(f"{option} needs the name of a topic")
     for action in _ACTIONS.get(tool, ()):
         if action in found:
             found.remove(action)
             return [action.removeprefix("--"), *found]
     return move_connection_options_last(found)
+
+
+def _is_followed_by_name(tool: str, words: Sequence[str], index: int) -> bool:
+    """Return whether a topic option has a value. Commands that only read allow `--regex` first."""
+    rest = words[index + 1 :]
+    only_reads = tool in ("topics", "consume") and {"delete", "--delete"}.isdisjoint(words)
+    return _starts_with_name(rest[1:] if only_reads and "--regex" in rest[:1] else rest)
 
 
 def _starts_with_name(words: Sequence[str]) -> bool:

@@ -54,7 +54,11 @@ class Retention:
         else:
             return None
         self._oldest_ms, self._free_bytes = -math.inf, math.inf
-        limit = self._configs.get(key) or "assumed to be 7 days, because it could not be read"
+        if not (limit := self._configs.get(key)):
+            return (
+                f"{problem} than 7 days, the default of {key}. The configs of {self._topic} could "
+                "not be read, so make sure that it is compacted or has a longer retention"
+            )
         return (
             f"{problem} than the {key} of {self._topic} ({limit}), so the brokers can delete "
             "them within minutes; raise that limit, and check the copy before you delete its source"
