@@ -89,7 +89,7 @@ def test_batch_that_cannot_be_formatted_is_not_committed(
 ) -> None:
     format_records = Printer.format
 
-    async def fail_after_first(printer: Printer, records: list[Any]) -> bytes:
+    async def fail_after_first(printer: Printer, records: list[Any]) -> list[bytes]:
         if records[0].offset:
             raise ToolError("the registry is down")
         return await format_records(printer, records)
@@ -127,7 +127,7 @@ def test_deleted_records_are_lost_instead_of_lag(cli: Commands, name: str) -> No
     cli.run("produce", name, stdin=b"x\n" * 10)
     move_group(cli, name, 2)
     cli.run("topics", "delete-records", name, "--before", 7)
-    cli.run("consume", name, "-e", "-o", "stored", "-X", f"group.id={name}")
+    cli.run("consume", name, "-e", "-o", "end", "-g", name)
     assert progress(cli, name) == (2, 3, 5), "a reset to the end of the log is not committed"
     totals = cli.json("groups", "lag", name)
     assert (totals["totalLag"], totals["totalLost"]) == (3, 5)

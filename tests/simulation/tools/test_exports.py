@@ -44,7 +44,10 @@ class Reader:
         await until(lambda: not self.is_paused, 500)
         if len(self.numbers) + len(numbers) > self.capacity:
             raise OSError(errno.ENOSPC, "the disk is full")
-        self.numbers += numbers
+        write()
+
+    def take(self, fd, data):
+        self.numbers += map(int, data.splitlines())
 
 
 @pytest.fixture
@@ -52,6 +55,7 @@ def reader(monkeypatch):
     with open(os.devnull, "wb") as device:
         monkeypatch.setattr(record_writer, "sys", SimpleNamespace(stdout=device))
         monkeypatch.setattr(record_writer, "wait_in_thread", (found := Reader()).read)
+        monkeypatch.setattr(record_writer, "write_all", found.take)
         yield found
 
 
@@ -61,7 +65,7 @@ def consume(world, line):
         return console_consumer._run(console_consumer.SYNTAX.parse(words))
     options = arguments.parser().parse_args(["t", *words])
     if options.share:
-        return share_group.consume_share_group(options)
+        return share_group.ShareConsumption(options).run()
     return command._Consumption(options).run()
 
 
@@ -113,7 +117,7 @@ async def test_exactly_the_written_records_are_committed(world, reader, line, en
     reader.is_paused = ending == "signal"
     await until(task.done)
     assert task.cancelled() or task.exception().errno == errno.ENOSPC
-    assert bool(reader.numbers) == (ending == "signal and read")
+    assert reader.numbers == [], "no record begins after a signal"
     reader.is_paused, reader.capacity = False, 1000
     assert (await consume(world, line), reader.numbers) == (0, ALL)
 
@@ -252,7 +256,7 @@ async def test_topic_recreated_after_the_lookup_fails_the_export(world, reader, 
 
     await fill(world, numbers=[0])
     monkeypatch.setattr(command.Export, "look_up", look_up_and_recreate)
-    with pytest.raises(ToolError, match="t: the topic was deleted and recreated"):
+    with pytest.raises(ClientError, match=r"t: .* the topic was deleted and recreated"):
         await consume(world, line)
     assert reader.numbers == []
 

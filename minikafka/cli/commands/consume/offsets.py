@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from minikafka.cli.exits import UsageError
 from minikafka.cli.notation.times import time_ms
 from minikafka.operations import Survey, offsets_at
-from minikafka_client import Consumer, TopicPartition
+from minikafka_client import TopicPartition
 
 Logs = Mapping[TopicPartition, range]
 
@@ -72,7 +72,7 @@ def parse_range(words: Iterable[str]) -> Range:
 
 
 async def starts(
-    survey: Survey, consumer: Consumer, logs: Logs, wanted: Range, reset: str
+    survey: Survey, committed: Mapping[TopicPartition, int], logs: Logs, wanted: Range, reset: str
 ) -> dict[TopicPartition, int]:
     """Return the first offset to read in each partition. This function does not handle `-o -N`,
     which selects the last N records.
@@ -82,23 +82,13 @@ async def starts(
     """
     first = {topic_partition: log.start for topic_partition, log in logs.items()}
     end = {topic_partition: log.stop for topic_partition, log in logs.items()}
-    if wanted.word == STORED and logs:
-        return (first if reset == "earliest" else end) | await consumer.committed(logs)
+    if wanted.word == STORED:
+        return (first if reset == "earliest" else end) | dict(committed)
     if wanted.from_ms is not None:
         return await _at_time(survey, logs, wanted.from_ms)
     if wanted.offset is not None:
         return dict.fromkeys(logs, wanted.offset)
     return end if wanted.word == END else first
-
-
-async def stops(survey: Survey, logs: Logs, wanted: Range) -> dict[TopicPartition, int]:
-    """Return the offset at which to stop reading each partition.
-
-    This is the current end of the log, or the first offset at or after the time given with `-o e@`.
-    """
-    if wanted.until_ms is None:
-        return {topic_partition: log.stop for topic_partition, log in logs.items()}
-    return await _at_time(survey, logs, wanted.until_ms)
 
 
 async def _at_time(survey: Survey, logs: Logs, time_ms: int) -> dict[TopicPartition, int]:
