@@ -21,6 +21,10 @@ class ProtectedTopicError(OperationError):
         self.refused = refused
 
 
+class FilterError(ValueError):
+    """Raised for a syntax error in a record filter or in the path of a field."""
+
+
 def is_unsupported(error: ClientError) -> bool:
     """Return whether an error means that the broker is too old to support the request."""
     return isinstance(error, BrokerError) and error.code is ErrorCode.UNSUPPORTED_VERSION

@@ -8,15 +8,15 @@ from collections.abc import Sequence
 from typing import Final
 
 from minikafka.console.arguments import Json, long
-from minikafka.console.reading.decoding import (
+from minikafka.console.reading.entries import Entry
+from minikafka.operations.selecting.decoding import (
     HEX_MAX_BYTES,
     PARSED_MAX_BYTES,
     Decoded,
     Decoder,
     as_text_or_hex,
 )
-from minikafka.console.reading.entries import Entry
-from minikafka.console.reading.fields import Fields, Path, summary
+from minikafka.operations.selecting.fields import Fields, Path, summary
 from minikafka.records.control import ControlType, decode_control_key
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.json_text import check_json, indented

@@ -10,6 +10,7 @@ from typing import Final
 from minikafka.operations.schema_codecs import SchemaCodecs
 from minikafka.operations.schema_codecs.documents import PARTS, Part
 from minikafka.operations.schema_codecs.records import SchemaLookups, framed_part, subject_of
+from minikafka.operations.selecting.decoding import PARSED_MAX_BYTES, Decoded, Decoder, sentence
 from minikafka.records.record import Record
 from minikafka_client import ClientError, SchemaRegistryError
 from minikafka_client.schema_registry.wire_format import SchemaId
@@ -73,3 +74,49 @@ class RegistryReader:
             self._values_have_subject = True
             with suppress(SchemaRegistryError):
                 self._values_have_subject = await self._codecs.has_subject(subject)
+
+
+class RegistryDecoder(Decoder):
+    """Decodes the records of one topic for one HTTP request.
+
+    Call `prepare` to fetch the records' schemas, and then `part` to decode each key or value.
+    """
+
+    def __init__(self, topic: str, codecs: SchemaCodecs | None, *formats: str) -> None:
+        super().__init__(topic, *formats)
+        self._registry = None if codecs is None or self._internal else RegistryReader(codecs, topic)
+
+    @property
+    def problem(self) -> str:
+        return self._registry.lookups.problem if self._registry else ""
+
+    async def prepare(self, records: Sequence[Record]) -> None:
+        for part in PARTS:
+            if self._registry and self.formats[part] in ("", "registry"):
+                await self._registry.prepare(records, part)
+
+    def _with_schema(self, record: Record, part: Part) -> Decoded | None:
+        registry, wanted = self._registry, self.formats[part]
+        if registry is None or wanted not in ("", "registry"):
+            return None
+        try:
+            decoded = _registry_part(registry, record, part) if registry.has_ids[part] else None
+        except ValueError:
+            if wanted or self.problem or not registry.may_be_number(record, part):
+                raise
+            return None
+        if decoded:
+            self.warning = self.warning or decoded.note
+        elif wanted:
+            raise ValueError("The data has no schema id.")
+        return decoded
+
+
+def _registry_part(registry: RegistryReader, record: Record, part: Part) -> Decoded | None:
+    if not (framed := framed_part(record, part)):
+        return None
+    schema_id, payload = framed
+    if len(payload) > PARSED_MAX_BYTES:
+        raise ValueError("The data is too large to be decoded with its schema.")
+    codec, found = registry.lookups.decode(schema_id, payload, registry.subjects[part])
+    return Decoded(found.text, codec.label, True, sentence(found.warning), (codec, found, payload))

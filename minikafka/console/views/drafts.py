@@ -6,7 +6,6 @@ from collections import Counter
 from typing import Final
 
 from minikafka.console.arguments import Arguments, Json, RequestError
-from minikafka.console.reading.decoding import Decoder
 from minikafka.console.reading.formats import show
 from minikafka.console.views.records import decoder_for, named_entry
 from minikafka.console.views.writing import chosen_codec
@@ -14,6 +13,7 @@ from minikafka.console.watching.session import Session
 from minikafka.operations.dead_letters import parse_dead_letter
 from minikafka.operations.schema_codecs import Codec
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
+from minikafka.operations.selecting.decoding import Decoder
 from minikafka.records.record import Record
 from minikafka_client import ConsumerRecord
 

@@ -13,7 +13,7 @@ from harness.schemas.registry_process import RunningRegistry
 from harness.schemas.registry_requests import record
 from harness.tools.commands import Commands
 
-from minikafka.console.reading.decoding import Decoder
+from minikafka.console.reading.registry import RegistryDecoder
 from minikafka.operations.schema_codecs import SchemaCodecs
 from minikafka.operations.schema_codecs.documents import Document
 from minikafka.records.record import Record
@@ -71,7 +71,7 @@ async def test_every_cache_keeps_the_contexts_apart(registry, shared_broker, kin
             encoded = codec.encode(Document(json.dumps(value)))
             data = codec.prefix + encoded.indexes + encoded.data
             await producer.send(topic, data)
-            console, stored = Decoder(topic, codecs), Record(0, 0, None, data)
+            console, stored = RegistryDecoder(topic, codecs), Record(0, 0, None, data)
             await console.prepare([stored])
             assert json.loads(console.part(stored, "value").text) == value
             if kind != "PROTOBUF":

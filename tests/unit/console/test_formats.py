@@ -6,10 +6,10 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.console.reading.decoding import FORMATS, decode
 from minikafka.console.reading.formats import show
 from minikafka.console.what_if.glossary import TERMS, new_terms
 from minikafka.console.what_if.scenes import SCENES
+from minikafka.operations.selecting.decoding import FORMATS, decode
 from minikafka.records.json_text import compact, indented
 
 DOCUMENTS = st.recursive(

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.console.arguments import RequestError
-from minikafka.console.reading.decoding import PARSED_MAX_BYTES, Decoder
-from minikafka.console.reading.fields import Fields, parse_columns, summary
-from minikafka.console.reading.selection import Selection
+from minikafka.operations.errors import FilterError
+from minikafka.operations.selecting.decoding import PARSED_MAX_BYTES, Decoder
+from minikafka.operations.selecting.fields import Fields, parse_columns, summary
+from minikafka.operations.selecting.selection import Selection
 from minikafka.records.json_text import indented
 from minikafka.records.record import Record
 
@@ -133,7 +133,7 @@ def test_records_without_fields_do_not_match_a_field(value):
     ],
 )
 def test_invalid_filter_is_explained(condition, reason):
-    with pytest.raises(RequestError, match=reason):
+    with pytest.raises(FilterError, match=reason):
         selects(ORDER, condition=condition)
 
 

@@ -16,8 +16,8 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Any, Final
 
-from minikafka.console.arguments import RequestError
-from minikafka.console.reading.fields import (
+from minikafka.operations.errors import FilterError
+from minikafka.operations.selecting.fields import (
     QUOTED,
     Fields,
     Path,
@@ -26,7 +26,7 @@ from minikafka.console.reading.fields import (
     read_path,
     unquote,
 )
-from minikafka.console.reading.search import TextSearch
+from minikafka.operations.selecting.search import TextSearch
 from minikafka.records.json_text import unescaped
 
 _ORDERINGS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
@@ -139,7 +139,7 @@ class Filter:
     """A parsed record filter, which consists of comparisons joined by `and` and `or`. The operator
     `and` takes precedence over `or`.
 
-    The constructor raises RequestError for a syntax error.
+    The constructor raises FilterError for a syntax error.
     """
 
     def __init__(self, text: str) -> None:
@@ -151,14 +151,14 @@ class Filter:
             if position == len(text):
                 return
             if not (found := _CONNECTIVE.match(text, position)):
-                raise RequestError(
+                raise FilterError(
                     f"Expected “and” or “or” {position_in(text, position)}. Put quotes around "
                     "text that contains spaces."
                 )
             if not found[1]:
                 self._alternatives.append([])
             position = found.end()
-        raise RequestError(f"A filter can have at most {_CONDITIONS_MAX} conditions.")
+        raise FilterError(f"A filter can have at most {_CONDITIONS_MAX} conditions.")
 
     @property
     def has_doubtful_unit(self) -> bool:
@@ -178,7 +178,7 @@ class Filter:
 def _read_condition(text: str, start: int) -> tuple[Condition, int]:
     path, position = read_path(text, start)
     if not (found := _OPERATOR.match(text, position)):
-        raise RequestError(
+        raise FilterError(
             "Expected =, !=, <, <=, >, >=, contains, exists or missing "
             f"{position_in(text, position)}. A filter looks like customer.id = 5."
         )
@@ -186,7 +186,7 @@ def _read_condition(text: str, start: int) -> tuple[Condition, int]:
     if comparison in ("exists", "missing"):
         return Condition(path, comparison), found.end()
     if not (operand := _OPERAND.match(text, found.end())):
-        raise RequestError(f"Expected a value {position_in(text, found.end())}.")
+        raise FilterError(f"Expected a value {position_in(text, found.end())}.")
     content = unquote(operand[1]) if operand[1] else operand[0]
     return Condition(path, comparison, content, is_quoted=bool(operand[1])), operand.end()
 

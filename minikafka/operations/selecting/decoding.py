@@ -11,12 +11,8 @@ import json
 import re
 import struct
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from minikafka.console.reading.registry import RegistryReader
-from minikafka.operations.schema_codecs import Codec, SchemaCodecs
-from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
-from minikafka.operations.schema_codecs.records import framed_part
 from minikafka.protocol.coordinator_records import GROUP, SHARE, TRANSACTION, Schemas
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.json_form import to_json
@@ -27,6 +23,10 @@ from minikafka.protocol.topic_names import (
 )
 from minikafka.records.coordinator_json import value_json
 from minikafka.records.record import Record
+
+if TYPE_CHECKING:
+    from minikafka.operations.schema_codecs import Codec
+    from minikafka.operations.schema_codecs.documents import Document, Part
 
 NUMBERS: Final = {"int32": ">i", "int64": ">q", "double": ">d"}
 FORMATS: Final = ("", "text", "json", "hex", "registry", *NUMBERS)
@@ -65,35 +65,27 @@ class Decoded(NamedTuple):
 
 
 class Decoder:
-    """Decodes the records of one topic for one HTTP request.
-
-    Call `prepare` to fetch the records' schemas, and then `part` to decode each key or value.
-    """
+    """Decodes the records of one topic. A subclass can add schemas."""
 
     def __init__(
-        self,
-        topic: str,
-        codecs: SchemaCodecs | None = None,
-        key_format: str = "",
-        value_format: str = "",
-        headers_format: str = "",
+        self, topic: str, key_format: str = "", value_format: str = "", headers_format: str = ""
     ) -> None:
         self.formats = {"key": key_format, "value": value_format, "headers": headers_format}
         self._internal = INTERNAL_TOPICS.get(topic)
-        self._registry = None if codecs is None or self._internal else RegistryReader(codecs, topic)
         self.warning = ""
         """The first warning about a key or value that was decoded with its schema."""
 
     @property
     def problem(self) -> str:
         """The reason why some records could not be decoded with their schemas, if there is one."""
-        return self._registry.lookups.problem if self._registry else ""
+        return ""
 
     async def prepare(self, records: Sequence[Record]) -> None:
-        """Fetch the schemas that are needed to decode the records from the schema registry."""
-        for part in PARTS:
-            if self._registry and self.formats[part] in ("", "registry"):
-                await self._registry.prepare(records, part)
+        """Fetch the schemas that `part` needs for the records."""
+
+    def _with_schema(self, record: Record, part: Part) -> Decoded | None:
+        """Decode a key or value that has a schema. A ValueError becomes a note on the raw data."""
+        return None
 
     def part(self, record: Record, part: Part) -> Decoded | None:
         """Decode a record's key or value. Return None if it is null."""
@@ -104,15 +96,10 @@ class Decoder:
         try:
             if self._internal and not wanted:
                 return _coordinator_part(self._internal, record, part)
-            if self._registry and wanted in ("", "registry"):
-                has_ids = self._registry.has_ids[part]
-                if has_ids and (decoded := _registry_part(self._registry, record, part)):
-                    self.warning = self.warning or decoded.note
-                    return decoded
-                note = "The data has no schema id." if wanted else ""
+            if decoded := self._with_schema(record, part):
+                return decoded
         except ValueError as error:
-            is_number = self._registry and self._registry.may_be_number(record, part)
-            note = "" if is_number and not (wanted or self.problem) else sentence(str(error))
+            note = sentence(str(error))
         decoded = decode(data, wanted)
         if part == "key" and not wanted and decoded.format == "hex" and len(data) in (4, 8):
             # These are the keys of Java's serializers.
@@ -155,16 +142,6 @@ def as_text_or_hex(data: bytes) -> Decoded:
 def sentence(text: str) -> str:
     """Return a codec's message, if there is one, with a capital letter and a full stop."""
     return text and f"{text[0].upper()}{text[1:].rstrip('.')}."
-
-
-def _registry_part(registry: RegistryReader, record: Record, part: Part) -> Decoded | None:
-    if not (framed := framed_part(record, part)):
-        return None
-    schema_id, payload = framed
-    if len(payload) > PARSED_MAX_BYTES:
-        raise ValueError("The data is too large to be decoded with its schema.")
-    codec, found = registry.lookups.decode(schema_id, payload, registry.subjects[part])
-    return Decoded(found.text, codec.label, True, sentence(found.warning), (codec, found, payload))
 
 
 def _coordinator_part(schemas: Schemas, record: Record, part: Part) -> Decoded:

@@ -8,7 +8,7 @@ import json
 import re
 from typing import Final
 
-from minikafka.console.reading.decoding import Decoded, Decoder
+from minikafka.operations.selecting.decoding import Decoded, Decoder
 from minikafka.records.json_text import unescaped
 from minikafka.records.record import Record
 

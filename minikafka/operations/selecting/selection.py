@@ -1,11 +1,11 @@
-"""Decides which records the console shows, by combining the user's text search and field filter."""
+"""Decides which records are shown, by combining the user's text search and field filter."""
 
 from __future__ import annotations
 
-from minikafka.console.reading.decoding import Decoder
-from minikafka.console.reading.fields import Fields
-from minikafka.console.reading.filters import Filter
-from minikafka.console.reading.search import TextSearch
+from minikafka.operations.selecting.decoding import Decoder
+from minikafka.operations.selecting.fields import Fields
+from minikafka.operations.selecting.filters import Filter
+from minikafka.operations.selecting.search import TextSearch
 from minikafka.records.record import Record
 
 
@@ -13,7 +13,7 @@ class Selection:
     """Decides whether a record matches the user's text search (`search`) and filter expression
     (`condition`). Either may be empty, in which case it matches every record.
 
-    The constructor raises RequestError if the filter expression is invalid.
+    The constructor raises FilterError if the filter expression is invalid.
     """
 
     def __init__(self, decoder: Decoder, search: str, condition: str) -> None:

@@ -7,12 +7,14 @@ from __future__ import annotations
 import json
 import re
 from itertools import islice
-from typing import Any, Final, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
-from minikafka.console.arguments import RequestError
-from minikafka.console.reading.decoding import PARSED_MAX_BYTES, Decoded, Decoder
-from minikafka.operations.schema_codecs.documents import Part
+from minikafka.operations.errors import FilterError
+from minikafka.operations.selecting.decoding import PARSED_MAX_BYTES, Decoded, Decoder
 from minikafka.records.record import Record
+
+if TYPE_CHECKING:
+    from minikafka.operations.schema_codecs.documents import Part
 
 QUOTED: Final = r"""(?:"(?:[^"\\]|\\.)*+"|'[^']*+')"""
 _NAME: Final = r"""[^\s.\[\]"'=!<>~,()&|]++"""
@@ -49,7 +51,7 @@ def read_path(text: str, start: int) -> tuple[Path, int]:
     the path and the index at which it ends.
 
     A path that does not start with `key`, `value` or `header.` refers to a field of the record's
-    value. Raises RequestError if no path begins at `start`.
+    value. Raises FilterError if no path begins at `start`.
     """
     steps: list[str | int] = []
     end = start
@@ -58,7 +60,7 @@ def read_path(text: str, start: int) -> tuple[Path, int]:
         steps.append(int(index) if index else name or unquote(quoted or bracketed))
         end = found.end()
     if not steps:
-        raise RequestError(f"Expected a field such as customer.id {position_in(text, start)}.")
+        raise FilterError(f"Expected a field such as customer.id {position_in(text, start)}.")
     written, (first, *rest) = text[start:end], steps
     if written[0] not in "\"'[":
         if first in ("key", "value"):
@@ -70,7 +72,7 @@ def read_path(text: str, start: int) -> tuple[Path, int]:
 
 def parse_columns(text: str) -> list[Path]:
     """Parse a list of field paths such as `customer.id, total`, separated by commas or spaces.
-    Raises RequestError if a path is invalid.
+    Raises FilterError if a path is invalid.
     """
     paths: list[Path] = []
     while text := text.lstrip(", \t"):
@@ -78,7 +80,7 @@ def parse_columns(text: str) -> list[Path]:
         paths.append(path)
         text = text[end:]
         if len(paths) > _COLUMNS_MAX:
-            raise RequestError(f"At most {_COLUMNS_MAX} fields can be shown as columns.")
+            raise FilterError(f"At most {_COLUMNS_MAX} fields can be shown as columns.")
     return paths
 
 
@@ -89,7 +91,7 @@ def unquote(text: str) -> str:
     try:
         return text[1:-1] if text[0] == "'" else str(json.loads(text))
     except ValueError:
-        raise RequestError(f"The string {text} has an invalid escape.") from None
+        raise FilterError(f"The string {text} has an invalid escape.") from None
 
 
 def position_in(text: str, start: int) -> str:
