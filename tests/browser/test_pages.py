@@ -219,6 +219,8 @@ def test_export_says_which_records_it_leaves_out(page, url):
     page.goto(f"{url}#/records?name=__consumer_offsets&search=billing")
     expect(page.locator("td.of-key").first).to_contain_text("billing")
     expect(page.get_by_role("button", name="Delete")).to_have_count(0)
+    click(page, "Export all matches")
+    expect(page.get_by_role("dialog")).to_contain_text("read_committed --search billing")
 
 
 def test_quota_is_readable(page, url):

@@ -1,15 +1,16 @@
-"""Parses the timestamps, dates and relative times that the commands accept."""
+"""Parses the times and durations that the commands accept, and formats timestamps."""
 
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from minikafka.cli.exits import UsageError
 from minikafka.runtime.clock import WallClock
 
 _UNITS_MS: Final = {"w": 604_800_000, "d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000}
+_YEAR_10000_MS: Final = 253_402_300_800_000
 _PART: Final = r"([0-9]+)([wdhms])"
 _TIMESTAMP: Final = r"([0-9]{9,})(?:\.([0-9]+))?"
 
@@ -21,6 +22,23 @@ def time_ms(text: str, option: str) -> int:
     other text is parsed by `date_ms`. Raises UsageError for invalid text.
     """
     return int(text) if re.fullmatch(r"[0-9]{1,7}", text) else date_ms(text, option)
+
+
+def duration_s(text: str, option: str) -> float:
+    """Parse a positive duration such as `30s`, `1m30s` or `500ms`, or raise UsageError."""
+    part = r"([0-9]{1,9}(?:\.[0-9]+)?)(ms|[wdhms])"
+    total_ms = sum(float(count) * _UNITS_MS.get(unit, 1) for count, unit in re.findall(part, text))
+    if not total_ms or not re.fullmatch(f"({part})+", text):
+        raise UsageError(f"{option}: {text!r} is not a positive duration such as 500ms, 30s or 5m")
+    return total_ms / 1000
+
+
+def time_text(timestamp_ms: int, precision: str = "milliseconds") -> str:
+    """Format a timestamp as ISO 8601 in UTC, or as a number if it is negative or too large."""
+    if not 0 <= timestamp_ms < _YEAR_10000_MS:
+        return str(timestamp_ms)
+    time = datetime(1970, 1, 1) + timedelta(milliseconds=timestamp_ms)
+    return f"{time.isoformat(timespec=precision)}Z"
 
 
 def _timestamp_ms(whole: str, fraction: str | None, option: str) -> int:

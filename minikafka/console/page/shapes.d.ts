@@ -158,6 +158,7 @@ type RecordPage = Incomplete & {
   passed: Long;
   left: Long;
   newer: Long;
+  command: string | null;
   note: string;
 };
 type DraftPart = {

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import json
 from base64 import b64decode
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from minikafka.operations.schema_codecs.documents import Document, Encoded
 from minikafka.operations.schema_codecs.protobuf_json import parse_into, to_json
+from minikafka.text.wording import some_of
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.message_indexes import (
     choose_message,
@@ -25,10 +26,10 @@ from minikafka_client.schema_registry.protobuf_files import built_in_file
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
 with requires_extra("protobuf"):
-    from google.protobuf.descriptor_pb2 import FileDescriptorProto
+    from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
     from google.protobuf.descriptor_pool import DescriptorPool
     from google.protobuf.empty_pb2 import Empty
-    from google.protobuf.message import Message
+    from google.protobuf.message import DecodeError, Message
     from google.protobuf.message_factory import GetMessageClass
     from google.protobuf.unknown_fields import UnknownFieldSet
 
@@ -67,14 +68,8 @@ class ProtobufFormat:
             warning = f"fields are shown by number, because {self._problem}"
             return Document(text, message=self._names[indexes][0], warning=warning)
         name, doubt = choose_message(self._names[indexes], encoded, self._class)
-        value, warnings, is_changed = to_json(self._class(name), encoded)
-        return Document(
-            json.dumps(value, ensure_ascii=False),
-            message=name,
-            indexes=() if indexes == self._indexes[name] else indexes,
-            warning="; ".join(filter(None, [doubt, *warnings]))[:_WARNING_CHARACTERS],
-            original=payload if is_changed else b"",
-        )
+        document = _document(self._class(name), encoded, payload, doubt)
+        return document._replace(indexes=() if indexes == self._indexes[name] else indexes)
 
     def encode(self, document: Document) -> Encoded:
         parse_into(message := self._class(document.message)(), document.text)
@@ -97,21 +92,72 @@ class ProtobufFormat:
         return GetMessageClass(self._pool.FindMessageTypeByName(name))
 
     def _load(self, compiled: ResolvedSchema) -> None:
-        loaded: set[str] = set()
+        files = {}
         for name, schema in (*compiled.references.items(), ("<root>", compiled.schema)):
             if not is_compiled(schema):
                 raise ValueError("the registry does not return descriptors (format=serialized)")
-            self._add(name, FileDescriptorProto.FromString(b64decode(schema.text)), loaded)
+            files[name] = FileDescriptorProto.FromString(b64decode(schema.text))
+        self._pool = _pool_of(files)
 
-    def _add(self, name: str, file: FileDescriptorProto, loaded: set[str]) -> None:
-        """Add a file to the descriptor pool, after the built-in files that it imports."""
-        if name in loaded:
-            return
-        loaded.add(name)
-        file.name = name
-        for each in file.dependency:
-            self._add(each, built_in_file(each), loaded)
-        self._pool.AddSerializedFile(file.SerializeToString())
+
+class LocalProtobufFormat:
+    """Converts one message type of a descriptor set. Its payloads have no message indexes."""
+
+    def __init__(self, descriptor_set: bytes, message: str) -> None:
+        self.messages: Sequence[str] = [message]
+        try:
+            files = FileDescriptorSet.FromString(descriptor_set).file
+            pool = _pool_of({file.name: file for file in files})
+        except (DecodeError, KeyError, RecursionError, TypeError, ValueError) as error:
+            advice = "write one with `protoc --include_imports --descriptor_set_out=FILE`"
+            raise ValueError(f"it is not a complete descriptor set ({error}); {advice}") from None
+        try:
+            self._class = GetMessageClass(pool.FindMessageTypeByName(message))
+        except KeyError:
+            names = [f"{f.package}.{m.name}".lstrip(".") for f in files for m in f.message_type]
+            known = some_of(names[::-1]) if names else "none"
+            raise ValueError(f"it has no message {message}; it has {known}") from None
+
+    def decode(self, payload: bytes) -> Document:
+        if payload.startswith(b"\0"):
+            raise ValueError("no message starts with a zero byte, but a registry's schema id does")
+        return _document(self._class, payload, payload, "")
+
+    def encode(self, document: Document) -> Encoded:
+        parse_into(message := self._class(), document.text)
+        return Encoded(message.SerializeToString())
+
+    def example(self, message: str | None) -> object:
+        return to_json(self._class, b"")[0]
+
+
+def _document(kind: type[Message], encoded: bytes, payload: bytes, doubt: str) -> Document:
+    value, warnings, is_changed = to_json(kind, encoded)
+    return Document(
+        json.dumps(value, ensure_ascii=False),
+        message=kind.DESCRIPTOR.full_name,
+        warning="; ".join(filter(None, [doubt, *warnings]))[:_WARNING_CHARACTERS],
+        original=payload if is_changed else b"",
+    )
+
+
+def _pool_of(files: Mapping[str, FileDescriptorProto]) -> Any:
+    """Return a descriptor pool with the files, and with the built-in files that they import."""
+    pool: Any = DescriptorPool()
+    loaded = set()
+
+    def add(name: str) -> None:
+        if name not in loaded:
+            loaded.add(name)
+            file = files[name] if name in files else built_in_file(name)
+            file.name = name
+            for each in file.dependency:
+                add(each)
+            pool.AddSerializedFile(file.SerializeToString())
+
+    for name in files:
+        add(name)
+    return pool
 
 
 def _numbered_fields(message: bytes) -> dict[int, object]:

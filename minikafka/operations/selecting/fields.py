@@ -103,17 +103,18 @@ class Fields:
     """Looks up field paths such as `customer.id` in one record. The record's key and value are each
     parsed at most once.
 
-    `is_too_large` becomes true if a lookup needed a key or value that is too large to parse.
+    `is_too_large` becomes true if a lookup needed a key or value that is too large to parse, and
+    `is_unreadable` if it needed a field of one that could not be parsed for any reason.
     """
 
-    __slots__ = ("_decoded", "_decoder", "_documents", "_record", "is_too_large")
+    __slots__ = ("_decoded", "_decoder", "_documents", "_record", "is_too_large", "is_unreadable")
 
     def __init__(self, decoder: Decoder, record: Record) -> None:
         self._decoder = decoder
         self._record = record
         self._decoded: dict[Part, Decoded | None] = {}
         self._documents: dict[Part, Any] = {}
-        self.is_too_large = False
+        self.is_too_large = self.is_unreadable = False
 
     def at(self, path: Path) -> list[Any]:
         """Return all values that the record has at a field path. There can be several if a header
@@ -125,6 +126,7 @@ class Fields:
         if path.root not in self._documents:
             self._documents[path.root] = self._parsed(self._part(path.root))
         values = [self._documents[path.root]]
+        self.is_unreadable |= bool(path.steps) and isinstance(values[0], str)
         # As in JSONPath, `$` is the document itself, unless that has a field of this name.
         is_rooted = path.steps[:1] == ("$",) and not any(
             type(each) is dict and "$" in each for each in items(values)

@@ -87,11 +87,11 @@ class Condition:
         if self._instant is not None:
             self._number, self._clue = self._instant, ""
 
-    def holds(self, fields: Fields) -> bool:
+    def holds(self, fields: Fields, parses_all: bool) -> bool:
         path, comparison = self._path, self._comparison
         if comparison == "contains" and path.root != "header" and not path.steps:
             return self._is_in(fields.whole(path.root) or "", is_json=True)
-        if comparison == "=" and path.root != "header" and path.steps:
+        if comparison == "=" and path.root != "header" and path.steps and not parses_all:
             # Parsing is the main cost of a filter, and most records cannot contain the operand.
             text = fields.whole(path.root) or ""
             if self._clue not in text.replace(".", "") and not _may_hide(text, self._clue):
@@ -165,10 +165,10 @@ class Filter:
         """Whether a time was compared with a number whose size does not reveal its unit."""
         return any(each.has_doubtful_unit for group in self._alternatives for each in group)
 
-    def accepts(self, fields: Fields) -> bool:
+    def accepts(self, fields: Fields, parses_all: bool) -> bool:
         for conditions in self._alternatives:
             for condition in conditions:
-                if not condition.holds(fields):
+                if not condition.holds(fields, parses_all):
                     break
             else:
                 return True

@@ -13,14 +13,18 @@ class Selection:
     """Decides whether a record matches the user's text search (`search`) and filter expression
     (`condition`). Either may be empty, in which case it matches every record.
 
-    The constructor raises FilterError if the filter expression is invalid.
+    The constructor raises FilterError if the filter expression is invalid. `unreadable_count`
+    is exact only with `parses_all`, which also parses the records that cannot match.
     """
 
-    def __init__(self, decoder: Decoder, search: str, condition: str) -> None:
+    def __init__(
+        self, decoder: Decoder, search: str, condition: str, *, parses_all: bool = False
+    ) -> None:
         self.decoder = decoder
         self._search = TextSearch(search) if search.strip() else None
         self._filter = Filter(condition) if condition.strip() else None
-        self._too_large_count = 0
+        self._parses_all = parses_all
+        self._too_large_count = self.unreadable_count = 0
         self.is_narrowed = self._search is not None or self._filter is not None
 
     def includes(self, record: Record) -> bool:
@@ -28,8 +32,9 @@ class Selection:
             return False
         if self._filter is None:
             return True
-        is_accepted = self._filter.accepts(fields := Fields(self.decoder, record))
+        is_accepted = self._filter.accepts(fields := Fields(self.decoder, record), self._parses_all)
         self._too_large_count += fields.is_too_large
+        self.unreadable_count += fields.is_unreadable
         return is_accepted
 
     def omissions(self) -> list[str]:

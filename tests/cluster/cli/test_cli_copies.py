@@ -169,7 +169,7 @@ def content(cli, topic, *words):
 def test_recipe_survives_a_slow_reader_and_a_dead_broker(tmp_path):
     (recipe,) = shell_blocks("reference/cli.md", "Producing and consuming records")
     topics = {"compacted": "cleanup.policy=compact", "transactional": "retention.ms=-1"}
-    settings = {"default.replication.factor": "3", "transaction.state.log.num.partitions": "1"}
+    settings = {"transaction.state.log.num.partitions": "1"}
     committed = ("--isolation", "read_committed")
     with RunningCluster(tmp_path, settings=settings) as cluster:
         cli = Commands(cluster.bootstrap)
@@ -197,7 +197,7 @@ def test_recipe_survives_a_slow_reader_and_a_dead_broker(tmp_path):
             assert (records, configs) == content(cli, topic, *committed)
 
 
-@pytest.mark.parametrize("failing", ["topics", "configs", "create", "consume", "produce", "none"])
+@pytest.mark.parametrize("failing", ["create", "consume", "produce", "none"])
 def test_recipe_fails_if_any_command_does(cli, tmp_path, failing):
     (recipe,) = shell_blocks("reference/cli.md", "Producing and consuming records")
     (program := tmp_path / "minikafka").write_text(

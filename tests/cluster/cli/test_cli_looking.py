@@ -89,10 +89,10 @@ def test_batch_that_cannot_be_formatted_is_not_committed(
 ) -> None:
     format_records = Printer.format
 
-    async def fail_after_first(printer: Printer, records: list[Any]) -> list[bytes]:
+    async def fail_after_first(printer: Printer, records: list[Any], limit: None) -> list[bytes]:
         if records[0].offset:
             raise ToolError("the registry is down")
-        return await format_records(printer, records)
+        return await format_records(printer, records, limit)
 
     monkeypatch.setattr(Printer, "format", fail_after_first)
     for line in (b"a\n", b"b\n"):

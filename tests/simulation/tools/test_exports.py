@@ -13,7 +13,7 @@ from minikafka.cli.commands.consume import arguments, command, share_group
 from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal import record_writer
 from minikafka.scripts import console_consumer
-from minikafka_client import Admin, ClientError, Consumer, Producer, TopicPartition
+from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer, TopicPartition
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -300,3 +300,67 @@ async def test_open_transaction_is_mentioned(world, reader, capfd):
         assert "open transaction ended the read of t-0 at offset 1" in capfd.readouterr().err
     await asyncio.sleep(1)
     assert (await consume(world, line), capfd.readouterr().err) == (0, "")
+
+
+REPEATED = ["-e -g g", "-e -o stored -X group.id=g"]
+
+
+@pytest.mark.parametrize(("committed", "start"), [(5, 30), (5, 40), (99, 30), (99, 40)])
+@pytest.mark.parametrize("line", REPEATED)
+@on_one_broker
+async def test_repeated_export_restarts_and_fails_once(world, reader, line, committed, start):
+    await fill(world)
+    await delete_before(world, start)
+    async with Admin(world.bootstrap) as admin:
+        await admin.alter_group_offsets("g", {FIRST: committed})
+    assert await consume(world, f"{line} -X auto.offset.reset=latest") == 0
+    assert await consume(world, f"{line} -c 2") == 1
+    await send(world, [40])
+    assert (await consume(world, line), reader.numbers) == (0, [*ALL[start:], 40])
+
+
+@pytest.mark.parametrize(
+    ("line", "known", "numbers"),
+    [
+        *((line, FIRST, [1]) for line in REPEATED),
+        *((line, TopicPartition("other", 0), []) for line in REPEATED),
+        (f"{REPEATED[0]} -o end", FIRST, []),
+        (f"{REPEATED[1]} -p 1", FIRST, []),
+    ],
+)
+@on_one_broker
+async def test_start_of_an_uncommitted_partition(world, reader, line, known, numbers):
+    await fill(world, 2, [0, 1])
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("other", 1))
+        await admin.alter_group_offsets("g", {known: 1})
+    assert (await consume(world, line), reader.numbers) == (0, numbers)
+
+
+@pytest.mark.parametrize("keeps_running", [False, True])
+@simulated(1, {"offsets.retention.minutes": "1", "offsets.retention.check.interval.ms": "1000"})
+async def test_stored_offsets_of_a_quiet_topic_are_renewed(world, reader, keeps_running):
+    await fill(world, numbers=[0])
+    await consume(world, REPEATED[1])
+    async with Admin(world.bootstrap) as admin:
+        live = keeps_running and asyncio.ensure_future(consume(world, "-o stored -X group.id=g"))
+        for _ in range(3):
+            await asyncio.sleep(35)
+            assert await admin.list_group_offsets("g") == {FIRST: 1}
+            assert live or await consume(world, REPEATED[1]) == 0
+        if live:
+            await admin.alter_group_offsets("g", {FIRST: 0})
+            await asyncio.sleep(30)
+            live.cancel()
+            await asyncio.wait([live])
+            assert await admin.list_group_offsets("g") == {FIRST: 0}
+
+
+@on_one_broker
+async def test_sdk_reports_a_position_beyond_an_empty_log(world):
+    await fill(world, numbers=[])
+    async with Consumer(world.bootstrap, until="end", on_out_of_range="error") as consumer:
+        consumer.assign({FIRST: 2})
+        with pytest.raises(ClientError, match="OFFSET_OUT_OF_RANGE") as raised:
+            await consumer.next_batch()
+    assert raised.value.partitions == [FIRST]

@@ -28,7 +28,8 @@ def test_help_opens_with_a_description_and_examples_that_parse(tool: str) -> Non
         assert re.match(r"usage: (.+\n)+\n([A-Z](.+\n)+\n)+examples:\n", text), name
         examples = examples_in(text)
         assert len(examples) in (1, 2), name
-        for words, _ in examples:
+        more = examples_in(text.replace("\nexamples:", "").replace("more examples:", "examples:"))
+        for words, _ in examples + more:
             assert words[: len(name.split())] == name.split()
             parser_of(tool).parse_args(normalize_arguments(tool, words[1:]))
 

@@ -1,4 +1,4 @@
-"""Uses a schema registry to decode the keys and values that `minikafka consume` prints.
+"""Decodes keys and values for `minikafka consume`, with a schema registry or a descriptor set.
 
 Data that cannot be decoded is printed unchanged. If the registry is unavailable, however, the
 command stops. Otherwise it would commit the offsets of records that a later run could decode.
@@ -7,14 +7,16 @@ command stops. Otherwise it would commit the offsets of records that a later run
 from __future__ import annotations
 
 from argparse import Namespace
+from collections.abc import Mapping
 from typing import Final
 
 from minikafka.cli.connecting.client_configs import Arguments
 from minikafka.cli.connecting.schema_registry import explained, new_registry
 from minikafka.cli.exits import ToolError
 from minikafka.cli.notation.decoded_records import decoded_json
+from minikafka.cli.notation.record_format import Format
 from minikafka.cli.terminal.output import print_message
-from minikafka.operations.schema_codecs import SchemaCodecs
+from minikafka.operations.schema_codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
 from minikafka.operations.schema_codecs.records import SchemaLookups, framed_part, subject_of
 from minikafka.records.json_text import compact
@@ -26,15 +28,21 @@ _WARNINGS_SHOWN: Final = 100
 
 
 class Decoder:
-    """Decodes record keys and values to JSON text, using a schema registry. `failures` is the
+    """Decodes record keys and values to JSON text, using their schemas. `failures` is the
     number of keys and values that could not be decoded.
     """
 
-    def __init__(self, options: Namespace, arguments: Arguments) -> None:
+    def __init__(
+        self, options: Namespace, arguments: Arguments, local: Mapping[Part, Codec], show: Format
+    ) -> None:
         self.failures = 0
+        self._local, self._show, self._as_json = local, show, options.json
+        self._fate = "searched" if options.filter or options.search else "printed"
         self._registry = new_registry(options, arguments)
         self._lookups = SchemaLookups(SchemaCodecs(self._registry))
-        self._fields = [field for field in PARTS if options.decode in (None, "both", field)]
+        self._fields = [
+            field for field in local or PARTS if options.decode in (None, "both", field)
+        ]
         self._warnings: set[str] = set()
         self._warned_count = 0
         self._has_seen_plain_value = False
@@ -46,29 +54,26 @@ class Decoder:
         if self._warned_count > len(self._warnings):
             print_message(f"minikafka consume: {self._warned_count} keys and values had warnings")
 
-    async def json_line(self, record: ConsumerRecord) -> bytes:
-        """Return the line that `--json` prints for a record."""
-        return decoded_json(record, await self._documents(record)).encode() + b"\n"
+    def format(self, record: ConsumerRecord, documents: Mapping[Part, Document]) -> bytes:
+        """Format a record with JSON text in place of its encoded key and value."""
+        if self._as_json:
+            return decoded_json(record, documents).encode() + b"\n"
+        texts = {name: each.text.encode() for name, each in documents.items()}
+        key, value = texts.get("key", record.key), texts.get("value", record.value)
+        return self._show(record._replace(key=key, value=value))
 
-    async def with_text(self, record: ConsumerRecord) -> ConsumerRecord:
-        """Return the record with JSON text in place of its encoded key and value."""
-        texts = {name: each.text.encode() for name, each in (await self._documents(record)).items()}
-        return record._replace(
-            key=texts.get("key", record.key), value=texts.get("value", record.value)
-        )
-
-    async def _documents(self, record: ConsumerRecord) -> dict[Part, Document]:
+    async def documents(self, record: ConsumerRecord) -> dict[Part, Document]:
         documents = {}
         for field in self._fields:
             try:
-                if framed := self._framed(record, field):
-                    documents[field] = await self._decode(record, field, *framed)
+                if document := await self._decode(record, field):
+                    documents[field] = document
             except SchemaRegistryError as error:
                 raise ToolError(explained(error)) from error
             except ValueError as error:
                 self.failures += 1
                 if self.failures <= _FAILURES_SHOWN:
-                    _report(record, f"the {field} is printed unchanged: {error}")
+                    _report(record, f"the {field} is {self._fate} unchanged: {error}")
         return documents
 
     def _framed(self, record: ConsumerRecord, field: Part) -> tuple[SchemaId, bytes] | None:
@@ -89,11 +94,14 @@ class Decoder:
             self._warnings.add(warning)
             _report(record, f"warning: {warning}")
 
-    async def _decode(
-        self, record: ConsumerRecord, field: Part, schema_id: SchemaId, payload: bytes
-    ) -> Document:
-        await self._lookups.look_up(schema_id, subject := subject_of(record.topic, field))
-        _, document = self._lookups.decode(schema_id, payload, subject)
+    async def _decode(self, record: ConsumerRecord, field: Part) -> Document | None:
+        if self._local and (data := getattr(record, field)) is not None:
+            document = self._local[field].decode(data)
+        elif framed := self._framed(record, field):
+            await self._lookups.look_up(framed[0], subject := subject_of(record.topic, field))
+            _, document = self._lookups.decode(*framed, subject)
+        else:
+            return None
         if document.warning:
             self._warn(record, f"in the {field}, {document.warning}")
         # White space in a JSON Schema document could contain the delimiter of the records.

@@ -71,6 +71,13 @@ def parse_range(words: Iterable[str]) -> Range:
     return found
 
 
+def goal(count: int | None, *, ends: bool) -> str | None:
+    """Describe what completes a read, or return None if the read has no end."""
+    if ends:
+        return "the read reached its end"
+    return None if count is None else f"the count of -c {count} was reached"
+
+
 async def starts(
     survey: Survey, committed: Mapping[TopicPartition, int], logs: Logs, wanted: Range, reset: str
 ) -> dict[TopicPartition, int]:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime
 from typing import Any, Final
 
+from minikafka.cli.notation.times import time_text
 from minikafka.cli.terminal.output import print_table
 from minikafka.operations.dead_letters import DeadLetter, Origin
 from minikafka.records.json_records import bytes_json
@@ -48,7 +48,7 @@ def _row(letter: DeadLetter) -> tuple[object, ...]:
     cause = letter.cause or (None if letter.origin else "(no dead-letter headers)")
     return (
         letter.position,
-        _time_text(letter.record.timestamp_ms),
+        time_text(letter.record.timestamp_ms, "seconds"),
         letter.origin and _origin_text(letter.origin),
         _shortened(letter.group, _NAME_CHARACTERS),
         letter.attempts,
@@ -80,13 +80,6 @@ def _origin_text(origin: Origin) -> str:
     if origin.partition is None or origin.offset is None:
         return origin.topic
     return f"{origin.topic}-{origin.partition}@{origin.offset}"
-
-
-def _time_text(time_ms: int) -> str:
-    try:
-        return f"{datetime.fromtimestamp(time_ms // 1000, UTC):%Y-%m-%dT%H:%M:%SZ}"
-    except (ValueError, OverflowError, OSError):  # A producer may set any timestamp.
-        return str(time_ms)
 
 
 def _shortened(text: str | None, limit: int) -> str | None:

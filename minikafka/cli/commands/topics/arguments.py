@@ -30,6 +30,9 @@ the configs that the topic overrides.
 examples:
   minikafka topics describe orders
   minikafka topics describe orders --json
+
+more examples:
+  minikafka topics describe orders --offsets
 """,
     "create": """\
 Create a topic. You can add partitions later, but never remove any.
@@ -37,6 +40,9 @@ Create a topic. You can add partitions later, but never remove any.
 examples:
   minikafka topics create orders --partitions 6
   minikafka topics create prices -p 3 -c cleanup.policy=compact
+
+more examples:
+  minikafka topics create orders-copy --like orders
 """,
     "delete": """\
 Delete topics and all their records. The command asks for confirmation only
@@ -105,6 +111,9 @@ def parser() -> ArgumentParser:
         nargs="*",
         metavar="TOPIC",
         help="the topics to describe (default: all except internal topics)",
+    )
+    describing.add_argument(
+        "--offsets", action="store_true", help="add each partition's start, end and newest time"
     )
 
     creating = actions.add_parser("create", help="create a topic")
@@ -187,6 +196,12 @@ def _add_creating(creating: ArgumentParser) -> None:
         metavar="A:B,C:D",
         help="the broker ids of each partition's replicas, with colons between replicas and "
         "commas between partitions",
+    )
+    creating.add_argument(
+        "--like",
+        metavar="TOPIC",
+        help="copy this topic's partition count, replication factor and config overrides, except "
+        "for throttles; the other options take precedence",
     )
     creating.add_argument(
         "--if-not-exists", action="store_true", help="succeed even if the topic already exists"

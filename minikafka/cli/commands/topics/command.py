@@ -19,7 +19,7 @@ from minikafka.cli.connecting.selection import (
     topics_to_change,
 )
 from minikafka.cli.exits import ToolError, UsageError
-from minikafka.cli.notation.times import time_ms
+from minikafka.cli.notation.times import time_ms, time_text
 from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import joined, print_json, print_message, print_rows, print_table
 from minikafka.cli.terminal.progress import size_text
@@ -32,8 +32,10 @@ from minikafka.operations import (
     partitions_of,
     topic_sizes,
 )
+from minikafka.operations.health import replication_factor
 from minikafka.operations.sizes import failed_replicas, record_unknown_sizes
 from minikafka.operations.topic_changes import delete_topics
+from minikafka.operations.topics import log_ranges
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.ids import uuid_text
 from minikafka.runtime.printable import printable
@@ -47,8 +49,10 @@ from minikafka_client import (
     NewTopic,
     ResourceType,
     TopicDescription,
+    TopicPartition,
 )
 
+_LogColumns = dict[tuple[str, int], dict[str, int | None]]
 _TIMES: Final = {"earliest": EARLIEST, "latest": LATEST, "max-timestamp": MAX_TIMESTAMP}
 
 
@@ -82,9 +86,11 @@ async def _describe(survey: Survey, options: Namespace) -> None:
     names = await select_topics(survey, options.topics, regex=options.regex)
     found = await describe_topics(survey, names)
     configs = await survey.each(found, "configs of {}".format, partial(_changed_configs, survey))
+    logs = await _log_columns(survey, partitions_of(found)) if options.offsets else {}
     if options.json:
-        print_json([_as_json(topic, configs.get(name)) for name, topic in found.items()])
+        print_json([_as_json(topic, configs.get(name), logs) for name, topic in found.items()])
         return
+    titles = ("start", "end", "newest") if options.offsets else ()
     for name, topic in found.items():
         changed = configs.get(name, {})
         print_table(
@@ -100,7 +106,7 @@ async def _describe(survey: Survey, options: Namespace) -> None:
             ],
         )
         print_table(
-            ("  partition", "leader", "epoch", "replicas", "isr", "offline"),
+            ("  partition", "leader", "epoch", "replicas", "isr", "offline", *titles),
             [
                 (
                     each.partition,
@@ -109,10 +115,31 @@ async def _describe(survey: Survey, options: Namespace) -> None:
                     joined(each.replicas),
                     joined(each.isr),
                     joined(each.offline_replicas) or None,
+                    *_readable(logs.get((name, each.partition), {})),
                 )
                 for each in topic.partitions.values()
             ],
         )
+
+
+async def _log_columns(survey: Survey, partitions: list[TopicPartition]) -> _LogColumns:
+    logs = await log_ranges(survey, partitions)
+    found = await offsets_at(survey, [each for each in logs if logs[each]], MAX_TIMESTAMP)
+    newest = {each: at.timestamp_ms for each, at in found.items() if at.timestamp_ms >= 0}
+    return {
+        each: {
+            "startOffset": logs[each].start if each in logs else None,
+            "endOffset": logs[each].stop if each in logs else None,
+            "maxTimestamp": newest.get(each),
+        }
+        for each in partitions
+    }
+
+
+def _readable(log: dict[str, int | None]) -> list[int | str | None]:
+    return [
+        time_text(n) if n is not None and key == "maxTimestamp" else n for key, n in log.items()
+    ]
 
 
 async def _changed_configs(survey: Survey, name: str, timeout_ms: float) -> dict[str, str | None]:
@@ -124,7 +151,9 @@ async def _changed_configs(survey: Survey, name: str, timeout_ms: float) -> dict
     }
 
 
-def _as_json(topic: TopicDescription, configs: dict[str, str | None] | None) -> dict[str, Any]:
+def _as_json(
+    topic: TopicDescription, configs: dict[str, str | None] | None, logs: _LogColumns
+) -> dict[str, Any]:
     return {
         "name": topic.name,
         "topicId": uuid_text(topic.topic_id),
@@ -138,6 +167,7 @@ def _as_json(topic: TopicDescription, configs: dict[str, str | None] | None) -> 
                 "replicas": list(each.replicas),
                 "isr": list(each.isr),
                 "offlineReplicas": list(each.offline_replicas),
+                **logs.get((topic.name, each.partition), {}),
             }
             for each in topic.partitions.values()
         ],
@@ -152,6 +182,8 @@ async def _create(survey: Survey, options: Namespace) -> None:
         key_values(options.topic_configs, "--topic-config"),
         _assignments(options.replica_assignment),
     )
+    if options.like is not None:
+        topic = await _like(survey, options.like, topic)
     try:
         made = await survey.admin.create_topic(topic, validate_only=options.validate_only)
     except BrokerError as error:
@@ -167,6 +199,28 @@ async def _create(survey: Survey, options: Namespace) -> None:
                 "replicationFactor": made.replication_factor,
             }
         )
+
+
+async def _like(survey: Survey, name: str, topic: NewTopic) -> NewTopic:
+    """Fill in what `topic` leaves open from the existing topic `name`."""
+    await require_topics(survey, [name])
+    if isinstance(source := (await survey.admin.describe_topics([name]))[name], BrokerError):
+        raise source
+    changed = await _changed_configs(survey, name, survey.timeout_ms)
+    kept = {k: v for k, v in changed.items() if v is not None and ".throttled." not in k}
+    topic = topic._replace(configs={**kept, **(topic.configs or {})})
+    if topic.assignments is None and topic.partitions == -1:
+        topic = topic._replace(partitions=len(source.partitions))
+    if topic.assignments is None and topic.replication_factor == -1:
+        moves = await survey.for_optional_data().try_request(
+            "reassignments", lambda ms: survey.admin.list_partition_reassignments(timeout_ms=ms)
+        )
+        factors = (
+            replication_factor(state, (moves or {}).get(TopicPartition(name, number)))
+            for number, state in source.partitions.items()
+        )
+        topic = topic._replace(replication_factor=max(factors))
+    return topic
 
 
 def _assignments(text: str | None) -> dict[int, list[int]] | None:

@@ -7,7 +7,8 @@ import { count, plural } from "../core/format.js";
 import { finishLoading, place, readAgain, turnTo } from "../core/position.js";
 import { download } from "../core/server.js";
 import { button } from "../parts/controls.js";
-import { attempt, openForm } from "../parts/dialog.js";
+import { copyButton } from "../parts/copy-button.js";
+import { attempt, openForm, report } from "../parts/dialog.js";
 import { icon } from "../parts/icons.js";
 import { empty, loaded, notice } from "../parts/panels.js";
 import { PAGE_RECORDS, readRecords } from "../parts/record-reading.js";
@@ -37,6 +38,7 @@ function list(page, query) {
     newer && h("span.muted", null, newer),
     !isFollowing && button([icon("refresh"), "Refresh"], readAgain, { class: "quiet small" }),
     hasRecords && button([icon("download"), "Export this page"], save, { class: "quiet small" }),
+    page.command && exportAllButton(page.command),
   ];
   const status = isFollowing ? "Waiting for new records" : progress(page, query);
   const top = h("header", null, h("div.row.status", null, status), h("div.row", null, actions));
@@ -76,6 +78,17 @@ function whyEmpty({ isBusy, next, missing }, { search, filter }) {
   const asFilter = changed({ filter: search, search: null, cursor: null });
   const isCondition = /^\S+\s*(=|!=|<|>)|\scontains\s/.test(search ?? "");
   return ["No record matches. ", isCondition && h("a", { href: asFilter }, "Use it as a filter")];
+}
+
+/** @param {string} command */
+function exportAllButton(command) {
+  const text =
+    "This command prints all committed matches in these partitions, and detects formats " +
+    "automatically. Add -o to limit the range, and -F if you need credentials.";
+  const copy = copyButton("export", "command", () => command);
+  const body = () => [h("p", null, text), h("p", null, h("code", null, command)), copy];
+  const title = "Export all matches";
+  return button(title, () => report(title, body), { class: "quiet small" });
 }
 
 /** @param {Records} page @param {string} name */

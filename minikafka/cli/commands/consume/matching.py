@@ -1,0 +1,59 @@
+"""Applies `--filter` and `--search` to the records of `minikafka consume`."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from minikafka.cli.exits import UsageError
+from minikafka.cli.terminal.output import print_message
+from minikafka.operations.errors import FilterError
+from minikafka.operations.selecting.decoding import Decoded, Decoder
+from minikafka.operations.selecting.selection import Selection
+from minikafka.records.record import Record
+from minikafka.text.wording import counted
+from minikafka_client import ConsumerRecord
+
+if TYPE_CHECKING:
+    from minikafka.operations.schema_codecs.documents import Document, Part
+
+
+class _Documents(Decoder):
+    def __init__(self, topic: str, documents: Mapping[Part, Document]) -> None:
+        super().__init__(topic)
+        self._documents = documents
+
+    def _with_schema(self, record: Record, part: Part) -> Decoded | None:
+        return Decoded(found.text, "JSON", True) if (found := self._documents.get(part)) else None
+
+
+class Matcher:
+    def __init__(self, options: Namespace) -> None:
+        if options.group is not None or options.share is not None or "stored" in options.offsets:
+            raise UsageError(
+                "--filter and --search cannot be combined with --group, --share or -o stored, "
+                "because the group would skip the records that are not printed"
+            )
+        texts = options.search, options.filter
+        if any(text is not None and not text.strip() for text in texts):
+            raise UsageError("--filter and --search must not be empty")
+        try:
+            self._selection = Selection(Decoder(""), *(t or "" for t in texts), parses_all=True)
+        except FilterError as error:
+            raise UsageError(f"--filter: {error}") from None
+
+    def includes(self, record: ConsumerRecord, documents: Mapping[Part, Document]) -> bool:
+        """Return whether a record matches. `documents` has the parts that a schema has decoded."""
+        self._selection.decoder = _Documents(record.topic, documents)
+        return self._selection.includes(Record(*record[2:]))
+
+    def report(self) -> None:
+        lines = self._selection.omissions()
+        if count := self._selection.unreadable_count:
+            lines.append(
+                f"the filter could not decode {counted(count, 'record')}; fields need JSON, "
+                "--schema-registry or --proto"
+            )
+        for line in lines:
+            print_message(f"minikafka consume: warning: {line}")
