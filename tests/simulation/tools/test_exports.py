@@ -47,7 +47,7 @@ class Reader:
         write()
 
     def take(self, fd, data):
-        self.numbers += map(int, data.splitlines())
+        self.numbers += map(int, bytes(data).splitlines())
 
 
 @pytest.fixture
