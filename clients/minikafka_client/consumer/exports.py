@@ -7,10 +7,8 @@ chooses the offsets to commit, because a record is finished only once it has bee
 from typing import Final
 
 from minikafka_client.consumer.consumer import Consumer
-from minikafka_client.consumer.settings import Until
+from minikafka_client.consumer.settings import Until as Until
 from minikafka_client.fetched import TopicPartition
-
-__all__ = ["Until", "has_reached_end", "renew_offsets"]
 
 _RENEWAL_TIMEOUT_MS: Final = 5_000
 
