@@ -35,25 +35,32 @@ def try_start(settings: BrokerSettings, host: Host) -> Report:
     """Read a stopped node's metadata and partition directories as its next start would."""
     original = f"{host.directories[0].path}/{METADATA_LOG}"
     try:
-        with closing(LocalDisk()) as disk, TemporaryDirectory() as temporary:
+        with closing(LocalDisk()) as disk:
             try:
                 if host.directories[0].meta:  # Otherwise `metadata-missing` reports the loss.
                     require_metadata(settings, disk, [each.path for each in host.directories])
+                if not disk.exists(original):
+                    return Report()
+                image = read_image(settings, disk, original)
             except StorageError as error:
                 return Report.of([_unusable_metadata(str(error), original)])
-            if not disk.exists(original):
-                return Report()
-            copy = shutil.copytree(original, f"{temporary}/{METADATA_LOG}")
-            try:
-                with closing(RaftLog(settings, disk, copy, WallClock())) as log:
-                    replay_log(settings, log, replay := MetadataReplay(None))
-                    replay.commit(log.log_end_offset)
-                    log.read_election_state()
-            except (StorageError, CorruptLogError) as error:
-                return Report.of([_unusable_metadata(str(error).replace(copy, original), original)])
-            return Report.of(_unusable_partitions(settings, host, disk, replay.image))
+            return Report.of(_unusable_partitions(settings, host, disk, image))
     except (OSError, ProtocolError) as error:  # A newer version may have written the metadata.
         return Report(unseen=(f"the files that the node reads at startup: {error}.",))
+
+
+def read_image(settings: BrokerSettings, disk: Disk, original: str) -> MetadataImage:
+    """Replay a copy of a metadata log. Raises `StorageError`, `OSError` or `ProtocolError`."""
+    with TemporaryDirectory() as temporary:
+        copy = shutil.copytree(original, f"{temporary}/{METADATA_LOG}")
+        try:
+            with closing(RaftLog(settings, disk, copy, WallClock())) as log:
+                replay_log(settings, log, replay := MetadataReplay(None))
+                replay.commit(log.log_end_offset)
+                log.read_election_state()
+        except (StorageError, CorruptLogError) as error:
+            raise StorageError(str(error).replace(copy, original)) from error
+    return replay.image
 
 
 def _refusal(reason: str, remedy: str, path: str) -> Finding:

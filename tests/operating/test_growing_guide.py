@@ -135,6 +135,8 @@ def test_running_cluster_is_secured_without_an_outage(nodes: list[Machine]) -> N
             machine.run("systemctl start minikafka")
             first.run(f"until minikafka cluster health {at}; do sleep 1; done")
     assert first.run(f"minikafka consume orders -e {WITH_TLS}").split() == written
+    for machine in nodes:
+        machine.run(f"minikafka doctor /etc/minikafka/server.properties --for-kafka {WITH_TLS}")
     assert not any("PLAINTEXT://" in machine.properties.read_text() for machine in nodes)
 
 

@@ -11,7 +11,7 @@ from minikafka.cli.commands.registry.command import _passwords, _tls
 from minikafka.cli.commands.schemas.schema_files import read_schema
 from minikafka.cli.commands.users.command import _password
 from minikafka.cli.connecting.client_security import security_arguments
-from minikafka.server.security.tls.stores import _read_file
+from minikafka.server.security.tls.stores import read_store_file
 from minikafka_client import ConfigError
 from minikafka_client.security.settings import tls_context
 
@@ -46,7 +46,7 @@ def test_schema(file: Path) -> None:
 
 def test_pem_store(file: Path, encoding: str) -> None:
     file.write_text("-----BEGIN CERTIFICATE-----", encoding)
-    assert _read_file(str(file)) == b"-----BEGIN CERTIFICATE-----"
+    assert read_store_file(str(file)) == b"-----BEGIN CERTIFICATE-----"
 
 
 def test_pem_files_of_clients_and_the_registry(file: Path, encoding: str) -> None:

@@ -7,6 +7,7 @@ import pytest
 from harness.brokers.broker import PROJECT
 
 from minikafka.doctor import Finding, Report
+from minikafka.doctor.for_kafka.risks import TEXTS
 from minikafka.doctor.judging.connection import (
     judge_connection,
     skipped_connection_checks,
@@ -160,6 +161,7 @@ def test_every_finding_code_is_documented() -> None:
     source = "".join(path.read_text() for path in (PROJECT / "minikafka/doctor").rglob("*.py"))
     codes = set(re.findall(r'Finding\(\s*"([a-z-]+)"', source))
     codes |= {each.name.lower().replace("_", "-") for each in Obstacle}
+    codes |= {f"kafka-{code}" for code in TEXTS}
     page = (PROJECT / "docs/reference/doctor.md").read_text()
     listed = " ".join(re.findall(r"(?m)^\| [^`|]+ \| (`.*`) \|$", page))
     assert sorted(re.findall(r"`(.*?)`", listed)) == sorted(codes)

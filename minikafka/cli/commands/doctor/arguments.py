@@ -42,6 +42,12 @@ def parser() -> ArgumentParser:
         metavar="SECONDS",
         help="how long to observe lagging groups and open transactions (default: %(default)s)",
     )
+    found.add_argument(
+        "--for-kafka",
+        action="store_true",
+        help="list only what would be lost or fail if Apache Kafka 4.4 ran with server.properties; "
+        "exit with status 1 if there is anything, or if a check could not be run",
+    )
     node = found.add_argument_group(
         "options that describe how the node is started (these require server.properties)"
     )

@@ -19,6 +19,7 @@ from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import FAILED, OK, UsageError
 from minikafka.cli.terminal.output import print_json
 from minikafka.doctor import Finding, Report, examine_addresses
+from minikafka.doctor.for_kafka.examination import examine_for_kafka
 from minikafka.doctor.node_examination import NodeStart, examine_container, examine_node
 from minikafka.doctor.observing.host import User
 from minikafka.runtime.printable import printable
@@ -29,6 +30,8 @@ def run(options: Namespace) -> int:
         raise UsageError("--timeout must be greater than 0")
     if options.file is None and (options.overrides or options.cluster_id or options.user):
         raise UsageError("--override, --cluster-id and --user require a server.properties file")
+    if options.file is None and options.for_kafka:
+        raise UsageError("--for-kafka requires a server.properties file")
     if re.fullmatch(r"[^/]+:[0-9]+", options.file or "") and not Path(options.file).exists():
         raise UsageError(f"there is no such file; to check a broker address, use -b {options.file}")
     arguments = configured_arguments(options, ADMIN)
@@ -47,12 +50,15 @@ def run(options: Namespace) -> int:
         else:
             start = NodeStart(options.file, options.overrides, options.cluster_id, _user(options))
             named = None if isinstance(bootstrap, DefaultBootstrap) else bootstrap
-            report = await examine_node(start, named, arguments, **limits)
+            if options.for_kafka:
+                report = await examine_for_kafka(start, named, arguments, options.timeout)
+            else:
+                report = await examine_node(start, named, arguments, **limits)
         if options.json:
             print_json(_as_json(report))
         else:
             _print(report)
-        return FAILED if report.findings else OK
+        return FAILED if report.findings or (options.for_kafka and report.unseen) else OK
 
     try:
         return run_async(work())

@@ -1,0 +1,90 @@
+"""Finds the protections that Kafka would not apply, and the security settings that it refuses."""
+
+from minikafka.doctor.for_kafka.risks import Risks
+from minikafka.protocol.acls import AclOperation, ResourceType
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.security.sasl.configuration import JaasFile, MechanismConfig
+from minikafka.server.security.tls import der, pem, pkcs12, revocation
+from minikafka.server.security.tls.config import SslConfig, outgoing_listeners, ssl_config
+from minikafka.server.security.tls.expiry import chain_expiries
+from minikafka.server.security.tls.options import KEY_STORE
+from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
+from minikafka.server.security.tls.stores import Stores, read_store_file, read_stores
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.derived import security_protocols
+from minikafka.server.settings.keys.authorizer import parse_super_users
+
+#: The DER identifiers of PBES2 (encryption with AES), Ed25519 and Ed448.
+_UNREADABLE = tuple(map(bytes.fromhex, ("06092a864886f70d01050d", "06032b6570", "06032b6571")))
+
+
+def security_risks(settings: BrokerSettings, image: MetadataImage, wall_ms: int) -> Risks:
+    """Judge the listeners that a node opens or connects to. Raises `SecurityConfigError`."""
+    outgoing = outgoing_listeners(settings)
+    for name in outgoing.union(each.name for each in settings.listeners):
+        protocol, user = security_protocols(settings)[name], "ANONYMOUS"
+        if protocol.endswith("SSL"):
+            stores = read_stores(config := ssl_config(settings, name, protocol))
+            yield from _store_risks(settings, name, config, stores)
+            if config.verifies_peers:
+                yield from _trust_risks(name, stores, wall_ms)
+            if stores.keys and config.client_auth != "none":
+                subject = stores.keys[0].chain[0].subject
+                user = SslPrincipalMapper(config.principal_mapping_rules).name_of(subject) or ""
+        if name not in outgoing or not settings.authorizer_class_name:
+            continue
+        if protocol.startswith("SASL"):
+            role = "controller" if name in settings.controller_listener_names else "inter.broker"
+            mechanism = settings.value(f"sasl.mechanism.{role}.protocol")
+            login = MechanismConfig(settings, name, mechanism, JaasFile(settings.system_properties))
+            user = login.options.get("username", "")
+        if user and _is_denied(f"User:{user}", settings, image):
+            yield "super-user", f"User:{user}"
+
+
+def _is_denied(principal: str, settings: BrokerSettings, image: MetadataImage) -> bool:
+    acls = [each for each in image.acls.values() if each.resource_type == ResourceType.CLUSTER]
+    own = {each.operation for each in acls if each.principal in (principal, "User:*")}
+    is_open = settings.allow_everyone_if_no_acl_found and not acls
+    is_super = principal in parse_super_users(settings.super_users)
+    return not (is_super or is_open or own & {AclOperation.ALL, AclOperation.CLUSTER_ACTION})
+
+
+def _trust_risks(listener: str, stores: Stores, wall_ms: int) -> Risks:
+    for each in revocation.split_lists(stores.revocations):
+        fields = der.read_element(each).children()[0].children()
+        # The revoked certificates are the third sequence, after the algorithm and the issuer.
+        if sum(field.tag == der.SEQUENCE and bool(field.content) for field in fields) > 2:
+            yield "revocation", listener
+    ends = [(each, end.wall_ms) for each in stores.trusted for end in chain_expiries([each])]
+    valid = {each.public_key for each, end_ms in ends if end_ms > wall_ms}
+    yield from (("expired-authority", e.subject) for e, _ in ends if e.public_key not in valid)
+
+
+def _store_risks(settings: BrokerSettings, name: str, config: SslConfig, stores: Stores) -> Risks:
+    def key_of(key: str, *others: str) -> str:
+        prefix = f"listener.name.{name.lower()}."
+        return prefix * any(prefix + each in settings.originals for each in (key, *others)) + key
+
+    if KEY_STORE in config.jvm_stores:
+        yield "setting-missing", f"ssl.keystore.location={config.keystore_location}"
+    for store, path, is_used in (
+        ("ssl.keystore", config.keystore_location, stores.keys),
+        ("ssl.truststore", config.truststore_location, stores.trusted),
+    ):
+        content = read_store_file(path) if path else b""
+        is_pem, kind = not path or pem.is_pem(content), f"{store}.type"
+        if store == "ssl.truststore" and pkcs12.lacks_aliases(content, config.truststore_password):
+            yield "trust-store", config.truststore_name
+        if is_used and is_pem != (settings.of_listener(name, kind) == "PEM"):
+            key = key_of(kind, f"{store}.location", f"{store}.key", f"{store}.certificates")
+            yield "setting-missing", f"{key}={'PEM' if is_pem else 'JKS'}"  # JKS covers PKCS12.
+        if is_pem and settings.of_listener(name, f"{store}.password") is not None:
+            yield "setting-refused", key_of(f"{store}.password")
+        if is_pem and is_used and store == "ssl.keystore":
+            plain = pem.read_blocks(stores.keys[0].key_pem, b"PRIVATE KEY")
+            keys = plain or pem.read_blocks(stores.keys[0].key_pem, b"ENCRYPTED PRIVATE KEY")
+            if not keys or any(each in keys[0][:32] for each in _UNREADABLE):
+                yield "key-format", config.keystore_name
+            if plain and config.key_password:
+                yield "setting-refused", key_of("ssl.key.password")
