@@ -122,10 +122,16 @@ class SecuredCluster:
         self.run(creating.replace("/CN=authority", subject))
         self.run(f"mv revoked old/ && mkdir revoked\n{listing}")
         self.follow(SECURITY, "Replacing the authority", "Changing what the nodes trust")
+        self.restart_kafka()
         self.follow(RECIPE, "3. Give each node a certificate")
         self.follow(SECURITY, "Renewing certificates")
+        self.restart_kafka()
         self.run("mv new.pem ca.pem")
         self.follow(SECURITY, "Changing what the nodes trust")
+
+    def restart_kafka(self) -> None:
+        for machine in filter(runs_kafka, self.nodes):
+            machine.run(f"{AS_ADMIN}systemctl restart minikafka\n{UNTIL_HEALTHY}")
 
     def admits(self, key_store: str) -> bool:
         options = f"-X ssl.keystore.location={key_store} -X default.api.timeout.ms=5000"
@@ -167,6 +173,6 @@ def test_the_secured_cluster_moves_to_apache_kafka_with_its_guards() -> None:
         wait_until(lambda: not cluster.admits("before.pem"))
         cluster.run("echo theirs | minikafka produce orders -F alice.properties")
 
-        for machine in nodes:
+        for machine in nodes:  # This is also the restart that ends the recipe.
             machine.run(AS_ADMIN + SWITCH_BACK)
         assert cluster.run("minikafka consume orders -e | sort").split() == ["ours", "theirs"]

@@ -4,10 +4,8 @@ from minikafka.doctor.for_kafka.risks import Risks
 from minikafka.protocol.acls import AclOperation, ResourceType
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.security.sasl.configuration import JaasFile, MechanismConfig
-from minikafka.server.security.tls import der, pem, pkcs12, revocation
+from minikafka.server.security.tls import der, expiry, options, pem, pkcs12, revocation
 from minikafka.server.security.tls.config import SslConfig, outgoing_listeners, ssl_config
-from minikafka.server.security.tls.expiry import chain_expiries
-from minikafka.server.security.tls.options import KEY_STORE
 from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
 from minikafka.server.security.tls.stores import Stores, read_store_file, read_stores
 from minikafka.server.settings.broker import BrokerSettings
@@ -56,7 +54,7 @@ def _trust_risks(listener: str, stores: Stores, wall_ms: int) -> Risks:
         # The revoked certificates are the third sequence, after the algorithm and the issuer.
         if sum(field.tag == der.SEQUENCE and bool(field.content) for field in fields) > 2:
             yield "revocation", listener
-    ends = [(each, end.wall_ms) for each in stores.trusted for end in chain_expiries([each])]
+    ends = [(each, e.wall_ms) for each in stores.trusted for e in expiry.chain_expiries([each])]
     valid = {each.public_key for each, end_ms in ends if end_ms > wall_ms}
     yield from (("expired-authority", e.subject) for e, _ in ends if e.public_key not in valid)
 
@@ -66,7 +64,7 @@ def _store_risks(settings: BrokerSettings, name: str, config: SslConfig, stores:
         prefix = f"listener.name.{name.lower()}."
         return prefix * any(prefix + each in settings.originals for each in (key, *others)) + key
 
-    if KEY_STORE in config.jvm_stores:
+    if options.KEY_STORE in config.jvm_stores:
         yield "setting-missing", f"ssl.keystore.location={config.keystore_location}"
     for store, path, is_used in (
         ("ssl.keystore", config.keystore_location, stores.keys),
