@@ -42,11 +42,10 @@ def replica_risks(disk: Disk, log_dirs: list[Path], image: MetadataImage, node_i
                 if risks := set(_log_risks(disk, path, is_ours)):
                     yield from risks.intersection(_log_risks(disk, path, is_ours))
     for topic, index, partition in image.partitions():
-        if node_id in partition.replicas:
-            if (name := f"{topic.name}-{index}") not in found:
-                yield "replica-absent", name
-            elif partition.directory_of(node_id) in (DAMAGED, FAILED, LOST):
-                yield "replica-damaged", name
+        if (name := f"{topic.name}-{index}") not in found and node_id in partition.replicas:
+            yield "replica-absent", name
+        elif partition.directory_of(node_id) in (DAMAGED, FAILED, LOST):
+            yield "replica-damaged", name
 
 
 def _log_risks(disk: Disk, path: Path, is_ours: bool) -> Risks:

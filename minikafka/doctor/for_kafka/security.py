@@ -18,8 +18,9 @@ _UNREADABLE = tuple(map(bytes.fromhex, ("06092a864886f70d01050d", "06032b6570", 
 
 def security_risks(settings: BrokerSettings, image: MetadataImage, wall_ms: int) -> Risks:
     """Judge the listeners that a node opens or connects to. Raises `SecurityConfigError`."""
-    outgoing = outgoing_listeners(settings)
-    for name in outgoing.union(each.name for each in settings.listeners):
+    is_guarded = settings.authorizer_class_name and settings.is_broker and settings.is_controller
+    to_itself = outgoing_listeners(settings) if is_guarded else set()
+    for name in outgoing_listeners(settings).union(each.name for each in settings.listeners):
         protocol, user = security_protocols(settings)[name], "ANONYMOUS"
         if protocol.endswith("SSL"):
             stores = read_stores(config := ssl_config(settings, name, protocol))
@@ -29,14 +30,12 @@ def security_risks(settings: BrokerSettings, image: MetadataImage, wall_ms: int)
             if stores.keys and config.client_auth != "none":
                 subject = stores.keys[0].chain[0].subject
                 user = SslPrincipalMapper(config.principal_mapping_rules).name_of(subject) or ""
-        if name not in outgoing or not settings.authorizer_class_name:
-            continue
-        if protocol.startswith("SASL"):
+        if name in to_itself and protocol.startswith("SASL"):
             role = "controller" if name in settings.controller_listener_names else "inter.broker"
             mechanism = settings.value(f"sasl.mechanism.{role}.protocol")
             login = MechanismConfig(settings, name, mechanism, JaasFile(settings.system_properties))
             user = login.options.get("username", "")
-        if user and _is_denied(f"User:{user}", settings, image):
+        if name in to_itself and user and _is_denied(f"User:{user}", settings, image):
             yield "super-user", f"User:{user}"
 
 
@@ -66,10 +65,8 @@ def _store_risks(settings: BrokerSettings, name: str, config: SslConfig, stores:
 
     if options.KEY_STORE in config.jvm_stores:
         yield "setting-missing", f"ssl.keystore.location={config.keystore_location}"
-    for store, path, is_used in (
-        ("ssl.keystore", config.keystore_location, stores.keys),
-        ("ssl.truststore", config.truststore_location, stores.trusted),
-    ):
+    paths = {"ssl.keystore": config.keystore_location, "ssl.truststore": config.truststore_location}
+    for (store, path), is_used in zip(paths.items(), (stores.keys, stores.trusted), strict=True):
         content = read_store_file(path) if path else b""
         is_pem, kind = not path or pem.is_pem(content), f"{store}.type"
         if store == "ssl.truststore" and pkcs12.lacks_aliases(content, config.truststore_password):

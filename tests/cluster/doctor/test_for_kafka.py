@@ -111,7 +111,7 @@ def test_harmless_losses_and_other_findings_pass_and_nothing_changes(node: Node)
     node.write(f"data/orders-0/{30:020d}.1.torn.cut", "x")
     before = files()
     assert not node.problems()
-    assert [each["code"] for each in node.report()["notes"]] == ["kafka-ignored", "kafka-plugins"]
+    assert node.report()["notes"][0]["subjects"] == ["metric.reporters", "minikafka.metrics.port"]
     assert files() == before
     assert run("doctor", node.properties_file).code == 1
     assert run("doctor", "--for-kafka").code == 2
