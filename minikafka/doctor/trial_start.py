@@ -10,6 +10,7 @@ import shutil
 from collections.abc import Iterator
 from contextlib import closing
 from tempfile import TemporaryDirectory
+from typing import Any
 
 from minikafka.doctor.findings import Finding, Report
 from minikafka.doctor.observations import Host
@@ -41,7 +42,7 @@ def try_start(settings: BrokerSettings, host: Host) -> Report:
                     require_metadata(settings, disk, [each.path for each in host.directories])
                 if not disk.exists(original):
                     return Report()
-                image = read_image(settings, disk, original)
+                image, _ = read_image(settings, disk, original)
             except StorageError as error:
                 return Report.of([_unusable_metadata(str(error), original)])
             return Report.of(_unusable_partitions(settings, host, disk, image))
@@ -49,18 +50,18 @@ def try_start(settings: BrokerSettings, host: Host) -> Report:
         return Report(unseen=(f"the files that the node reads at startup: {error}.",))
 
 
-def read_image(settings: BrokerSettings, disk: Disk, original: str) -> MetadataImage:
-    """Replay a copy of a metadata log. Raises `StorageError`, `OSError` or `ProtocolError`."""
+def read_image(settings: BrokerSettings, disk: Disk, path: str) -> tuple[MetadataImage, list[Any]]:
+    """Replay a copy of a metadata log. Return the image, and the records after the snapshot."""
     with TemporaryDirectory() as temporary:
-        copy = shutil.copytree(original, f"{temporary}/{METADATA_LOG}")
+        copy = shutil.copytree(path, f"{temporary}/{METADATA_LOG}")
         try:
             with closing(RaftLog(settings, disk, copy, WallClock())) as log:
                 replay_log(settings, log, replay := MetadataReplay(None))
                 replay.commit(log.log_end_offset)
                 log.read_election_state()
+                return replay.image, [e for batch in log.batches() for e in batch.records or ()]
         except (StorageError, CorruptLogError) as error:
-            raise StorageError(str(error).replace(copy, original)) from error
-    return replay.image
+            raise StorageError(str(error).replace(copy, path)) from error
 
 
 def _refusal(reason: str, remedy: str, path: str) -> Finding:

@@ -165,12 +165,12 @@ def test_the_secured_cluster_moves_to_apache_kafka_with_its_guards() -> None:
         denied = cluster.run("! minikafka topics create wages -F alice.properties")
         assert "TOPIC_AUTHORIZATION_FAILED" in denied
 
-        sections = ("SCRAM users and passwords", "Granting permissions with ACLs", "Quotas")
-        cluster.follow(SECURITY, *sections, "Locking a user out")
         cluster.run("cp /etc/minikafka/node.pem before.pem")
         assert cluster.admits("before.pem")
         cluster.replace_authority("/CN=authority3")
         wait_until(lambda: not cluster.admits("before.pem"))
+        sections = ("SCRAM users and passwords", "Granting permissions with ACLs", "Quotas")
+        cluster.follow(SECURITY, *sections, "Locking a user out")
         cluster.run("echo theirs | minikafka produce orders -F alice.properties")
 
         for machine in nodes:  # This is also the restart that ends the recipe.

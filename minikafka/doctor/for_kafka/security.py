@@ -1,7 +1,10 @@
 """Finds the protections that Kafka would not apply, and the security settings that it refuses."""
 
+from typing import Any
+
 from minikafka.doctor.for_kafka.risks import Risks
 from minikafka.protocol.acls import AclOperation, ResourceType
+from minikafka.server.metadata import record_types
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.security.sasl.configuration import JaasFile, MechanismConfig
 from minikafka.server.security.tls import der, expiry, options, pem, pkcs12, revocation
@@ -37,6 +40,17 @@ def security_risks(settings: BrokerSettings, image: MetadataImage, wall_ms: int)
             user = login.options.get("username", "")
         if name in to_itself and user and _is_denied(f"User:{user}", settings, image):
             yield "super-user", f"User:{user}"
+
+
+def scram_risks(image: MetadataImage, recent: list[Any]) -> Risks:
+    """Judge the records after the snapshot, which Kafka's `ScramDelta` applies in any order. It
+    drops a whole mechanism if a deletion finds no other user, as it can if all users are recent.
+    """
+    kinds = (record_types.USER_SCRAM_CREDENTIAL, record_types.REMOVE_USER_SCRAM_CREDENTIAL)
+    changed = {(each.name, each.mechanism) for each in recent if each.api_key in kinds}
+    users = image.scram_credentials.keys()
+    exposed = {each for _, each in changed - users} - {each for _, each in users - changed}
+    yield from (("scram-users", name) for name, mechanism in users if mechanism in exposed)
 
 
 def _is_denied(principal: str, settings: BrokerSettings, image: MetadataImage) -> bool:

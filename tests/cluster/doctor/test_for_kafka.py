@@ -273,6 +273,24 @@ def test_the_nodes_principals_become_super_users(node: Node) -> None:
     assert not node.problems()
 
 
+def test_deleted_scram_user_waits_for_a_snapshot(node: Node) -> None:
+    node.start()
+    commands, password = Commands(node.bootstrap), node.write("password", "secret")
+    for name in ("alice", "bob", "shipping"):
+        commands.run("users", "set", name, "--password-file", password)
+    commands.run("users", "delete", "shipping")
+    assert node.problems() == {"scram-users": ["alice", "bob"]}
+    node.stop()
+    node.edit({"metadata.log.max.snapshot.interval.ms": 200})
+    node.start()
+    wait_until(lambda: not node.report()["findings"])
+    node.stop()
+    node.edit({"metadata.log.max.snapshot.interval.ms": None})
+    node.start()
+    commands.run("users", "delete", "bob")
+    assert not node.problems()
+
+
 def test_oauth_listener_gets_an_audience(node: Node) -> None:
     handler = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
     protocols = "PLAINTEXT:PLAINTEXT,SSL:SASL_SSL,CONTROLLER:PLAINTEXT"
