@@ -12,6 +12,7 @@ from typing import Final
 from minikafka.doctor.findings import Finding, Report
 from minikafka.doctor.judging.wording import named, some
 from minikafka.doctor.observations import ANOTHER_NODE, ConnectionPath, Obstacle, Probe
+from minikafka.text.cluster_ids import BACKSLASH_ADVICE, differ_only_in_backslashes
 from minikafka.text.wording import with_setting_names
 
 _HUGE_REQUESTS: Final = (
@@ -299,10 +300,14 @@ def _is_local_host(host: str) -> bool:
 
 def _several_clusters(entry_probes: Sequence[Probe]) -> Finding:
     clusters = some(f"{each.address} (cluster {each.cluster_id})" for each in entry_probes)
+    first, *others = {each.cluster_id for each in entry_probes}
+    is_misread = all(differ_only_in_backslashes(first, each) for each in others)
     return Finding(
         "several-clusters",
         f"The bootstrap addresses belong to different clusters: {clusters}.",
-        "Give a client the addresses of only one cluster. If these nodes should form one "
+        BACKSLASH_ADVICE
+        if is_misread
+        else "Give a client the addresses of only one cluster. If these nodes should form one "
         "cluster, some were formatted with a different cluster id. Run `minikafka doctor "
         "server.properties` on each node.",
         tuple(str(each.address) for each in entry_probes),

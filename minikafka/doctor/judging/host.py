@@ -12,6 +12,7 @@ from minikafka.doctor.judging.disks import judge_local_disk
 from minikafka.doctor.judging.wording import named, size, some
 from minikafka.doctor.observations import Directory, Host, Obstacle, Probe
 from minikafka.server.raft_runtime.storage import empty_directory_remedy, is_sole_voter
+from minikafka.text.cluster_ids import BACKSLASH_ADVICE, differ_only_in_backslashes, names_cluster
 from minikafka.text.wording import counted
 
 if TYPE_CHECKING:
@@ -53,9 +54,12 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
 
     `cluster_id` is the cluster id with which the node is started, if any.
     """
+    first = cluster_id_of(host)
+    if cluster_id and first and names_cluster(cluster_id, first):
+        cluster_id = first
     for directory in host.directories:
         yield from _access(host, directory)
-        yield from _identity(settings, directory, cluster_id, cluster_id_of(host))
+        yield from _identity(settings, directory, cluster_id, first)
     yield from _missing_metadata(settings, host)
     yield from _history(settings, host)
     for directory in host.directories:
@@ -156,7 +160,13 @@ def _identity(
             f"Set node.id={meta.node_id}, or give this node a separate directory in log.dirs.",
             (path,),
         )
-    if meta.cluster_id != (given or first):
+    if differ_only_in_backslashes(meta.cluster_id, given or first):
+        problem = (
+            f"The cluster id in {path}/meta.properties ({meta.cluster_id}) and the one that the "
+            f"node expects ({given or first}) differ only in backslashes."
+        )
+        yield Finding("another-cluster", problem, BACKSLASH_ADVICE, (path,))
+    elif meta.cluster_id != (given or first):
         other = (
             f"the node is started with cluster id {given}"
             if given

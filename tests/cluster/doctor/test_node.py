@@ -16,6 +16,7 @@ from harness.tools.examinations import codes, examine_at_home, found, until_foun
 from minikafka.doctor.observing.host import User, confirmed_space
 from minikafka.records.builder import build_batch
 from minikafka.runtime.disk_space import DiskSpace
+from minikafka.text.cluster_ids import BACKSLASH_ADVICE
 from minikafka_client import Admin, NewTopic
 
 pytestmark = pytest.mark.own_broker
@@ -70,6 +71,28 @@ async def test_volume_of_another_cluster_or_node_is_reported(
     assert codes(await examine_at_home(node, overrides=joining))[0] == "another-cluster"
     monkeypatch.setenv("CLUSTER_ID", new_id())
     assert codes(await examine_at_home(node)) == ["another-cluster"]
+
+
+async def test_ids_that_differ_in_backslashes_get_only_that_advice(
+    node: RunningBroker, shared_broker: RunningBroker
+) -> None:
+    async with Admin(shared_broker.bootstrap) as admin:
+        theirs = (await admin.describe_cluster()).cluster_id
+    with (node.log_dir / "meta.properties").open("a") as meta:
+        meta.write(f"cluster.id={theirs}\\\\\n")
+    for given in f"{theirs}\\", f"{theirs}\\\\":
+        assert codes(await examine_at_home(node, cluster_id=given)) == ["not-running"]
+    # Release 0.9.0 leaves this file when the other nodes refuse its id.
+    (node.log_dir / "__cluster_metadata-0/metadata-conflict").write_text("Move the data away.")
+    joining = [
+        "process.roles=broker",
+        f"listeners=PLAINTEXT://{node.bootstrap}",
+        "controller.quorum.voters=",
+        f"controller.quorum.bootstrap.servers=127.0.0.1:{shared_broker.controller_port}",
+    ]
+    for start in {"cluster_id": theirs}, {"overrides": joining}:
+        report = await examine_at_home(node, **start)
+        assert [each.remedy for each in report.findings] == [BACKSLASH_ADVICE]
 
 
 async def test_data_owned_by_another_user_is_reported(node: RunningBroker) -> None:
