@@ -66,6 +66,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/testing/node/clock.py", rules.log_boundary, "segment", "it ages the segments"),
     ("*/raft_runtime/inspection.py", rules.log_boundary, "private", "the log is not open yet"),
     ("*/dump_log/segments.py", rules.log_boundary, "private", "it prints a segment file"),
+    ("*/for_kafka/replicas.py", rules.log_boundary, "private", "it only lists the files of a log"),
     ("*/storage/repair.py", rules.log_boundary, "segment", "it names the files of a closed log"),
     ("*/pattern_search.py", rules.releasing, "_match_all", "a late cleanup only shrinks a cache"),
     ("minikafka/records/record.py", rules.sizes, "_decode", "a call costs as much as a field"),
