@@ -111,7 +111,7 @@ def test_up_with_faults_obeys_http_and_ctrl_c(start: Start, tmp_path: Path) -> N
 
 @pytest.mark.slow
 def test_the_test_of_the_readme_passes(tmp_path: Path) -> None:
-    ((name, source),) = guides.files("../README.md").items()
+    ((name, source),) = guides.files("../README.md", "Kill a broker in a test").items()
     project = Project(tmp_path)
     assert "1 passed" in project.run(*project.pytest(project.write(name, source)))
     assert project.leftovers() == []
