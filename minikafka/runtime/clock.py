@@ -15,6 +15,8 @@ from time import monotonic, time_ns
 
 WALL_TIME_NS: ContextVar[Callable[[], int]] = ContextVar("wall_time_ns", default=time_ns)
 """The time source for `WallClock`. The simulation overrides it for each simulated process."""
+_EARLY_MS = 1
+"""How early an event loop may fire a timer."""
 
 
 def real_time_s() -> float:
@@ -50,15 +52,17 @@ class AgeTimer:
     `cancel()`.
     """
 
-    __slots__ = ("_callback", "due_ms")
+    __slots__ = ("_callback", "due_ms", "interval_ms")
 
     def __init__(self, due_ms: int, callback: Callable[[], None]) -> None:
         self.due_ms = due_ms
+        self.interval_ms = 0
+        """The time between two runs, or 0 if the timer runs only once."""
         self._callback: Callable[[], None] | None = callback
 
     @property
     def cancelled(self) -> bool:
-        """Whether the timer has been cancelled or has already run."""
+        """Whether the timer has been cancelled or has run for the last time."""
         return self._callback is None
 
     def cancel(self) -> None:
@@ -68,8 +72,10 @@ class AgeTimer:
         self._callback = None
 
     def run(self) -> None:
-        """Run the timer's callback, unless the timer has been cancelled or has already run."""
-        callback, self._callback = self._callback, None
+        """Run the timer's callback, unless `cancelled` is true."""
+        callback = self._callback
+        if not self.interval_ms:
+            self._callback = None
         if callback is not None:
             callback()
 
@@ -102,6 +108,16 @@ class AgeClock:
         heappush(self._heap, (timer.due_ms, next(self._numbers), timer))
         if self._heap[0][2] is timer:
             self._arm()
+        return timer
+
+    def call_every(
+        self, interval_ms: int, callback: Callable[[], None], *, first_ms: int | None = None
+    ) -> AgeTimer:
+        """Run `callback` every `interval_ms` until its timer is cancelled, even after it has raised
+        an exception. `first_ms` overrides the first delay. Missed runs are not made up for.
+        """
+        timer = self.call_later(interval_ms if first_ms is None else first_ms, callback)
+        timer.interval_ms = max(interval_ms, _EARLY_MS + 1)  # It must not be due again at once.
         return timer
 
     async def advance(self, by_ms: int, settle_rounds: int = 4) -> int:
@@ -157,9 +173,12 @@ class AgeClock:
     def _fire(self) -> int:
         fired = 0
         try:
-            # A loop may fire a timer up to a millisecond early.
-            while self._heap and self._heap[0][0] <= self.now_ms() + 1:
+            now_ms = self.now_ms()
+            while self._heap and self._heap[0][0] <= now_ms + _EARLY_MS:
                 timer = heappop(self._heap)[2]
+                if timer.interval_ms and not timer.cancelled:
+                    timer.due_ms = now_ms + timer.interval_ms
+                    heappush(self._heap, (timer.due_ms, next(self._numbers), timer))
                 fired += not timer.cancelled
                 timer.run()
         finally:

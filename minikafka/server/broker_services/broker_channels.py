@@ -75,7 +75,8 @@ class BrokerChannels:
     def send(self, broker_id: int, request: Message, on_response: OnResponse) -> None:
         """Send a request to a broker, and pass the response or a `ChannelError` to `on_response`.
 
-        The callback is called exactly once, possibly before this method returns.
+        The callback is called once, possibly before this method returns. If it raises an exception
+        for another broker's response, it is called again with a `ChannelError`.
         """
         if self.is_own(broker_id):
             self.serve_own(request, on_response)
@@ -125,7 +126,10 @@ async def _deliver(answer: Awaitable[Message], on_response: OnResponse) -> None:
         response = UnsupportedApi(str(error))
     except Exception as error:  # noqa: BLE001  # The caller retries it like any lost request.
         response = _failed_request(error)
-    on_response(response)
+    try:
+        on_response(response)
+    except Exception as error:  # noqa: BLE001  # The caller may still be waiting.
+        on_response(_failed_request(error))
 
 
 def _failed_request(error: Exception) -> ChannelError:
@@ -195,13 +199,13 @@ class BatchedRequests(Generic[T]):
         self._in_flight[id(items)] = items
 
         def received(response: Any) -> None:
-            del self._in_flight[id(items)]
-            self._busy.pop(broker_id, None)
-            try:
-                self._on_response(broker_id, items, response)
-            except Exception:  # The waiting items must still be sent.
-                logger.exception("handling the response of broker %d failed", broker_id)
-                self._on_failure(items)
+            if self._in_flight.pop(id(items), None) is not None:
+                self._busy.pop(broker_id, None)
+                try:
+                    self._on_response(broker_id, items, response)
+                except Exception:  # The waiting items must still be sent.
+                    logger.exception("handling the response of broker %d failed", broker_id)
+                    self._on_failure(items)
             self._send_waiting(broker_id)
 
         try:

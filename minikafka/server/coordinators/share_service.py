@@ -6,7 +6,7 @@ import logging
 from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
-from minikafka.runtime.slices import Steps, run_in_slices
+from minikafka.runtime.slices import Steps
 from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
 
@@ -50,13 +50,10 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
         deletion of their obsolete log records.
         """
         super().start()
-        self._schedule_length_check()
-        self._broker.age_clock.call_later(self._prune_interval_ms, self._prune)
+        self._repeat(LENGTH_CHECK_MS, self._prune_if_long)
+        self._broker.age_clock.call_every(self._prune_interval_ms, self._prune)
 
     def _prune(self) -> None:
-        if not self._is_open:
-            return
-        self._broker.age_clock.call_later(self._prune_interval_ms, self._prune)
         for context in self.contexts():
             self._prune_log(context)
 
@@ -64,20 +61,10 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
         pruning = _Pruning(context.replica, self._broker)
         context.read(pruning, lambda shard: shard.first_needed_offset())
 
-    def _schedule_length_check(self) -> None:
-        if self._is_open:
-            self._broker.age_clock.call_later(
-                LENGTH_CHECK_MS, lambda: run_in_slices(self._prune_long_logs())
-            )
-
-    def _prune_long_logs(self) -> Steps[None]:
-        """Prune the busy logs without waiting for the prune interval, because the next coordinator
-        has to replay every record.
-        """
-        yield from self._in_each(self._prune_if_long)
-        self._schedule_length_check()
-
     def _prune_if_long(self, context: CoordinatorContext[ShareCoordinatorShard]) -> Steps[None]:
+        """Prune a busy log without waiting for the prune interval, because the next coordinator has
+        to replay every record.
+        """
         log = context.replica.log
         if log.log_end_offset - log.log_start_offset > context.shard.max_log_records:
             yield from context.remove_expired()

@@ -97,8 +97,8 @@ class MetadataSnapshots:
         `metadata.log.max.snapshot.interval.ms`, unless that setting is 0. The timer runs until the
         node shuts down.
         """
-        if self._settings.metadata_log_max_snapshot_interval_ms > 0:
-            self._wait_for_interval()
+        if (interval_ms := self._settings.metadata_log_max_snapshot_interval_ms) > 0:
+            self._age_clock.call_every(interval_ms, self._interval_passed)
 
     async def stop(self) -> None:
         """Cancel any snapshot in progress.
@@ -127,12 +127,7 @@ class MetadataSnapshots:
         ):
             self._start_snapshot(image)
 
-    def _wait_for_interval(self) -> None:
-        interval_ms = self._settings.metadata_log_max_snapshot_interval_ms
-        self._age_clock.call_later(interval_ms, self._interval_passed)
-
     def _interval_passed(self) -> None:
-        self._wait_for_interval()
         image = self._image
         if image is not None and image.offset >= self._end_offset:
             self._start_snapshot(image)

@@ -42,6 +42,19 @@ def test_exceptions_lose_nothing_and_hang_nothing(seed: int) -> None:
     assert "3 injections" in output
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "site",
+    [
+        "broker_services/broker_channels.py:_deliver>BatchedRequests._send_waiting.received",
+    ],
+)
+def test_background_work_continues_after_an_exception_between_its_rounds(site: str) -> None:
+    status, output = inject("--seed=258269", f"--site={site}")
+    assert status == 0, output
+    assert "1 survived" in output
+
+
 def test_log_that_continues_after_half_an_append_is_noticed() -> None:
     arguments = "--seed=1", f"--site={AFTER_A_WRITE}"
     status, output = inject(*arguments)

@@ -250,5 +250,7 @@ async def test_checkpoints_resume_after_their_task_has_failed(
             with suppress(MemoryError):
                 await aging.age_clock.advance(1_000)
     await aging.pass_by(10_000)
+    assert {type(each) for each in aging.failures} == ({MemoryError} if has_started else set())
+    aging.failures.clear()
     directory = aging.broker.replicas.log_manager.online_directories[0]
     assert offsets(Path(directory.path, "replication-offset-checkpoint")) == {("orders", 0): 3}
