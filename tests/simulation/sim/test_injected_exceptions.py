@@ -43,16 +43,11 @@ def test_exceptions_lose_nothing_and_hang_nothing(seed: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "site",
-    [
-        "broker_services/broker_channels.py:_deliver>BatchedRequests._send_waiting.received",
-    ],
-)
-def test_background_work_continues_after_an_exception_between_its_rounds(site: str) -> None:
-    status, output = inject("--seed=258269", f"--site={site}")
+def test_background_work_continues_after_an_exception_between_its_rounds() -> None:
+    sites = "broker_channels.py:_deliver>Batched|log_cleaner.py:_run(_later)?>(Scope|AgeClock)"
+    status, output = inject("--seed=0", "--count=3", "--share=1", f"--only={sites}")
     assert status == 0, output
-    assert "1 survived" in output
+    assert "3 injections" in output
 
 
 def test_log_that_continues_after_half_an_append_is_noticed() -> None:
