@@ -70,6 +70,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("*/storage/repair.py", rules.log_boundary, "segment", "it names the files of a closed log"),
     ("*/pattern_search.py", rules.releasing, "_match_all", "a late cleanup only shrinks a cache"),
     ("minikafka/records/record.py", rules.sizes, "_decode", "a call costs as much as a field"),
+    ("*/records/boundaries.py", rules.sizes, "walk_records", "a call costs as much as a field"),
     ("minikafka/sim/loop.py", rules.sizes, "SimLoop", _ASYNCIO),
     ("minikafka/runtime/*", rules.supervised, "", "the scopes and executors themselves"),
     ("minikafka/runtime/clock.py", rules.waiting, "sleep(0)", "after a jump the loop settles"),

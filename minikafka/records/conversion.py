@@ -22,7 +22,7 @@ from minikafka.records.batch import (
     BatchHeader,
     rewrite_crc,
 )
-from minikafka.records.boundaries import offsets_in_order, read_record
+from minikafka.records.boundaries import read_record
 from minikafka.records.compression import Codec, compress
 from minikafka.records.errors import InvalidRecordsError
 from minikafka.records.rules import ProduceRules
@@ -30,19 +30,26 @@ from minikafka.records.varint import int64, read_varint, read_varlong, varint
 
 
 def convert(
-    data: Buffer, header: BatchHeader, rules: ProduceRules, smallest: int, max_timestamp: int
+    data: Buffer,
+    header: BatchHeader,
+    rules: ProduceRules,
+    smallest: int,
+    max_timestamp: int,
+    is_in_order: bool,
 ) -> memoryview:
     """Build a new batch in the topic's codec from `data`, a well-formed uncompressed body.
 
     `smallest` is a lower bound for the record timestamps, and `max_timestamp` is written to the new
-    header. Raises `InvalidRecordsError` with `UNKNOWN_SERVER_ERROR` for batches that pass Kafka's
+    header. `is_in_order` says whether the offset deltas count up from 0.
+
+    Raises `InvalidRecordsError` with `UNKNOWN_SERVER_ERROR` for batches that pass Kafka's
     validation but fail in its batch builder. Raises `MissingExtraError` if the codec's package is
     not installed.
     """
     codec = rules.codec
     assert codec is not None, "conversion requires the topic to specify a codec"
     _check_producer(header)
-    body, base_timestamp = _records(data, header, smallest)
+    body, base_timestamp = _records(data, header, smallest, is_in_order)
     if codec != Codec.NONE:
         level = {
             Codec.GZIP: rules.gzip_level,
@@ -90,7 +97,9 @@ def _check_producer(header: BatchHeader) -> None:
         raise InvalidRecordsError(ErrorCode.UNKNOWN_SERVER_ERROR)
 
 
-def _records(data: Buffer, header: BatchHeader, smallest: int) -> tuple[Buffer, int]:
+def _records(
+    data: Buffer, header: BatchHeader, smallest: int, is_in_order: bool
+) -> tuple[Buffer, int]:
     """Renumber the offset deltas of a batch's records from 0.
 
     Return the renumbered records and their base timestamp.
@@ -98,7 +107,7 @@ def _records(data: Buffer, header: BatchHeader, smallest: int) -> tuple[Buffer, 
     if (
         smallest >= 0
         and header.timestamp_type != LOG_APPEND_TIME
-        and offsets_in_order(data, header.record_count)
+        and is_in_order
         and read_record(data, 0).timestamp_delta == 0
     ):
         # Almost all producers already write their records this way.

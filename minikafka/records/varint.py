@@ -3,6 +3,8 @@
 from minikafka.protocol.types import Buffer
 
 INT64_BITS = (1 << 64) - 1
+ANY_COUNT = 1 << 31
+"""A limit that no count or length in a batch can reach."""
 
 
 class MalformedRecordError(Exception):
@@ -85,14 +87,14 @@ def varint(number: int) -> bytes:
     return _encode(number)
 
 
-def skip_headers(data: Buffer, position: int) -> int:
+def skip_headers(data: Buffer, position: int, max_count: int = ANY_COUNT) -> int:
     """Return the position after the record headers that start at `position`.
 
     Raises `MalformedRecordError` for an invalid header count or a null header key, and `IndexError`
     if the headers are truncated.
     """
     count, at = read_varint(data, position)
-    if count < 0 or count > len(data) - at:
+    if count < 0 or count > len(data) - at or count > max_count:
         raise MalformedRecordError("a record has an invalid number of headers")
     for _ in range(count):
         length = data[at]

@@ -1,13 +1,20 @@
 """The fast scan of record boundaries gives the same result as decoding each record."""
 
+from itertools import pairwise
+
 import pytest
+from harness.work import calls_of
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from unit.records.raw import record, varint
 
-from minikafka.records.boundaries import offsets_in_order, read_record, walk_records
+from minikafka.records.batch import HEADER_BYTES
+from minikafka.records.boundaries import Survey, read_record, walk_records
+from minikafka.records.builder import build_batch
+from minikafka.records.inspection import strict_records
+from minikafka.records.record import decode_records
 from minikafka.records.repeats import walk_repeats
-from minikafka.records.varint import MalformedRecordError, read_varlong
+from minikafka.records.varint import MalformedRecordError, read_varint, read_varlong
 from minikafka.records.varint import varint as fast
 
 MANY = [(b"h" * 70, b"")], [(b"", b"")] * 64
@@ -39,6 +46,24 @@ def compare(data: bytes, count: int) -> None:
         found = f"unreadable length: {error.unreadable_length}"
     assert found == plainly(data, count)
     assert walk_repeats(view, count) in (None, found)
+    if isinstance(found, str):
+        with pytest.raises(MalformedRecordError):
+            walk_records(view, count, Survey())
+        return
+    records = list(strict_records(data, count))
+    headers = sum(read_varint(data, each.headers_at)[0] for each in records)
+    assert walk_records(view, count, survey := Survey(headers)) == found
+    assert survey.is_in_order == ([each.offset_delta for each in records] == [*range(count)])
+    assert survey.is_in_order or walk_repeats(view, count) is None
+    stops = [0, *(each.stop for each in records)]
+    assert survey.record_bytes_max == max(stop - start for start, stop in pairwise(stops))
+    with pytest.raises(MalformedRecordError):
+        walk_records(view, count, Survey(headers - 1))
+
+
+def offsets_in_order(data: bytes, count: int) -> bool:
+    walk_records(data, count, survey := Survey())
+    return survey.is_in_order
 
 
 @st.composite
@@ -53,7 +78,7 @@ def bodies(draw: st.DrawFn) -> tuple[bytes, int]:
         headers = draw(
             st.sampled_from([[], [], [(b"a", b"b")], [(b"", None), (b"x", b"y" * 80)], *MANY])
         )
-        step = draw(st.sampled_from([0, 0, 1, 7, 90, -1, -3000, 2**40]))
+        step = draw(st.sampled_from([0, 0, 1, 7, 90, -1, -3000, 2**18, -(2**25), 2**32, 2**40]))
         attributes = draw(st.sampled_from([0, 0, 255]))
         for _ in range(draw(st.sampled_from([1, 2, 7, 8, 9, 30, 80]))):
             index = len(records)
@@ -160,3 +185,30 @@ def test_every_bit_of_one_among_records_of_one_size(key: bytes | None, index: in
 def test_values_of_one_size_around_each_width_of_a_length(count: int) -> None:
     for size in (*range(70), *range(8175, 8195)):
         compare(b"".join(record(n, key=None, value=b"v" * size) for n in range(count)), count)
+
+
+@given(st.lists(st.integers(0, 62).flatmap(lambda bits: st.integers(0, 1 << bits)), min_size=1))
+def test_timestamps_are_those_that_a_consumer_decodes(timestamps: list[int]) -> None:
+    batch = build_batch([(each, b"key", b"value", ()) for each in timestamps])
+    deltas = [each.timestamp - timestamps[0] for each in decode_records(batch)]
+    assert walk_records(batch[HEADER_BYTES:], len(deltas)) == (max(deltas), min(deltas), False)
+
+
+@pytest.mark.parametrize("size", [5, 70, 9000])
+@pytest.mark.parametrize("width", range(1, 11))
+def test_every_bit_around_a_timestamp_of_each_width(width: int, size: int) -> None:
+    one = record(0, delta=-(1 << min(7 * width - 2, 63)), key=b"\1", value=b"\1" * size)
+    for at in range(width + 8):
+        for bit in range(8):
+            compare(one[:at] + bytes([one[at] ^ 1 << bit]) + one[at + 1 :] + record(1), 2)
+
+
+@pytest.mark.parametrize("last", [8200, -8201, 8200 + (1 << 13), 8200 + (1 << 20)])
+def test_offsets_of_three_bytes(last: int) -> None:
+    assert offsets_in_order(b"".join(map(record, [*range(8200), last])), 8201) == (last == 8200)
+
+
+@pytest.mark.parametrize("step_ms", [0, 1000, -3_600_000, 10**10])
+def test_no_realistic_timestamp_needs_the_general_parser(step_ms: int) -> None:
+    body = b"".join(record(each, delta=each * step_ms) for each in range(200))
+    assert calls_of(lambda: walk_records(body, 200, Survey())) < 10
