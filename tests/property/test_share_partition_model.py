@@ -173,6 +173,9 @@ class World:
         in_flight = self.partition.in_flight
         found = {n: d for first, last, d in in_flight.ranges for n in range(first, last + 1)}
         assert list(found) == list(range(in_flight.start_offset, in_flight.end_offset))
+        available = [r for r in in_flight.ranges if r.delivery.state is RecordState.AVAILABLE]
+        assert in_flight.available == available
+        assert in_flight.finished_count == sum(each.state in FINISHED for each in found.values())
         assert not found or found[in_flight.start_offset].state not in FINISHED
         for n in self.real:
             record, delivery = self.records[n], found.get(n)

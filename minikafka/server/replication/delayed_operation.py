@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from typing import Any, Protocol
 
 from minikafka.protocol.errors import KafkaError
@@ -25,6 +26,16 @@ class DelayedOperation(Protocol):
         expiring the operation raised an exception.
         """
         ...
+
+
+class WaitingLine(ABC):
+    """Delayed operations that compete for the same records, so that a change concerns only some."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    def next_to_try(self) -> DelayedOperation | None:
+        """Return the next operation to retry, or None to end this pass through the line."""
 
 
 class Watcher(Protocol):

@@ -14,6 +14,8 @@ from unit.log.making import open_log
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
 from minikafka.runtime.slices import slices_of
+from minikafka.server.broker_services.share.sessions import ShareSession
+from minikafka.server.broker_services.share.worker_line import WorkerLine
 from minikafka.server.replication.fetch.fetched_partitions import FetchedPartitions
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
@@ -207,3 +209,20 @@ async def test_long_round_of_retries_pauses_and_ends_before_the_next(purgatory: 
             assert [len(each.events) for each in operations] == expected
             purgatory.try_soon(operations[-1])
     purgatory.expire_all()
+
+
+@pytest.mark.parametrize(("slice_ns", "counts"), [(0, [1, 2, 3]), (10**12, [3, 3, 3])])
+async def test_line_of_workers_is_retried_within_the_time_limit(purgatory, slice_ns, counts):
+    line = WorkerLine((uuid.UUID(int=1), 0), purgatory)
+    fetches = [Parked(purgatory, fault=fault) for fault in (None, MemoryError(), None)]
+    for fetch in fetches:
+        session = ShareSession("group", "member", None)
+        session.waiting = fetch
+        purgatory.park(fetch, 60_000)
+        line.draw_ticket(session)
+        line.join(session)
+    with slices_of(slice_ns):
+        for count in counts:
+            line.wake()  # Further changes must not keep the pass from reaching the last worker.
+            await asyncio.sleep(0)
+            assert sum("tried" in each.events for each in fetches) == count

@@ -15,7 +15,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.broker_services.share.log_batches import LogBatches
 from minikafka.server.broker_services.share.sessions import TopicIdPartition
 from minikafka.server.log.reading.pending_read import PendingRead
-from minikafka.server.log.reading.requests import BatchRange, ReadRequest
+from minikafka.server.log.reading.requests import BatchRange, NoBatches, ReadRequest
 from minikafka.server.replication.fetch.delayed_fetch import UNRESOLVED
 from minikafka.server.security.authorizer.permissions import Permission
 
@@ -212,14 +212,15 @@ class DelayedShareFetch:
         if led is None or topic_partition in self._results:
             return None
         replica, params = led.replica, self._params
+        led.workers.join(self._session)
         try:
             params.caller.require(Permission.READ_TOPIC, replica.topic)
             state = led.prepare()
             offset = None if state is None else state.next_fetch_offset(config)
-            if state is None or offset is None:
-                return None
-            if offset >= replica.high_watermark:
-                self._session.candidates.pop(topic_partition, None)
+            if state is None or offset is None or offset >= replica.high_watermark:
+                led.workers.end_pass()
+                if offset is not None:
+                    self._session.candidates.pop(topic_partition, None)
                 return None
             new_count = min(params.demand.max_records, config.partition_max_record_locks)
             request = ReadRequest(
@@ -239,10 +240,14 @@ class DelayedShareFetch:
         except (KafkaError, OSError) as error:
             self._failed(topic_partition, led, error)
             return None
+        if isinstance(found, BatchRange):
+            return found
+        if found is not NoBatches.TOO_LARGE:  # Another member may have room for that batch.
+            led.workers.end_pass()
         if isinstance(found, PendingRead):
-            led.pending_read, purgatory = found, self._manager.parts.purgatory
-            found.proceed(purgatory.reads, lambda: purgatory.wake(led.watchers))
-        return found if isinstance(found, BatchRange) else None
+            led.pending_read = found
+            found.proceed(self._manager.parts.purgatory.reads, led.workers.wake)
+        return None
 
     def _acquire_in(
         self,

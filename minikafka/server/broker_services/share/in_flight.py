@@ -4,8 +4,8 @@ Records that are acquired and acknowledged together stay in a single range, howe
 
 The ranges cover all in-flight offsets, including gaps in the log, which thus need no second data
 structure. A change splits the ranges at both of its ends, and merges neighbors that have the same
-state. Several operations scan all ranges, whose number is bounded by the limit on in-flight
-records.
+state. Each busy member holds at least one range, so neither a fetch nor an acknowledgement scans
+them all.
 
 Kafka keeps one entry per record once the states in a batch differ, which would run Python code for
 every record. tests/property/test_share_partition_model.py checks the ranges against that simpler
@@ -16,7 +16,7 @@ See docs/design/coordinators.md#in-flight-records.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right, insort
 from enum import IntEnum
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -40,6 +40,7 @@ class RecordState(IntEnum):
 
 
 FINISHED: Final = (RecordState.ACKNOWLEDGED, RecordState.ARCHIVED)
+_AVAILABLE: Final = RecordState.AVAILABLE
 
 
 class Delivery(NamedTuple):
@@ -82,22 +83,31 @@ class InFlightRecords:
     `end_offset`.
 
     `ranges` covers these offsets in order and without gaps. No record below `start_offset` will be
-    delivered again, and no record from `end_offset` on has been delivered.
+    delivered again, and no record from `end_offset` on has been delivered. `available` lists the
+    ranges that can be acquired, and `finished_count` counts the acknowledged and archived records.
     """
 
-    __slots__ = ("end_offset", "ranges", "start_offset")
+    __slots__ = ("available", "end_offset", "finished_count", "ranges", "start_offset")
 
     def __init__(self, start_offset: int) -> None:
         self.start_offset = self.end_offset = start_offset
         self.ranges: list[RecordRange] = []
+        self.available: list[RecordRange] = []
+        self.finished_count = 0
 
     def extend(self, last_offset: int, delivery: Delivery) -> None:
         """Add the offsets from `end_offset` to `last_offset` to the share partition's in-flight
         records, with the initial state `delivery`.
         """
         if last_offset >= self.end_offset:
-            self.ranges.append(RecordRange(self.end_offset, last_offset, delivery))
+            end = len(self.ranges)
+            self._replace(end, end, [RecordRange(self.end_offset, last_offset, delivery)])
             self.end_offset = last_offset + 1
+
+    @property
+    def first_available(self) -> int:
+        """The lowest offset that is available or has never been delivered."""
+        return self.available[0].first_offset if self.available else self.end_offset
 
     def between(self, first_offset: int, last_offset: int) -> list[RecordRange]:
         """Return the ranges of a share partition's in-flight records that overlap the offsets from
@@ -128,7 +138,7 @@ class InFlightRecords:
                 _append(made, inside.first_offset, inside.last_offset, changed(inside))
             if last > last_offset:
                 _append(made, max(first, last_offset + 1), last, delivery)
-        ranges[begin:end] = made
+        self._replace(begin, end, made)
 
     def advance(self, at_least: int = 0) -> None:
         """Advance the share partition's start offset to at least `at_least`, and then past the
@@ -139,10 +149,26 @@ class InFlightRecords:
             if last >= start and delivery.state not in FINISHED:
                 break
             start, passed = max(start, last + 1), passed + 1
-        del ranges[:passed]
+        if passed:
+            self._replace(0, passed, [])
         if ranges and ranges[0].first_offset < start:
-            ranges[0] = ranges[0]._replace(first_offset=start)
+            self._replace(0, 1, [ranges[0]._replace(first_offset=start)])
         self.start_offset, self.end_offset = start, max(start, self.end_offset)
+
+    def _replace(self, begin: int, end: int, made: list[RecordRange]) -> None:
+        """Replace a slice of `ranges`, and update `available` and `finished_count`."""
+        available = self.available
+        for each in self.ranges[begin:end]:
+            if each.delivery.state is _AVAILABLE:
+                del available[bisect_left(available, each.first_offset, key=_first_offset)]
+            elif each.delivery.state in FINISHED:
+                self.finished_count -= each.size
+        for each in made:
+            if each.delivery.state is _AVAILABLE:
+                insort(available, each, key=_first_offset)
+            elif each.delivery.state in FINISHED:
+                self.finished_count += each.size
+        self.ranges[begin:end] = made
 
     def _indexes(self, first_offset: int, last_offset: int) -> tuple[int, int]:
         return (

@@ -99,7 +99,7 @@ class SharePartitionManager:
         key = SharePartitionKey(session.group_id, *topic_partition)
         led = self.led.get(key) or LedSharePartition(key, replica, self.parts)
         session.partitions[topic_partition] = led
-        led.watch(session, topic_partition)
+        led.watch(session)
         led.prepare()
 
     def acknowledge(
