@@ -1,4 +1,4 @@
-"""The producers of a crowded topic wait in a queue of their own."""
+"""The producers and consumers of a crowded topic wait in a queue of their own."""
 
 import pytest
 from harness.waiting import eventually
@@ -30,8 +30,9 @@ class Node:
         self.count += 1
         exchange.answer((bytes(frame[-1:]),))
 
-    def send(self, topic, *requests):
+    def send(self, topic, *requests, tailed=""):
         wire = Wire(self.server)
+        wire.connection.tailed_topic = tailed
         wire.connection.last_topic = topic
         wire.feed(b"".join(map(framed, requests or [PRODUCE])))
         return wire
@@ -55,6 +56,22 @@ async def test_only_the_producers_of_the_crowded_topic_wait(size):
     assert all(wire.outbox and not wire.paused for wire in crowd)
     assert node.server.memory.held_bytes == 0
     assert node.send("crowded").outbox
+
+
+async def test_fetch_waits_only_if_its_connection_uses_just_the_crowded_topic():
+    node, fetch = Node(), b"\0\1"
+    assert all(node.send("", fetch, tailed="crowded").outbox for _ in range(200))
+    crowd = node.crowd()
+    consumer = node.send("", fetch, tailed="crowded")
+    node.crowd(topic="")
+    assert node.send("", fetch).outbox
+    assert node.send("", fetch, tailed="quiet").outbox
+    assert node.send("quiet", fetch, tailed="crowded").outbox
+    assert node.send("", b"\0\3", tailed="crowded").outbox
+    while not crowd[-1].outbox:
+        assert not consumer.outbox
+        await let_loop_poll()
+    await eventually(lambda: consumer.outbox)
 
 
 async def test_producers_of_many_topics_or_in_many_iterations_are_no_crowd():
