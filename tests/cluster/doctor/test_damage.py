@@ -89,6 +89,9 @@ async def test_only_replica_is_reported_until_the_advised_repair(
     assert await readable_offsets(node.bootstrap) == [0, *range(2, 10), *range(20, 30)]
     assert not (await examine(node.bootstrap)).findings
     assert Samples([metrics]).values("minikafka_log_checked_bytes_total")[0] > 0
+    assert Samples([metrics]).values("kafka_log_logcleanermanager_max_dirty_percent") == [0]
+    (idle_ms,) = Samples([metrics]).values("kafka_log_logcleanermanager_time_since_last_run_ms")
+    assert 0 <= idle_ms < 180_000
     assert "ERROR" not in node.output_file.read_text()
 
 

@@ -467,3 +467,26 @@ async def test_unreadable_compaction_lag_keeps_the_records_and_says_so(
     cleaning.broker.configure("a", "min.compaction.lag.ms", "0")
     await cleaning.wake()
     assert texts(log) == ["1 key=1"]
+
+
+async def test_backlog_shows_a_slow_pass_and_a_log_that_is_not_due(broker: Any) -> None:
+    cleaning = Cleaning(broker, log_cleaner_io_max_bytes_per_second="1")
+    backlog = broker.replicas.cleaner_backlog
+    log = cleaning.compacted("a", 1000)
+    await cleaning.age_clock.advance(BACKOFF_MS)
+    await eventually(lambda: backlog.max_dirty_percent == 100)
+    await cleaning.age_clock.advance(10 * BACKOFF_MS)
+    assert cleaning.age_clock.now_ms() - backlog.last_run_ms >= 10 * BACKOFF_MS
+    cleaning.cleaner.reconfigure(broker.settings)
+    await cleaning.wake()
+    assert (texts(log), backlog.max_dirty_percent) == (["999 key=999"], 0)
+    assert cleaning.age_clock.now_ms() - backlog.last_run_ms < 2 * BACKOFF_MS
+
+    cleaning.compacted("b")
+    broker.configure("b", "min.cleanable.dirty.ratio", "1")
+    await cleaning.wake()
+    assert backlog.max_dirty_percent == 100
+    broker.configure("b", "cleanup.policy", "delete")
+    await cleaning.wake()
+    assert backlog.max_dirty_percent == 0
+    await cleaning.close()

@@ -1,6 +1,6 @@
 """Reads the batches of a sealed segment for compaction."""
 
-from collections.abc import Generator, Iterator
+from collections.abc import Iterator
 
 from minikafka.records.batch import HEADER_BYTES, BatchHeader, compute_crc
 from minikafka.records.limits import STORED_LIMITS
@@ -12,21 +12,40 @@ from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.segment import Segment
 
 _READ_AHEAD_BYTES = 512 << 10
-_HEADER_SEARCH_BYTES = 4096
+_CHUNK_BYTES = 16 << 10
+"""Small batches share one read of this size. The search for the next header reads less."""
 
 
-class ReadAhead:
-    """Keeps the page cache ahead of a walk through a segment's batches."""
+class BatchReader:
+    """Reads a segment's batches in order, and keeps the page cache ahead of them.
+
+    The caller must call `warm` before it uses a batch that ends after the position `warm_until`.
+    """
 
     def __init__(self, segment: Segment) -> None:
-        self._segment = segment
-        self._end = 0
+        self.segment = segment
+        self.warm_until = 0
+        self._chunk, self._chunk_position = b"", 0
 
-    def cover(self, position: int, size: int) -> Steps[None]:
-        """Wait until `size` bytes at `position` and the next batch header are cached."""
-        if position + size + _HEADER_SEARCH_BYTES > self._end:
-            self._end = position + size + _READ_AHEAD_BYTES
-            yield from self._segment.warm(position, self._end - position)
+    def warm(self, position: int, size: int) -> Steps[None]:
+        """Wait until `size` bytes at `position` and the data after them are cached."""
+        self.warm_until = position + size + _READ_AHEAD_BYTES - _CHUNK_BYTES
+        yield from self.segment.warm(position, size + _READ_AHEAD_BYTES)
+
+    def read(self, position: int, header: BatchHeader) -> bytes:
+        """Return the batch at `position`.
+
+        Raises `CorruptLogError` if the CRC does not match, and `OSError` if the read fails.
+        """
+        at, size = position - self._chunk_position, header.size_bytes
+        if at < 0 or at + size > len(self._chunk):
+            self._chunk = self.segment.open_file().pread(max(size, _CHUNK_BYTES), position)
+            self._chunk_position, at = position, 0
+        batch = self._chunk[at : at + size]
+        if compute_crc(batch) != header.crc:
+            reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
+            raise self.segment.mark_damaged(NoBatchError(position, reason))
+        return batch
 
 
 def complete_headers(
@@ -44,22 +63,6 @@ def complete_headers(
             raise segment.mark_damaged(NoBatchError(position, reason))
         yield position, header
     gaps.mark_if_lost(segment, end_offset, next_offset)
-
-
-def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generator[int, None, bytes]:
-    """Read and return the batch at `position`.
-
-    This function is a generator. It yields the size of the batch once, so that the caller can limit
-    the speed of compaction.
-
-    Raises `CorruptLogError` if the CRC does not match, and `OSError` if the read fails.
-    """
-    batch = segment.open_file().pread(header.size_bytes, position)
-    yield len(batch)
-    if compute_crc(batch) != header.crc:
-        reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
-        raise segment.mark_damaged(NoBatchError(position, reason))
-    return batch
 
 
 def records_of(

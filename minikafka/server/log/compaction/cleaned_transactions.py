@@ -47,7 +47,8 @@ class CleanedTransactionMetadata:
         """Update the transaction state for a data batch that compaction has read, and return
         whether the batch belongs to an aborted transaction.
         """
-        self._advance(header.last_offset)
+        if self._ahead:
+            self._advance(header.last_offset)
         if not header.is_transactional:
             return False
         found = self._aborted.get(header.producer_id)

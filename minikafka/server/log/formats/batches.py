@@ -146,8 +146,9 @@ def walk_headers(file: DataFile, position: int, end: int) -> Iterator[tuple[int,
         header = with_max_timestamp(read_header(chunk, at))
         check_header(header, position, end)
         yield position, header
-        position += header.size_bytes
-        at += header.size_bytes
+        size = header.batch_length + LOG_OVERHEAD_BYTES
+        position += size
+        at += size
 
 
 def scan_batches(
