@@ -202,6 +202,7 @@ class Api:
     __slots__ = (
         "codecs",
         "handler",
+        "handler_of_parts",
         "key",
         "max_version",
         "min_version",
@@ -217,6 +218,7 @@ class Api:
         import_module(module)
         self.key = key
         self.handler, self.refusal, self.rights, self.wrap_decoder = _registered[key, module]
+        self.handler_of_parts = self.handler  # A request loses its repeats before it is split.
         if (limits := limits_of(key)).drops_repeats and not limits.handler_drops_repeats:
             self.handler = _without_repeats(self.handler, limits.depth)
         # Produce is advertised from v0 for old librdkafka clients, but those versions are not
@@ -228,7 +230,7 @@ class Api:
     def with_handler(self, handler: Handler) -> Api:
         """Return a copy of this API that passes requests to another handler."""
         other = copy(self)
-        other.handler = handler
+        other.handler = other.handler_of_parts = handler
         return other
 
     def codec(self, version: int) -> Codec:

@@ -16,6 +16,7 @@ from minikafka.protocol.types import Struct
 from minikafka.runtime.slices import Steps
 
 ELEMENTS_PER_PART: Final = 1000
+_NUMBERS_PER_STEP: Final = 3000
 _REPEATS_KEPT: Final = 8
 """The number of repeated elements in a request that are answered again, as Kafka answers them."""
 _IDENTIFYING_FIELDS: Final = frozenset(
@@ -107,7 +108,11 @@ def count_elements(element: Any, enough: int, weight: int = 1) -> int:
         return weight
     count = weight = weight + _string_weight(element)
     for name in _shape(type(element)).arrays:
-        for inner in getattr(element, name) or ():
+        elements = getattr(element, name) or ()
+        if elements and type(elements[0]) is int:
+            count += weight * len(elements)
+            continue
+        for inner in elements:
             count += count_elements(inner, enough - count, weight)
             if count > enough:
                 return count
@@ -132,7 +137,7 @@ def drop_repeats(request: Struct, depth: int) -> Steps[None]:
     """Remove duplicate elements from a request's arrays. The first few duplicates are kept.
 
     Without this, a small request could name a large group many times and get a huge response. This
-    generator yields after each element.
+    generator yields after each element, or after a short array of numbers.
     """
     seen: dict[tuple[Any, ...], set[Any]] = {}
     repeat_count = 0
@@ -141,6 +146,8 @@ def drop_repeats(request: Struct, depth: int) -> Steps[None]:
         nonlocal repeat_count
         known = seen.setdefault(path, set())
         for name, elements in arrays_of(struct):
+            if _add_if_all_new(known, elements):
+                continue
             kept = []
             for element in elements:
                 yield
@@ -167,3 +174,13 @@ def drop_repeats(request: Struct, depth: int) -> Steps[None]:
         yield from clean(request, (), depth)
     finally:
         clean = None  # type: ignore[assignment]  # It refers to itself, which is a cycle.
+
+
+def _add_if_all_new(known: set[Any], elements: list[Any]) -> bool:
+    """Add a short array of numbers to `known` and return True, unless one is a repeat."""
+    if type(elements[0]) is not int or len(elements) > _NUMBERS_PER_STEP:
+        return False
+    numbers = set(elements)
+    if are_new := len(numbers) == len(elements) and known.isdisjoint(numbers):
+        known |= numbers
+    return are_new

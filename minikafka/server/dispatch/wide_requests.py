@@ -159,6 +159,7 @@ class WideRequests:
                 await self._serve_parts(_refusing(api, error), context, request, parts)
             elif limits.strategy is Strategy.SPLIT:
                 await in_slices(_prepare_for_splitting(request, limits, image))
+                api = api.with_handler(api.handler_of_parts)
                 await self._serve_parts(api, context, request, split(request, limits.depth))
             elif limits.may_wait:
                 await self._serve_until_waiting(api, context, request)

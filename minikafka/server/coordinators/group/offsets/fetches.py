@@ -43,21 +43,17 @@ def fetch(
         }
     else:
         wanted = {topic.name: topic.partition_indexes for topic in request.topics}
-    return OffsetFetchResponseGroup(
-        group_id=request.group_id,
-        topics=[
-            OffsetFetchResponseTopics(
-                name=name,
-                partitions=[
-                    _unstable_offset(index)
-                    if (name, index) in unstable
-                    else _offset(state, index, committed.get(name, {}).get(index))
-                    for index in indexes
-                ],
-            )
-            for name, indexes in wanted.items()
-        ],
-    )
+    topics = []
+    for name, indexes in wanted.items():
+        of_topic = committed.get(name, {})
+        partitions = [
+            _unstable_offset(index)
+            if unstable and (name, index) in unstable
+            else _offset(state, index, of_topic.get(index))
+            for index in indexes
+        ]
+        topics.append(OffsetFetchResponseTopics(name=name, partitions=partitions))
+    return OffsetFetchResponseGroup(group_id=request.group_id, topics=topics)
 
 
 def _offset(
