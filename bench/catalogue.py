@@ -46,10 +46,14 @@ _WITHOUT_KAFKA = ("only", "rounds", "directory", "check")
 EVERYDAY = Suite("everyday", MAIN, "typical loads from real clients", "17 min", _ALL_OPTIONS)
 MICRO = Suite("micro", MAIN, "startup, memory and microbenchmarks", "4 min", _ALL_OPTIONS)
 TLS = Suite("tls", MAIN, "three of the everyday loads with TLS", "4 min", _ALL_OPTIONS)
+VARIANTS = Suite(
+    "variants", MAIN, "fetch.min.bytes, imports and share workers", "12 min", _ALL_OPTIONS
+)
 SUITES = (
     EVERYDAY,
     MICRO,
     TLS,
+    VARIANTS,
     Suite("acls", "bench.acls", "the cost of an authorizer", "5 min", _WITHOUT_KAFKA),
     Suite(
         "limits",
@@ -74,7 +78,7 @@ SUITES = (
         "neighbours",
         "bench.neighbours",
         "latency beside a heavy client or on a slow disk",
-        "13 min",
+        "16 min",
         _ALL_OPTIONS,
     ),
     Suite("coordinators", "bench.coordinators", "transactions, groups and queues", "8 min"),

@@ -1,4 +1,4 @@
-"""Runs the suites `everyday`, `tls` and `micro`, which share one JSON file and one HTML report."""
+"""Runs the suites `everyday`, `variants`, `tls` and `micro`, which share one report."""
 
 import argparse
 import shlex
@@ -9,13 +9,14 @@ from importlib.util import find_spec
 from harness.brokers.broker import Software
 
 from bench import RESULTS, everyday
-from bench.catalogue import MICRO, TLS, Selection
+from bench.catalogue import MICRO, TLS, VARIANTS, Selection
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import not_installed
 from bench.comparison import FIRST_WARM_UP_FACTOR, BrokerComparison
 from bench.contestants import Contestants, contestants
 from bench.everyday.load import Load, cold_notices, runnable
 from bench.everyday.secured import TlsComparison
+from bench.everyday.variants import variant_loads
 from bench.machine_awake import machine_awake
 from bench.page import Section, comparison_page
 from bench.running import Run, measuring
@@ -52,6 +53,8 @@ SINGLE_COSTS = (
 def scenarios_of(suite_name: str) -> Sequence[Load | Scenario]:
     if suite_name == MICRO.name:
         return all_scenarios()
+    if suite_name == VARIANTS.name:
+        return variant_loads()
     return everyday.secured_loads(TLS.name) if suite_name == TLS.name else everyday.all_loads()
 
 

@@ -25,6 +25,17 @@ _TOOL = "org.apache.kafka.tools.ShareConsumerPerformance"
 _TIMEOUT_S = 600
 
 
+def start_at_earliest(broker: RunningBroker, group: str) -> None:
+    """Make a share group begin with the oldest record of each partition."""
+    earliest = AlterableConfig(name="share.auto.offset.reset", value="earliest")
+    resource = AlterConfigsResource(
+        resource_type=GROUP_RESOURCE, resource_name=group, configs=[earliest]
+    )
+    with connect(broker) as peer:
+        (response,) = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1).responses
+        assert not response.error_code, response
+
+
 class Queue(Scenario):
     """Consumes a whole topic with a new share group in each round.
 
@@ -56,15 +67,7 @@ class Queue(Scenario):
 
     def run(self, broker: RunningBroker) -> Figures:
         group = f"workers-{next(self._numbers)}"
-        earliest = AlterableConfig(name="share.auto.offset.reset", value="earliest")
-        resource = AlterConfigsResource(
-            resource_type=GROUP_RESOURCE, resource_name=group, configs=[earliest]
-        )
-        with connect(broker) as peer:
-            (response,) = peer.call(
-                IncrementalAlterConfigsRequest(resources=[resource]), 1
-            ).responses
-            assert not response.error_code, response
+        start_at_earliest(broker, group)
         arguments = [
             *("--bootstrap-server", broker.bootstrap, "--topic", self.name, "--group", group),
             *("--threads", str(WORKERS), "--num-records", str(RECORDS)),

@@ -82,6 +82,10 @@ class FranzGo:
     linger_ms: int = 5
     time_first_records: bool = False
     warm_up_s: float = 0.1
+    tailers: int = 0
+    share_group: str = ""
+    job_ms: int = 0
+    timestamp_step_ms: int = 0
 
     @property
     def has_consumers(self) -> bool:
@@ -128,6 +132,7 @@ class PythonClients:
     records_per_s: int = 0
     seconds: float = 3.0
     warm_up_s: float = 0.6
+    fetch_min_bytes: int = 1
     has_consumers = True
 
     @property

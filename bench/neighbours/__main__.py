@@ -8,10 +8,10 @@ from bench.command_line import run_main, suite_parser
 from bench.contestants import contestants
 from bench.neighbours import slow_disk
 from bench.neighbours.comparison import SlowDiskComparison
-from bench.neighbours.scenarios import Crowd, Flood, Import, LightLoad, Replay, Stall
+from bench.neighbours.scenarios import Crowd, Flood, Import, LightLoad, ReadCrowd, Replay, Stall
 from bench.running import reported_run
 
-_SCENARIOS = (LightLoad, Replay, Import, Flood, Stall, Crowd)
+_SCENARIOS = (LightLoad, Replay, Import, Flood, Stall, Crowd, ReadCrowd)
 
 
 def scenario_names() -> list[str]:

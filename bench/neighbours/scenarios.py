@@ -162,15 +162,16 @@ class _Writers(LightLoad):
     """Other clients write to a new topic until the round ends."""
 
     writers: ClassVar[FranzGo]
+    partition_count = _PARTITIONS
 
     @contextmanager
     def _round(self, cluster: RunningCluster) -> Iterator[None]:
-        cluster.create_topic(_HEAVY, _PARTITIONS, 1)
+        cluster.create_topic(_HEAVY, self.partition_count, 1)
         yield
         delete_topics(cluster, _HEAVY)
 
     def _start(self, cluster: RunningCluster, stack: ExitStack) -> Sequence[Program]:
-        command = self.writers.command(cluster, {_HEAVY: [0] * _PARTITIONS})
+        command = self.writers.command(cluster, {_HEAVY: [0] * self.partition_count})
         return [stack.enter_context(running(command))]
 
     def _disturb(self, cluster: RunningCluster) -> Figures:
@@ -232,7 +233,7 @@ class Crowd(_Writers):
             FranzGo(300, 0, records_per_s=15_000, seconds=self.seconds, linger_ms=0),
             FranzGo(4, 0, records_per_s=100, seconds=self.seconds),
         )
-        topics, started_s = {_HEAVY: [0] * _PARTITIONS}, now_s()
+        topics, started_s = {_HEAVY: [0] * self.partition_count}, now_s()
         with ThreadPoolExecutor(len(clients)) as threads:
             crowd, shared = threads.map(lambda client: client.run(cluster, topics), clients)
         crowd.verify(record_count(end_offsets(cluster, [_HEAVY])) - shared.acknowledged)
@@ -242,6 +243,34 @@ class Crowd(_Writers):
             "crowd_p99_ms": crowd.p99_ms,
             "shared_p50_ms": shared.p50_ms,
             "shared_p99_ms": shared.p99_ms,
+        }
+
+
+class ReadCrowd(_Writers):
+    """300 franz-go producers send 5,000 records a second to 50 partitions, without lingering.
+
+    150 consumers each read one partition at its end. One more reads all partitions, and measures
+    the latency.
+    """
+
+    name = "crowd-consumers"
+    partition_count = 50
+    figures = (
+        *_LATENCIES,
+        _RECORDS_PER_S,
+        Figure("crowd_p50_ms", "crowd's end-to-end latency, p50", "ms"),
+        Figure("crowd_p99_ms", "crowd's end-to-end latency, p99", "ms"),
+    )
+
+    def _disturb(self, cluster: RunningCluster) -> Figures:
+        client = FranzGo(300, 1, 5_000, self.seconds, linger_ms=0, tailers=150)
+        started_s = now_s()
+        crowd = client.run(cluster, {_HEAVY: [0] * self.partition_count})
+        crowd.verify(record_count(end_offsets(cluster, [_HEAVY])))
+        return {
+            "records_per_s": crowd.acknowledged / (now_s() - started_s),
+            "crowd_p50_ms": crowd.p50_ms,
+            "crowd_p99_ms": crowd.p99_ms,
         }
 
 

@@ -33,8 +33,14 @@ def all_scenarios() -> list[Scenario]:
         FetchLog("fetch-64k", fetch_bytes=64 * KIB, round_bytes=600_000_000),
         FetchLog("fetch-1m-1", fetch_bytes=MIB, round_bytes=1_200_000_000, in_flight=1),
         FetchLog("fetch-64k-1", fetch_bytes=64 * KIB, round_bytes=600_000_000, in_flight=1),
-        Compaction(record_bytes=400, records=200_000, keys=10_000),
-        Compaction(record_bytes=400, records=200_000, keys=10_000, varied=True),
+        Compaction("compaction", record_bytes=400, records=200_000, keys=10_000),
+        Compaction(
+            "compaction-varied", record_bytes=400, records=200_000, keys=10_000, varied=True
+        ),
+        Compaction("compaction-many-keys", record_bytes=400, records=200_000, keys=100_000),
+        Compaction(
+            "compaction-small", record_bytes=400, records=10_000, keys=5_000, batch_records=1
+        ),
     ]
     for scenario in extra:
         scenario.extra = True

@@ -43,13 +43,23 @@ class Compaction(Scenario):
     # With the default backoff, the cleaner could start up to 15 s late.
     settings = (("log.cleaner.backoff.ms", "50"),)
 
-    def __init__(self, *, record_bytes: int, records: int, keys: int, varied: bool = False) -> None:
+    def __init__(
+        self,
+        name: str,
+        *,
+        record_bytes: int,
+        records: int,
+        keys: int,
+        varied: bool = False,
+        batch_records: int = 10_000,
+    ) -> None:
         """Define a log of `records` records that are spread over `keys` distinct keys.
 
         If `varied` is true, values have 0.5 to 1.5 times `record_bytes`, and keys have 12 to 36
-        bytes. Otherwise all records have the same size.
+        bytes. Otherwise all records have the same size. A batch has up to `batch_records` records.
         """
-        self.name = "compaction-varied" if varied else "compaction"
+        self.name = name
+        self.batch_records = batch_records
         self.varied = varied
         self.record_bytes = record_bytes
         self.records = records
@@ -62,6 +72,7 @@ class Compaction(Scenario):
                 f"compaction rate, {record_bytes} B values, {records // keys} per key",
                 "MB/s",
             ),
+            Figure("cpu_us", "broker CPU", "µs/record"),
             Figure("cpu_s_per_gb", "broker CPU", "s/GB"),
             Figure("before_p99_ms", "produce latency before compaction, p99", "ms"),
             Figure("p50_ms", "produce latency during compaction, p50", "ms"),
@@ -78,6 +89,7 @@ class Compaction(Scenario):
         probe = frames.produce(f"beside-{self.name}", 100, 1, int(time.time() * 1000))
         alone, beside = f"{self.name}-alone-{self.round}", f"{self.name}-beside-{self.round}"
         size = self._fill(broker, alone)
+        sealed_records = int(max((broker.log_dir / f"{alone}-0").glob("*.log")).stem)
         watch = Stopwatch([broker.pid])
         self._compact(broker, alone, lambda: time.sleep(0.002))
         usage = watch.read()
@@ -95,6 +107,7 @@ class Compaction(Scenario):
         percentiles = statistics.quantiles(waits, n=100)
         return {
             "mb_per_s": size / 1e6 / usage.elapsed_s,
+            "cpu_us": (usage.broker_cpu_s - usage.compiling_s) / sealed_records * 1e6,
             "cpu_s_per_gb": usage.broker_cpu_s / size * 1e9,
             "before_p99_ms": statistics.quantiles(before, n=100)[98],
             "p50_ms": percentiles[49],
@@ -152,9 +165,15 @@ class Compaction(Scenario):
         # Import late, because the other microbenchmarks work without confluent-kafka.
         from harness.third_party.contents import Written, produce
 
+        segment_bytes = min(16 << 20, self.records * self.record_bytes)
         with broker.connect() as admin:
-            admin.create_topic(topic, configs={"segment.bytes": str(16 << 20)})
-        produce(broker.bootstrap, topic, [Written(*each) for each in self._written])
+            admin.create_topic(topic, configs={"segment.bytes": str(segment_bytes)})
+        produce(
+            broker.bootstrap,
+            topic,
+            [Written(*each) for each in self._written],
+            batch_records=self.batch_records,
+        )
         logs = sorted((broker.log_dir / f"{topic}-0").glob("*.log"))
         return sum(path.stat().st_size for path in logs[:-1])
 

@@ -13,7 +13,16 @@ from bench.running import measuring
 
 
 def scenario_names() -> list[str]:
-    return ["produce", "unique-keys", "uuid-keys", "consume", "latency", "blocking", "poll"]
+    return [
+        "produce",
+        "unique-keys",
+        "uuid-keys",
+        "consume",
+        "latency",
+        "blocking",
+        "poll",
+        "share",
+    ]
 
 
 def main(words: Sequence[str]) -> int:

@@ -16,7 +16,7 @@ from typing import NamedTuple
 from uuid import uuid4
 
 from bench import RESULTS
-from bench.sdk import blocking, consume, latency, produce
+from bench.sdk import blocking, consume, latency, produce, share
 from bench.sdk.workload import PARTITION_COUNT, KeyKind, Workload, make_orders, order_json
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.table import text_table
@@ -84,6 +84,10 @@ POLLING_CONSUMERS = {
     f"{BLOCKING}, 1 record": ClientVariant(partial(blocking.poll, max_records=1)),
     f"{ASYNCIO}, 1 record": ClientVariant(partial(consume.poll, max_records=1), 0.25),
 }
+SHARE_CONSUMERS = {
+    ASYNCIO: ClientVariant(share.async_for, 0.25),
+    BLOCKING: ClientVariant(share.blocking_for, 0.05),
+}
 
 
 class Row(NamedTuple):
@@ -133,6 +137,7 @@ async def cpu_rows(
     rounds: int,
     *,
     keys: KeyKind = "repeated",
+    baseline: str = CONFLUENT,
 ) -> list[Row]:
     """Measure each client's CPU time per record. The order of the clients rotates every round."""
     names = list(variants)
@@ -149,7 +154,7 @@ async def cpu_rows(
                 )
                 costs[name].append(await variants[name].measure(load))
     return [
-        Row(what, name, us, list(map(truediv, us, costs[CONFLUENT])), CONFLUENT)
+        Row(what, name, us, list(map(truediv, us, costs[baseline])), baseline)
         for name, us in costs.items()
     ]
 
@@ -195,6 +200,7 @@ PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
     "latency": latency_rows,
     "blocking": blocking_rows,
     "poll": partial(cpu_rows, "poll", POLLING_CONSUMERS),
+    "share": partial(cpu_rows, "share group", SHARE_CONSUMERS, baseline=ASYNCIO),
 }
 
 

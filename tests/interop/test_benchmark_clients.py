@@ -21,6 +21,7 @@ from bench.everyday.secured import TlsComparison
         Load("groups", FranzGo(4, 4, records_per_s=500, seconds=0.3), topic_count=2),
         Load("confluent", PythonClients("confluent_kafka", 1, 2, 2, 200, seconds=0.3)),
         Load("aiokafka", PythonClients("aiokafka", 1, 2, 2, 200, seconds=0.3)),
+        Load("import", FranzGo(1, 0, records=100_000, timestamp_step_ms=1, tailers=1)),
         Load("perf-test", PerfTest(records=20_000, record_bytes=1024)),
     ],
     ids=lambda load: load.name,

@@ -64,6 +64,24 @@ func startConsumers(work plan, book *ledger) *consumers {
 	return all
 }
 
+// startTailers starts consumers without a group, so that an overloaded node causes no rebalance.
+func startTailers(work plan) (clients []*kgo.Client) {
+	topic := work.topics()[0]
+	for index := range work.Tailers {
+		partition := index % len(work.EndOffsets[topic])
+		start := kgo.NewOffset().At(work.EndOffsets[topic][partition])
+		assignment := kgo.ConsumePartitions(offsets{topic: {int32(partition): start}})
+		client, err := work.newClient(index, assignment, kgo.FetchMaxWait(fetchMaxWait))
+		must(err)
+		clients = append(clients, client)
+		go func() {
+			for !client.PollFetches(context.Background()).IsClientClosed() {
+			}
+		}()
+	}
+	return clients
+}
+
 // skipEarlierRounds starts partitions that have no committed offset at this round's first record.
 func skipEarlierRounds(assigned map[int32]kgo.Offset, endOffsets []int64) {
 	for partition, offset := range assigned {

@@ -36,6 +36,13 @@ type plan struct {
 	// Producers and consumers are spread over the topics. The consumers of a topic form a group.
 	Producers int `json:"producers"`
 	Consumers int `json:"consumers"`
+	// Tailers are further consumers, which each read one partition of the first topic unchecked.
+	Tailers int `json:"tailers"`
+	// If ShareGroup is set, the consumers are instead its workers, and take JobMs for each record.
+	ShareGroup string `json:"share_group"`
+	JobMs      int    `json:"job_ms"`
+	// If TimestampStepMs is set, the records' timestamps are that far apart, from a year ago on.
+	TimestampStepMs int `json:"timestamp_step_ms"`
 	// The rate is the total of all producers. If it is set, the round lasts Seconds after "begin".
 	RecordsPerSecond float64 `json:"records_per_s"`
 	Seconds          float64 `json:"seconds"`
@@ -77,8 +84,17 @@ func main() {
 	must(json.Unmarshal([]byte(os.Args[1]), &work))
 
 	book := newLedger(work.Consumers > 0)
-	readers := startConsumers(work, book)
+	var readers interface {
+		settled() bool
+		close()
+	}
+	if work.ShareGroup != "" {
+		readers = startWorkers(work, book)
+	} else {
+		readers = startConsumers(work, book)
+	}
 	waitFor("the groups to assign their partitions", readers.settled)
+	tailers := startTailers(work)
 	writers := startProducers(work, book)
 	waitFor("every producer's first acknowledgement", writers.connected)
 	if work.RecordsPerSecond > 0 {
@@ -99,6 +115,7 @@ func main() {
 
 	writers.close()
 	readers.close()
+	closeAll(tailers)
 	must(json.NewEncoder(os.Stdout).Encode(book.outcome(work.TimeFirstRecords)))
 }
 

@@ -76,6 +76,7 @@ func (p *producers) send(client *kgo.Client, random *rand.Rand) {
 	}
 	share := float64(p.work.Producers)
 	next := time.Now()
+	past := next.AddDate(-1, 0, 0)
 	for sent := 0.0; !p.stopped.Load(); sent++ {
 		if p.work.RecordsPerSecond > 0 {
 			// Records arrive as a Poisson process, regardless of how fast the broker responds.
@@ -87,7 +88,12 @@ func (p *producers) send(client *kgo.Client, random *rand.Rand) {
 		} else if sent >= float64(p.work.Records)/share {
 			break
 		}
-		client.Produce(context.Background(), p.record(random), acknowledged)
+		record := p.record(random)
+		if p.work.TimestampStepMs > 0 {
+			past = past.Add(time.Duration(p.work.TimestampStepMs) * time.Millisecond)
+			record.Timestamp = past
+		}
+		client.Produce(context.Background(), record, acknowledged)
 	}
 	flushing, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

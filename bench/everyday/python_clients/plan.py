@@ -43,6 +43,7 @@ class Plan:
     bootstrap: str
     end_offsets: dict[str, list[int]]
     warm_up_s: float = 0.0
+    fetch_min_bytes: int = 1
 
     def group_of(self, consumer: int) -> str:
         return f"{self.name}-{consumer % self.groups}"

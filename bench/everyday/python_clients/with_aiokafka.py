@@ -68,6 +68,7 @@ async def _consume(plan: Plan, reader: Reader) -> None:
         group_id=plan.group_of(reader.index),
         heartbeat_interval_ms=HEARTBEAT_INTERVAL_MS,
         auto_commit_interval_ms=COMMIT_INTERVAL_MS,
+        fetch_min_bytes=plan.fetch_min_bytes,
     )
     consumer.subscribe(list(plan.end_offsets), listener=_StartAtThisRound(plan, consumer, reader))
     async with consumer:

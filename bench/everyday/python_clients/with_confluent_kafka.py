@@ -58,6 +58,7 @@ def consume(plan: Plan, reader: Reader) -> None:
             "group.id": plan.group_of(reader.index),
             "heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,
             "auto.commit.interval.ms": COMMIT_INTERVAL_MS,
+            "fetch.min.bytes": plan.fetch_min_bytes,
         }
     )
     consumer.subscribe(list(plan.end_offsets), on_assign=start_at_this_round)
