@@ -7,7 +7,7 @@ next line's leading whitespace. Anywhere else, a backslash starts an escape sequ
 """
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
 from minikafka.text.text_file import TextFileError
@@ -113,6 +113,15 @@ def printable_keys(pairs: Mapping[str, str]) -> dict[str, str]:
 def printable_argument(word: str) -> str:
     """Quote a malformed `key=value` argument for a message, unless it may contain a secret."""
     return repr(word) if re.fullmatch(r"[a-z.]*", word) else "[hidden]"
+
+
+def printable_stray(word: str, arguments: Iterable[str]) -> str:
+    """Return an unexpected word of a command line, unless it may belong to a secret setting.
+
+    The shell makes such words of `ssl.key.password secret`, and of an unquoted value with spaces.
+    """
+    has_secret = any(re.search(_SECRET_KEY + "(?:[=:]|$)", each) for each in arguments)
+    return "[hidden]" if has_secret and not re.fullmatch(r"--[a-z.-]+", word) else word
 
 
 def _parse_line(line: str, is_known: Callable[[str], bool]) -> tuple[str, str]:

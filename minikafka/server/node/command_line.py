@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
+from minikafka.text.properties import printable_stray
+
 HELP: Final = """\
 usage: minikafka-broker [server.properties] [options]
 
@@ -69,12 +71,14 @@ class CommandLine:
         "json",
         "overrides",
         "port",
+        "printable_file",
         "version",
         "write_config",
     )
 
     def __init__(self) -> None:
         self.file: str | None = None
+        self.printable_file = ""
         self.overrides: list[str] = []
         self.cluster_id: str | None = None
         self.port: str | None = None
@@ -112,13 +116,13 @@ def parse_command_line(args: Sequence[str]) -> CommandLine:
             _take(line, option, value)
         elif arg.startswith("-"):
             # The value of a setting that is given as an option may be a secret.
-            raise UsageError(f"unknown option {option if '.' in option else arg}")
+            shown = printable_stray(option if "." in option else arg, line.overrides)
+            raise UsageError(f"unknown option {shown}")
         elif line.file is not None:
-            raise UsageError(
-                f"expected at most one configuration file, but got {line.file} and {option}"
-            )
+            files = " and ".join(printable_stray(each, args) for each in (line.file, option))
+            raise UsageError(f"expected at most one configuration file, but got {files}")
         else:
-            line.file = arg
+            line.file, line.printable_file = arg, printable_stray(arg, line.overrides[-1:])
     if line.port is not None and line.file is not None:
         raise UsageError(
             "--port cannot be used with a configuration file; use --override listeners=…"
