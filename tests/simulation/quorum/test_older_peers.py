@@ -29,10 +29,12 @@ from minikafka.protocol.records.metadata.feature_level_record import FeatureLeve
 from minikafka.protocol.schema import fields_of
 from minikafka.server.api.served_apis import SERVED, SERVED_BY_CONTROLLER
 from minikafka.server.broker_services.share.persister import STATE_APIS
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.topic import TopicSettings
 from minikafka.sim.cluster import topologies
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import BrokerNode
-from minikafka_client import Admin, NewTopic, Producer
+from minikafka_client import Admin, NewTopic, Producer, ResourceType
 
 LEVELS = {"3.9": 21, "4.0": 25, "4.1": 27, "4.2": 29, "4.3": 30}
 """The highest metadata.version of each release."""
@@ -226,3 +228,23 @@ def test_controller_joins_automatically_or_says_why_not(
 
     play("1+3", scenario)
     assert caplog.text.count("cannot join the voters automatically") == (release < "4.2")
+
+
+def test_small_segment_sizes_of_kafka_3_are_not_logged_as_ignored(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def scenario(node: BrokerNode) -> None:
+        await start(node)
+        monkeypatch.setattr(TopicSettings.declarations["segment.bytes"], "at_least", 14)
+        monkeypatch.setattr(BrokerSettings.declarations["log.segment.bytes"], "at_least", 14)
+        async with Admin(node.address) as admin:
+            await admin.create_topic(NewTopic("orders", 1, 1, {"segment.bytes": "1000"}))
+            await admin.alter_configs(ResourceType.BROKER, "", {"log.segment.bytes": "1000"})
+        node.crash(power=False)
+        monkeypatch.undo()
+        await start(node)
+
+    play("1", scenario)
+    for config in "segment.bytes of topic orders", "log.segment.bytes":
+        assert f"{config} is below the minimum and acts as 1 MiB" in caplog.text
+    assert "ignores" not in caplog.text

@@ -6,11 +6,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.describe import describe_topic
-from minikafka.server.settings.topic import (
-    TopicSettings,
-    describe_kept_records,
-    validate_topic_configs,
-)
+from minikafka.server.settings.topic import TopicSettings, validate_topic_configs
 
 BROKER = BrokerSettings.parse({})
 
@@ -146,7 +142,6 @@ def test_stored_segment_size_below_the_minimum_acts_as_the_minimum(text: str) ->
     larger = {"log.segment.bytes": "3000000"}
     for topic, broker, cluster in (own, larger, {}), ({}, default, larger), ({}, {}, default):
         assert TopicSettings.resolve(topic, BROKER, broker, cluster).segment_bytes == 1 << 20
-    assert all("acts as 1 MiB" in describe_kept_records(each) for each in (own, default))
 
 
 @pytest.mark.parametrize("text", ["auto", "99999999999"])

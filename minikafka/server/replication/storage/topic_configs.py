@@ -7,7 +7,12 @@ import logging
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE, MetadataImage
 from minikafka.server.settings.broker import BrokerSettings
-from minikafka.server.settings.topic import TopicSettings, describe_kept_records
+from minikafka.server.settings.topic import (
+    SMALL_SEGMENT,
+    TopicSettings,
+    describe_kept_records,
+    is_small_segment,
+)
 
 _LOG = logging.getLogger("minikafka.settings")
 
@@ -37,7 +42,9 @@ class TopicConfigs:
             )
             for key, text in image.topic_configs(topic).items():
                 declared = TopicSettings.declarations.get(key)
-                if declared is None or not declared.accepts(text):
+                if declared is not None and is_small_segment(key, text):
+                    _LOG.warning("the config %s of topic %s %s", key, topic, SMALL_SEGMENT)
+                elif declared is None or not declared.accepts(text):
                     kept = describe_kept_records({key: text})
                     _LOG.warning(
                         "this version ignores the config %s of topic %s%s", key, topic, kept
