@@ -13,7 +13,8 @@ BACKSLASH_ADVICE: Final = (
     "minikafka 0.9.0 and earlier took the backslashes in meta.properties for a part of the id. "
     "Keep all data. Either restart all nodes together on this version, with the same cluster.id "
     "line in every meta.properties, or double the backslashes in that line on each stopped node "
-    "as you upgrade it, and undo that to go back. If you pass --cluster-id, copy it from that line."
+    "as you upgrade it, and undo that to go back. If you pass --cluster-id, copy it from that "
+    "line, but for empty directories from `minikafka storage info` on a working node."
 )
 
 

@@ -15,6 +15,7 @@ from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.raft_runtime import peers
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.loop import simulation
+from minikafka.sim.name_service import LookupFault
 from minikafka.sim.node import LOG_DIR, BrokerNode
 from minikafka.text.cluster_ids import BACKSLASH_ADVICE
 from minikafka_client import Admin, NewTopic
@@ -114,6 +115,22 @@ def test_another_cluster_is_not_blamed_on_backslashes() -> None:
     async def scenario(controller: BrokerNode, broker: BrokerNode, *_: BrokerNode) -> None:
         await restart("other", controller)
         await restart(ESCAPED, broker)
+        assert reason(broker).endswith("of its quorum does not.")
+
+    play("1+3", scenario)
+
+
+def test_refusal_does_not_wait_for_a_hanging_lookup(monkeypatch: pytest.MonkeyPatch) -> None:
+    ask = peers.ask_cluster_id
+
+    async def scenario(controller: BrokerNode, broker: BrokerNode, *_: BrokerNode) -> None:
+        async def ask_while_names_hang(*arguments):
+            with broker.loop.name_service.suffering(LookupFault([controller.host], delay_s=60)):
+                return await ask(*arguments)
+
+        monkeypatch.setattr(peers, "ask_cluster_id", ask_while_names_hang)
+        await restart("other", controller)
+        await restart("own", broker)
         assert reason(broker).endswith("of its quorum does not.")
 
     play("1+3", scenario)
