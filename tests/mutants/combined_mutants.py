@@ -23,6 +23,7 @@ from minikafka.server.log.compaction.compaction_pass import Compaction
 from minikafka.server.log.directories import offset_checkpoint
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
+from minikafka.server.log.formats import checkpoints
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.recovery import log_loader
@@ -33,6 +34,7 @@ from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import entries_at_position
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.node import broker
+from minikafka.server.raft_core.elections import Elections
 from minikafka.server.replication.fetch.implicit_session import ImplicitSession
 from minikafka.server.replication.fetch.reading import PartitionReader
 from minikafka.server.replication.leader import isr_manager
@@ -99,6 +101,16 @@ def trust_the_replaced_member(patch: pytest.MonkeyPatch) -> None:
         return all(each.has_reached(group.epoch) for each in others)
 
     patch.setattr(migration, "_is_assignment_complete", have_others_reached)
+
+
+def reject_unsupported_pre_votes(patch: pytest.MonkeyPatch) -> None:
+    failed = Elections.vote_request_failed
+    patch.setattr(Elections, "vote_request_failed", lambda *a, **_: failed(*a, unsupported=False))
+
+
+def keep_the_backslashes(patch: pytest.MonkeyPatch) -> None:
+    parse = checkpoints.parse_properties
+    patch.setattr(checkpoints, "parse_properties", lambda text: parse(text.replace("\\", "\\\\")))
 
 
 def leave_the_log_queued(patch: pytest.MonkeyPatch) -> None:
@@ -410,6 +422,10 @@ MUTANTS: dict[str, Mutant] = {
         NOBODY_FENCED,
         topology="1+3",
     ),
+    "unsupported pre-vote is a rejection": mutant(
+        reject_unsupported_pre_votes, "no pre-votes", "are down", topology="3"
+    ),
+    "escaped cluster id is misread": mutant(keep_the_backslashes, "escaped cluster id", "are down"),
     "late fetch never corrected": mutant(
         keep_offset_of_late_fetch, "short fetch timeout, idle outage", WHILE_IDLE, topology="1+3"
     ),

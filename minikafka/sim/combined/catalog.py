@@ -12,6 +12,7 @@ from minikafka.sim.combined import (
     damage,
     failed_restart,
     file_actions,
+    from_kafka,
     gateway,
     idle,
     lasting_faults,
@@ -229,6 +230,8 @@ PARTS: Final = {
     "long sessions": PartSpec(0.4, settings={"broker.session.timeout.ms": 3_500}, needs=(PEERS,)),
     "failed restart": PartSpec(0.12, failed_restart.FailedRestart, needs=(PEERS,)),
     "dynamic voters": PartSpec(0.6),
+    "no pre-votes": PartSpec(0.1, lambda _: from_kafka.NoPreVotes(), needs=(QUORUM,)),
+    "escaped cluster id": PartSpec(0.1, from_kafka.EscapedClusterId),
     "two listeners": PartSpec(0.15, redeployments.TwoListeners),
     "bootstrap names": PartSpec(0.7, prepare=redeployments.name_bootstrap_servers),
     "short slices": PartSpec(0.5, ShortSlices),
@@ -389,6 +392,9 @@ EXCLUSIONS: Final = {
     "a broker notices lost records only if its recovery points or indexes tell of them": [
         Exclusion(("damage checkpoints", "delete derived files"), given=(damaging,))
         for damaging in _DAMAGED_SEGMENTS
+    ],
+    "dynamic voters that have moved together find each other only through pre-votes": [
+        Exclusion(("move nodes", "swap addresses"), given=("no pre-votes", "dynamic voters"))
     ],
     "a transactional id that has expired gets a new producer id": [
         Exclusion(("raw transactions",), given=("producers expire",))
