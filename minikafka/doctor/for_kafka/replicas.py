@@ -11,7 +11,7 @@ from minikafka.server.log.formats import checkpoints
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX, RECOVER_SUFFIX
 from minikafka.server.log.recovery.cut_files import may_hold_records
 from minikafka.server.log.segments.discovery import list_files, offsets_of
-from minikafka.server.log.segments.inventory import find_listed
+from minikafka.server.log.segments.inventory import conflicting_inventories, find_listed
 from minikafka.server.metadata.directory_ids import DAMAGED, FAILED, LOST
 from minikafka.server.metadata.image import MetadataImage
 
@@ -51,7 +51,8 @@ def replica_risks(disk: Disk, log_dirs: list[Path], image: MetadataImage, node_i
 def _log_risks(disk: Disk, path: Path, is_ours: bool) -> Risks:
     names = list_files(disk, str(path))
     logs, listed = set(offsets_of(names, LOG_SUFFIX)), find_listed(names)
-    is_short = is_ours and listed and listed.segment_count > len(logs)
-    if is_short or logs & {*offsets_of(names, DAMAGE_SUFFIX), *offsets_of(names, RECOVER_SUFFIX)}:
+    is_altered = listed.segment_count > len(logs) if listed else conflicting_inventories(names)
+    marked = logs & {*offsets_of(names, DAMAGE_SUFFIX), *offsets_of(names, RECOVER_SUFFIX)}
+    if marked or (is_ours and is_altered):
         yield "replica-damaged", path.name
     yield from (("cut-files", str(path / name)) for name in names if may_hold_records(name))

@@ -3,9 +3,13 @@
 from typing import Any
 
 from minikafka.doctor.for_kafka.risks import Risks
-from minikafka.protocol.acls import AclOperation, ResourceType
+from minikafka.protocol.principal import KafkaPrincipal
+from minikafka.server.broker_services.audit_log import AuditLog
 from minikafka.server.metadata import record_types
 from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.security.authorizer.caller import Caller
+from minikafka.server.security.authorizer.permissions import Permission
+from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
 from minikafka.server.security.sasl.configuration import JaasFile, MechanismConfig
 from minikafka.server.security.tls import der, expiry, options, pem, pkcs12, revocation
 from minikafka.server.security.tls.config import SslConfig, outgoing_listeners, ssl_config
@@ -13,7 +17,6 @@ from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
 from minikafka.server.security.tls.stores import Stores, read_store_file, read_stores
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.derived import security_protocols
-from minikafka.server.settings.keys.authorizer import parse_super_users
 
 #: The DER identifiers of PBES2 (encryption with AES), Ed25519 and Ed448.
 _UNREADABLE = tuple(map(bytes.fromhex, ("06092a864886f70d01050d", "06032b6570", "06032b6571")))
@@ -38,7 +41,7 @@ def security_risks(settings: BrokerSettings, image: MetadataImage, wall_ms: int)
             mechanism = settings.value(f"sasl.mechanism.{role}.protocol")
             login = MechanismConfig(settings, name, mechanism, JaasFile(settings.system_properties))
             user = login.options.get("username", "")
-        if name in to_itself and user and _is_denied(f"User:{user}", settings, image):
+        if name in to_itself and user and _is_denied(KafkaPrincipal("User", user), settings, image):
             yield "super-user", f"User:{user}"
 
 
@@ -53,12 +56,11 @@ def scram_risks(image: MetadataImage, recent: list[Any]) -> Risks:
     yield from (("scram-users", name) for name, mechanism in users if mechanism in exposed)
 
 
-def _is_denied(principal: str, settings: BrokerSettings, image: MetadataImage) -> bool:
-    acls = [each for each in image.acls.values() if each.resource_type == ResourceType.CLUSTER]
-    own = {each.operation for each in acls if each.principal in (principal, "User:*")}
-    is_open = settings.allow_everyone_if_no_acl_found and not acls
-    is_super = principal in parse_super_users(settings.super_users)
-    return not (is_super or is_open or own & {AclOperation.ALL, AclOperation.CLUSTER_ACTION})
+def _is_denied(principal: KafkaPrincipal, settings: BrokerSettings, image: MetadataImage) -> bool:
+    acls = StandardAuthorizer(settings, image, is_loaded=lambda: True, audit=AuditLog(lambda: 0))
+    # The node's own address is unknown, so any that an ACL names will do.
+    hosts = {"127.0.0.1", *(each.host.partition("/")[0] for each in image.acls.values())} - {"*"}
+    return not any(Caller(principal, host, acls).may(Permission.CLUSTER_ACTION) for host in hosts)
 
 
 def _trust_risks(listener: str, stores: Stores, wall_ms: int) -> Risks:

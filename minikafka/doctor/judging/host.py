@@ -54,6 +54,17 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
 
     `cluster_id` is the cluster id with which the node is started, if any.
     """
+    yield from judge_directories(settings, host, cluster_id)
+    for directory in host.directories:
+        yield from _strays(directory)
+        yield from judge_local_disk(directory, settings.minikafka_disk_reserve_bytes)
+    yield from _open_files(host)
+
+
+def judge_directories(
+    settings: BrokerSettings, host: Host, cluster_id: str | None
+) -> Iterator[Finding]:
+    """Yield the reasons why a node cannot use its directories, or must not."""
     first = cluster_id_of(host)
     if cluster_id and first and names_cluster(cluster_id, first):
         cluster_id = first
@@ -62,10 +73,6 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
         yield from _identity(settings, directory, cluster_id, first)
     yield from _missing_metadata(settings, host)
     yield from _history(settings, host)
-    for directory in host.directories:
-        yield from _strays(directory)
-        yield from judge_local_disk(directory, settings.minikafka_disk_reserve_bytes)
-    yield from _open_files(host)
 
 
 def is_closed_port_explained(host: Host, findings: Iterable[Finding]) -> bool:

@@ -180,19 +180,64 @@ def test_stored_security_is_copied_into_the_file(node: Node, key: str) -> None:
 
 
 @pytest.mark.real_start
-def test_variables_and_overrides_are_written_into_the_file(node: Node) -> None:
+def test_variables_and_overrides_are_written_into_the_file(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
     secret = "delegation.token.secret.key"
     node.options = ("--override", f"{secret}=hush", "--override=minikafka.log.level=INFO")
     expected = {"not-in-file": [secret, "log.retention.ms"]}
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("KAFKA_LOG_RETENTION_MS", "-1")
+        patch.setenv("KAFKA_NODE_ID", "0")
         assert node.problems(*node.options) == expected
         node.process = subprocess.Popen(node._command())
     wait_until(lambda: Commands(node.bootstrap).run("cluster", "health", code=None).code == 0)
+    node.edit({"node.id": None})  # As in a pod, the file alone is not valid.
+    expected["not-in-file"].append("node.id")
+    monkeypatch.setenv("KAFKA_NUM_PARTITIONS", "7")  # The node does not have this variable.
     assert node.problems() == expected
     assert "hush" not in str(node.report())
-    node.edit({secret: "hush", "log.retention.ms": -1})
+    node.edit({secret: "hush", "log.retention.ms": -1, "node.id": 0})
     assert not node.problems()
+
+
+def test_running_node_with_other_directories_is_not_to_be_formatted(node: Node) -> None:
+    node.start()
+    node.edit({"log.dirs": node.directory / "other"})
+    report = node.report()
+    assert not report["findings"]
+    assert "--override" in report["unseen"][0]
+    assert node.problems(f"--override=log.dirs={node.log_dir}") == {"not-in-file": ["log.dirs"]}
+
+
+def test_another_clusters_broker_does_not_answer_for_the_node(node: Node) -> None:
+    node.start()
+    (directory := node.directory / "other").mkdir()
+    with RunningBroker(directory) as other:
+        assert "another cluster" in node.report("-b", other.bootstrap)["unseen"][0]
+    assert not node.problems("-b", node.bootstrap)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "code"),
+    [("node.id=0", "node.id=7", "another-node"), ("node.id=0", "node.id=x", "directory-damaged")],
+)
+def test_wrong_meta_properties_are_restored(node: Node, old: str, new: str, code: str) -> None:
+    text = (node.log_dir / "meta.properties").read_text()
+    node.write("data/meta.properties", text.replace(old, new))
+    assert node.problems() == {code: [str(node.log_dir)]}
+    node.write("data/meta.properties", text)
+    assert not node.problems()
+
+
+def test_the_nodes_user_must_own_the_files(node: Node) -> None:
+    assert list(node.problems("--user", 54321)) == ["not-writable"]
+    assert not node.problems("--user", node.log_dir.stat().st_uid)
+
+
+def test_listener_that_is_named_minikafka_is_not_ignored(node: Node) -> None:
+    key = "listener.name.minikafka.ssl.client.auth"
+    assert node.problems("--override", f"{key}=required") == {"not-in-file": [key]}
 
 
 def test_file_is_saved_as_ascii(node: Node) -> None:
@@ -205,7 +250,7 @@ def test_file_is_saved_as_ascii(node: Node) -> None:
     assert not node.problems()
 
 
-@pytest.mark.parametrize("case", ["types", "inline", "standalone", "wildcard", "jvm"])
+@pytest.mark.parametrize("case", ["types", "inline", "standalone", "any port", "wildcard", "jvm"])
 def test_missing_settings_are_added(node: Node, case: str, monkeypatch: pytest.MonkeyPatch) -> None:
     own, controller = f"PLAINTEXT://{node.bootstrap}", f"127.0.0.1:{node.controller_port}"
     cases: dict[str, Mapping[str, object]] = {
@@ -213,6 +258,7 @@ def test_missing_settings_are_added(node: Node, case: str, monkeypatch: pytest.M
         "inline": {"ssl.keystore.type": None, "ssl.keystore.location": None}
         | NODE.inline("listener.name.ssl."),
         "standalone": {"process.roles": None, "controller.quorum.voters": None, "listeners": own},
+        "any port": {"controller.quorum.voters": "0@localhost:0"},
         "wildcard": {"listeners": f"PLAINTEXT://0.0.0.0:{node.port},CONTROLLER://{controller}"},
         "jvm": {"ssl.keystore.location": None},
     }
@@ -271,6 +317,18 @@ def test_the_nodes_principals_become_super_users(node: Node) -> None:
     node.edit({"allow.everyone.if.no.acl.found": None})
     node.edit({"super.users": "User:ANONYMOUS;User:CN=node"})
     assert not node.problems()
+
+
+def test_only_an_acl_that_allows_replaces_a_super_user(node: Node) -> None:
+    user = "User:ANONYMOUS"
+    node.edit({"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": user})
+    node.start()
+    node.edit({"super.users": None})
+    adding = ("acls", "add", "--cluster", "--operation", "ClusterAction")
+    Commands(node.bootstrap).run(*adding, "--allow-principal", user, "--allow-host", "10.0.0.0/8")
+    assert not node.problems()
+    Commands(node.bootstrap).run(*adding, "--deny-principal", user)
+    assert node.problems() == {"super-user": [user]}
 
 
 def test_deleted_scram_user_waits_for_a_snapshot(node: Node) -> None:
@@ -396,6 +454,13 @@ def test_files_that_a_stopped_node_has_lost_come_back(node: Node, name: str, cod
     assert not node.problems()
 
 
+def test_backup_that_was_copied_over_a_log_is_noticed(node: Node) -> None:
+    node.write("data/orders-0/.segments-0-1", "")
+    assert node.problems() == {"replica-damaged": ["orders-0"]}
+    node.start()
+    wait_until(lambda: not node.problems())
+
+
 def test_failed_replica_and_unfinished_copy_end_after_a_start(node: Node) -> None:
     copy = node.log_dir / f"orders-0.{'a' * 32}-future"
     shutil.copytree(node.log_dir / "orders-0", copy)
@@ -420,7 +485,7 @@ def test_new_disk_is_formatted_and_loses_its_folder(node: Node) -> None:
 
 def test_refused_metadata_leads_to_the_doctors_advice(node: Node) -> None:
     path = node.write(f"data/{METADATA}/metadata-conflict", "Delete this file.")
-    assert node.problems() == {"metadata-conflict": [str(path.parent)]}
-    assert "Delete this file." in run("doctor", node.properties_file).out
+    assert node.problems() == {"metadata-conflict": [str(node.log_dir)]}
+    assert node.report()["findings"][0]["remedy"] == "Delete this file."
     path.unlink()
     assert not node.problems()
