@@ -206,7 +206,7 @@ def test_running_node_with_other_directories_is_not_to_be_formatted(node: Node) 
     node.edit({"log.dirs": node.directory / "other"})
     report = node.report()
     assert not report["findings"]
-    assert "--override" in report["unseen"][0]
+    assert "--override" in report["unseen"][-1]
     assert node.problems(f"--override=log.dirs={node.log_dir}") == {"not-in-file": ["log.dirs"]}
 
 
@@ -445,7 +445,11 @@ def test_damage_is_repaired_and_the_saved_records_are_moved(node: Node) -> None:
 
 @pytest.mark.parametrize(
     ("name", "code"),
-    [(f"orders-0/{10:020d}.log", "replica-damaged"), ("orders-0", "replica-absent")],
+    [
+        (f"orders-0/{10:020d}.log", "replica-damaged"),
+        ("orders-0", "replica-absent"),
+        ("orders-0/partition.metadata", "replica-absent"),
+    ],
 )
 def test_files_that_a_stopped_node_has_lost_come_back(node: Node, name: str, code: str) -> None:
     away = (node.log_dir / name).rename(node.directory / "away")
@@ -480,6 +484,19 @@ def test_new_disk_is_formatted_and_loses_its_folder(node: Node) -> None:
     assert run("storage", "format", "-c", node.properties_file, *options).code == 0
     assert node.problems() == {"directory-entry": [str(folder)]}
     shutil.move(folder, node.directory)
+    assert not node.problems()
+
+
+def test_old_copy_of_the_metadata_log_is_moved(node: Node) -> None:
+    (directory := node.directory / "metadata").symlink_to(node.log_dir)
+    node.edit({"metadata.log.dir": directory})
+    assert not node.problems()
+    directory.unlink()
+    shutil.copytree(old := node.log_dir / METADATA, directory / METADATA)
+    meta = (node.log_dir / "meta.properties").read_text()
+    node.write("metadata/meta.properties", re.sub("directory.id=.*", "", meta))
+    assert node.problems() == {"directory-entry": [str(old)]}
+    shutil.move(old, node.directory)
     assert not node.problems()
 
 
