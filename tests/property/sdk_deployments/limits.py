@@ -4,6 +4,8 @@ The manual names them in `docs/reference/api/consumer.md#limits-of-deployments`,
 client cannot start without a broker, which is in `docs/reference/api/networks.md`.
 """
 
+from functools import partial
+
 from property.sdk_deployments.plans import ASSIGNORS, HEARTBEAT_S, SESSION_S
 
 from minikafka.protocol.errors import ErrorCode
@@ -110,17 +112,21 @@ def _has_met_downgrade(ownership, instances):
         if each.release.is_modern
         and (each.release.is_static or not _has_left(each, ownership.assigned_at - HEARTBEAT_S))
     ]
-    departures = [at for at in map(_departure_at, modern) if at <= due_at]
+    departure_at = partial(_departure_at, since=released_at - _FORGOTTEN_AFTER_S)
+    departures = [at for at in map(departure_at, modern) if at <= due_at]
     if instance.release.is_modern or not departures:
         return False
     return not any(
-        each.joined_at < min(departures) and _departure_at(each) > due_at for each in modern
+        each.joined_at < min(departures) and departure_at(each) > due_at for each in modern
     )
 
 
-def _departure_at(instance):
-    """Return the earliest time at which an instance may have left the group, or infinity."""
-    expiries = [start + _EXPIRY_S for start, _ in instance.cut_offs]
+def _departure_at(instance, since):
+    """Return the earliest time at which an instance may have left the group, or infinity.
+
+    A cut-off that ended before `since` does not count, because the instance has joined again.
+    """
+    expiries = [start + _EXPIRY_S for start, end in instance.cut_offs if end >= since]
     return min(instance.stopping_at, instance.ended_at, instance.replaced_at, *expiries)
 
 
