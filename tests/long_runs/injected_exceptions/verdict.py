@@ -68,7 +68,7 @@ class Judge(Part):
 
     def _restart_if_isolated(self) -> None:
         victim = self._victim
-        if not (victim and victim.broker and (replicas := replicas_of(victim.broker))):
+        if not (victim and victim.broker) or (replicas := replicas_of(victim.broker)) is None:
             return
         online = replicas.log_manager.online_directories
         if replicas.uncleanable or len(online) < len(victim.log_dirs):
