@@ -50,6 +50,14 @@ def test_background_work_continues_after_an_exception_between_its_rounds() -> No
     assert "3 injections" in output
 
 
+@pytest.mark.slow
+def test_next_join_resumes_a_rebalance_that_an_exception_has_interrupted() -> None:
+    site = "coordinators/group/classic/rebalance.py:complete_join>CoordinatorTimer.cancel"
+    status, output = inject("--seed=166129", f"--site={site}")
+    assert status == 0, output
+    assert "1 survived" in output
+
+
 def test_log_that_continues_after_half_an_append_is_noticed() -> None:
     arguments = "--seed=1", f"--site={AFTER_A_WRITE}"
     status, output = inject(*arguments)

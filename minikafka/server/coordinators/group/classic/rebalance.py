@@ -36,6 +36,9 @@ def prepare_rebalance_or_complete_join(
         prepare(state, group, decision, now)
     elif group.has_all_members_joined and not group.is_initial_rebalance:
         complete_join(state, group, decision, now)
+    elif state.timer.due((JOIN, group.group_id)) is None:
+        # An unexpected exception has interrupted this rebalance, so nothing else would end it.
+        _complete_or_wait(state, group, decision, now)
 
 
 def prepare(state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime) -> None:
