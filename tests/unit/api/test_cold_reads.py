@@ -114,7 +114,11 @@ async def test_records_that_arrive_during_a_read_count_for_min_bytes(cold: ColdB
 async def test_log_changes_during_a_pending_read(
     cold: ColdBroker, change: str, is_read_done: bool
 ) -> None:
+    cold.log().truncate_to(50)  # Records in a later segment would end the wait.
+    cold.log().roll(NOW_MS)
     exchange = cold.fetch({0: 10}, replica_id=2, min_bytes=1 << 20, max_wait_ms=60_000)
+    (fetch,) = cold.cluster.replicas.partition("t", 0).replica_watchers.values()
+    assert fetch.pending is not None
     if is_read_done:
         await cold.cluster.settle()
     expected = ErrorCode.OFFSET_OUT_OF_RANGE

@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from harness.waiting import eventually
 from unit.api.serving import NOW_MS
 from unit.api.test_fetch import request
 
@@ -10,6 +11,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import FetchPartition
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.server.replication.fetch.reading import PartitionReader
+from minikafka.server.replication.topic_traffic import TopicTraffic
 
 WIDTH = 40
 
@@ -89,3 +91,40 @@ async def test_only_a_consumer_that_keeps_up_with_one_topic_may_join_its_crowd(b
         exchange = broker.send(asked, 12)
         assert exchange.data
         assert not exchange.connection.tailed_topic
+
+
+async def test_wait_ends_when_an_unchanged_partition_no_longer_fits(broker, wait):
+    small = await append(broker, 0)
+    await append(broker, 1, records=100)
+    exchange = wait(min_bytes=5 * small, max_bytes=5 * small, limit=3 * small)
+    await append(broker, 0)
+    assert exchange.data is None
+    await append(broker, 0)
+    assert sizes(exchange)[:2] == [3 * small, 0]
+
+
+async def test_overtaken_fetch_is_counted_once(broker, wait):
+    wait(min_bytes=100_000)
+    await append(broker, 1)
+    partition = broker.cluster.replicas.partition("wide", 1)
+    partition.traffic, partition.log.log_start_offset = TopicTraffic(), 1
+    broker.cluster.services.purgatory.changed(partition)
+    await asyncio.sleep(0)
+    assert partition.traffic.overtaken_fetches == 1
+
+
+async def test_consumer_that_is_a_segment_behind_waits_neither_for_records_nor_in_a_crowd(
+    broker, wait
+):
+    size = await append(broker, 0)
+    broker.cluster.replicas.partition("wide", 0).log.roll(NOW_MS)
+    earlier = wait(min_bytes=100_000)
+    for _ in range(10):  # The sealed segment is verified in the background.
+        await asyncio.sleep(0)
+    assert earlier.data is None
+    await append(broker, 0)
+    await eventually(lambda: earlier.data)
+    for exchange in (earlier, wait(), wait(min_bytes=100_000)):
+        await eventually(lambda exchange=exchange: exchange.data)
+        assert not exchange.connection.tailed_topic
+        assert sizes(exchange)[0] == size

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from minikafka.server.broker_services.share.sessions import ShareSession
     from minikafka.server.broker_services.share.share_partition import Acquired, AcquireRequest
     from minikafka.server.network.exchange import Exchange
+    from minikafka.server.replication.partition import Partition
     from minikafka.server.security.authorizer.caller import Caller
     from minikafka.server.settings.group_configs import DeliveryConfig
 
@@ -178,7 +179,9 @@ class DelayedShareFetch:
             found = self._read(topic_partition, config, size_bytes)
             if found is not None:
                 size_bytes += found.size
-                if size_bytes >= params.min_bytes:
+                replica = self._session.partitions[topic_partition].replica
+                is_behind = replica.log.is_segment_behind(found, _bound(replica, config))
+                if size_bytes >= params.min_bytes or is_behind:
                     return True
         return False
 
@@ -226,11 +229,7 @@ class DelayedShareFetch:
             request = ReadRequest(
                 offset,
                 params.max_bytes - answer_bytes,
-                max_offset=(
-                    replica.last_stable_offset()
-                    if config.read_committed
-                    else replica.high_watermark
-                ),
+                max_offset=_bound(replica, config),
                 min_one_batch=not answer_bytes,
                 min_bytes=params.min_bytes,
                 with_aborted=config.read_committed,
@@ -297,3 +296,8 @@ class DelayedShareFetch:
         self._results[topic_partition] = replicas.repairs.error_for_client(
             led.replica, error
         ).detached()
+
+
+def _bound(replica: Partition, config: DeliveryConfig) -> int:
+    """Return the offset below which a share group may read."""
+    return replica.last_stable_offset() if config.read_committed else replica.high_watermark

@@ -95,3 +95,22 @@ async def test_worker_keeps_its_place_until_it_gets_a_job(queue, world):
     assert (await soon([first.fetch(**ONE_JOB), queue.put(1)]))[0] == [(1, 1, 1)]
     results = await soon([third, first.fetch(**ONE_JOB), queue.put(2)])
     assert results[:2] == [[(2, 2, 1)], [(3, 3, 1)]]
+
+
+@queue_scenario(simulated="1")
+async def test_worker_that_is_a_segment_behind_does_not_wait_for_its_minimum(queue, world):
+    await queue.create(NewTopic(queue.name, 1, configs={"segment.ms": "1000"}))
+    await queue.put(1)
+    fetches = await waiting(queue, 1, min_bytes=1000)
+    await asyncio.sleep(2)
+    assert not fetches[0].done()
+    await queue.put(500)
+    assert await soon(fetches) == [[(0, 0, 1)]]
+
+
+@queue_scenario(simulated="1")
+async def test_error_reaches_all_waiting_workers(queue, world):
+    await queue.create()
+    fetches = await waiting(queue, 5)
+    await world.admin.delete_topic(queue.name)
+    assert await soon(fetches) == [[]] * 5
