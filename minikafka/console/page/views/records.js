@@ -38,7 +38,7 @@ function list(page, query) {
     newer && h("span.muted", null, newer),
     !isFollowing && button([icon("refresh"), "Refresh"], readAgain, { class: "quiet small" }),
     hasRecords && button([icon("download"), "Export this page"], save, { class: "quiet small" }),
-    page.command && exportAllButton(page.command),
+    page.command && exportAllButton(page.command, query),
   ];
   const status = isFollowing ? "Waiting for new records" : progress(page, query);
   const top = h("header", null, h("div.row.status", null, status), h("div.row", null, actions));
@@ -80,11 +80,13 @@ function whyEmpty({ isBusy, next, missing }, { search, filter }) {
   return ["No record matches. ", isCondition && h("a", { href: asFilter }, "Use it as a filter")];
 }
 
-/** @param {string} command */
-function exportAllButton(command) {
-  const text =
-    "This command prints all committed matches in these partitions, and detects formats " +
-    "automatically. Add -o to limit the range, and -F if you need credentials.";
+/** @param {string} command @param {Query} query */
+function exportAllButton(command, { keyAs, valueAs, headersAs, offset, order }) {
+  let text = "This command prints all committed matches. Add -F if you need credentials.";
+  if (keyAs || valueAs || headersAs) {
+    text += " It ignores the formats that you chose, so its matches can differ from this list.";
+  }
+  if (offset && order === "newest") text += ` It also prints those after offset ${offset}.`;
   const copy = copyButton("export", "command", () => command);
   const body = () => [h("p", null, text), h("p", null, h("code", null, command)), copy];
   const title = "Export all matches";
