@@ -62,3 +62,9 @@ def cleaning_up() -> Iterator[None]:
     if interrupts.signal is not None and not interrupts.has_cancelled:
         interrupts.has_cancelled = True
         raise asyncio.CancelledError
+
+
+async def is_interrupted() -> bool:
+    """Return whether a signal has arrived, or arrives in a moment. Call this in `cleaning_up`."""
+    await asyncio.sleep(_MOMENT_S)
+    return (interrupts := _CURRENT.get()) is not None and interrupts.signal is not None

@@ -1,5 +1,6 @@
 """Tests signals and repeated exports, with real processes and pipes."""
 
+import itertools
 import os
 import random
 import re
@@ -91,6 +92,19 @@ def test_signal_finishes_a_large_record(cli, name):
         process.terminate()
         output += process.communicate()[0]
     assert output == output_of(values[: committed(cli, name)])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", [STORED, SHARE])
+def test_time_limit_that_cuts_a_record_is_a_failure(cli, name, way):
+    def run():
+        with started(cli, f"{way.format(name)} --timeout {next(limits_s)}s") as process:
+            return process.wait(), *process.communicate()
+
+    limits_s = itertools.count(2, 5)
+    write_batch(cli, name, [b"x" * 900_000])
+    status, _, errors = wait_until(run, lambda result: result[1])
+    assert (status, b"the output ends within it" in errors) == (1, True)
 
 
 class Source:

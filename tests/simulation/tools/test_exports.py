@@ -10,6 +10,7 @@ from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
 
 from minikafka.cli.commands.consume import arguments, command, share_group
+from minikafka.cli.connecting.interrupts import Interrupts
 from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal import record_writer
 from minikafka.scripts import console_consumer
@@ -37,13 +38,14 @@ class Reader:
     def __init__(self):
         self.numbers, self.pending = [], []
         self.is_paused = False
-        self.capacity = 1000
+        self.capacity, self.error, self.on_error = 1000, errno.ENOSPC, lambda: None
 
     async def read(self, write):
         self.pending = numbers = [int(line) for line in write.args[1].splitlines()]
         await until(lambda: not self.is_paused, 500)
         if len(self.numbers) + len(numbers) > self.capacity:
-            raise OSError(errno.ENOSPC, "the disk is full")
+            self.on_error()
+            raise OSError(self.error, os.strerror(self.error))
         write()
 
     def take(self, fd, data):
@@ -364,3 +366,73 @@ async def test_sdk_reports_a_position_beyond_an_empty_log(world):
         with pytest.raises(ClientError, match="OFFSET_OUT_OF_RANGE") as raised:
             await consumer.next_batch()
     assert raised.value.partitions == [FIRST]
+
+
+@pytest.mark.parametrize("line", REPEATED)
+@on_one_broker
+async def test_count_does_not_hide_an_offset_beyond_another_log(world, reader, line):
+    await fill(world, 2, range(4))
+    async with Admin(world.bootstrap) as admin:
+        await admin.alter_group_offsets("g", {FIRST: 0, TopicPartition("t", 1): 3})
+    assert await consume(world, f"{line} -c 1") == 1
+    await send(world, range(4, 8), 2)
+    assert (await consume(world, line), sorted(reader.numbers)) == (0, ALL[:8])
+
+
+@on_one_broker
+async def test_offset_behind_an_open_transaction_is_no_loss(world, reader):
+    await fill(world, numbers=[0])
+    async with Producer(world.bootstrap, transactional_id="p") as producer, producer.transaction():
+        await producer.send("t", b"1")
+        for level in ("read_uncommitted", "read_committed"):
+            assert await consume(world, f"{REPEATED[1]} --isolation {level}") == 0
+    assert reader.numbers == []
+
+
+@on_one_broker
+async def test_closed_pipe_does_not_hide_a_loss(world, reader):
+    await fill(world, numbers=[])
+    await consume(world, REPEATED[0])
+    await send(world, range(3))
+    await delete_before(world, 2)
+    reader.capacity, reader.error = 0, errno.EPIPE
+    assert await consume(world, REPEATED[0]) == 1
+
+
+@pytest.mark.parametrize("is_signalled", [False, True])
+@on_one_broker
+async def test_stored_commits_after_a_closed_pipe_only_with_a_signal(world, reader, is_signalled):
+    async def run():
+        interrupts.append(Interrupts())
+        await consume(world, "-o stored -X group.id=g -X auto.offset.reset=earliest")
+
+    await fill(world, numbers=[0])
+    reader.capacity, reader.error, interrupts = 1, errno.EPIPE, []
+    task = asyncio.ensure_future(run())
+    await until(lambda: reader.numbers)
+    if is_signalled:
+        reader.on_error = lambda: task.get_loop().call_later(0.01, interrupts[0].on_signal, 2)
+    await send(world, [1])
+    with pytest.raises(asyncio.CancelledError if is_signalled else BrokenPipeError):
+        await task
+    async with Admin(world.bootstrap) as admin:
+        assert await admin.list_group_offsets("g") == ({FIRST: 1} if is_signalled else {})
+
+
+@pytest.mark.parametrize("ending", ["", "-c 1"])
+@pytest.mark.parametrize("way", ["-g g", "-o stored -X group.id=g"])
+@on_one_broker
+async def test_time_limit_holds_without_a_coordinator(world, reader, way, ending):
+    async def run():
+        loop.call_later(20, Interrupts().on_time_limit)
+        await consume(world, f"{way} {ending} -X auto.offset.reset=earliest")
+
+    await fill(world, numbers=[0])
+    loop, reader.is_paused = asyncio.get_running_loop(), True
+    task, began = asyncio.ensure_future(run()), loop.time()
+    await until(lambda: reader.pending)
+    world.nodes[0].crash(power=False)
+    reader.is_paused = False
+    await asyncio.wait([task])
+    assert task.cancelled()
+    assert loop.time() - began < 27

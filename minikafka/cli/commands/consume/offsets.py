@@ -13,6 +13,8 @@ from minikafka_client import TopicPartition
 
 Logs = Mapping[TopicPartition, range]
 
+CUT_RECORD: Final = "the reader took all of the last record, so the output ends within it"
+"""Takes the place of the `goal` of a read whose time limit has cut a record."""
 BEGINNING: Final = "beginning"
 END: Final = "end"
 STORED: Final = "stored"
