@@ -51,9 +51,16 @@ def test_background_work_continues_after_an_exception_between_its_rounds() -> No
 
 
 @pytest.mark.slow
-def test_next_join_resumes_a_rebalance_that_an_exception_has_interrupted() -> None:
-    site = "coordinators/group/classic/rebalance.py:complete_join>CoordinatorTimer.cancel"
-    status, output = inject("--seed=166129", f"--site={site}")
+@pytest.mark.parametrize(
+    ("seed", "site"),
+    [
+        (166129, "coordinators/group/classic/rebalance.py:complete_join>CoordinatorTimer.cancel"),
+        (166137, "coordinators/runtime/load_queue.py:_load_piece>Job.run"),
+        (563914, "network/exchange.py:send_ready>Exchange.take_parts"),
+    ],
+)
+def test_nobody_waits_for_work_that_an_exception_has_interrupted(seed: int, site: str) -> None:
+    status, output = inject(f"--seed={seed}", f"--site={site}")
     assert status == 0, output
     assert "1 survived" in output
 
