@@ -21,6 +21,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from copy import copy
+from functools import wraps
 from importlib import import_module  # noqa: TID251  # Handlers load on first use.
 from operator import attrgetter
 from typing import Any, Final, TypeVar
@@ -107,7 +108,9 @@ def handles(
     def register(handler: Handler) -> Handler:
         guarded = _guarded(handler, needs) if needs else handler
         for registration in ((key, handler.__module__) for key in keys):
-            assert registration not in _registered, registration
+            # A module runs again if an exception has interrupted its import.
+            known = _registered.get(registration)
+            assert known is None or known[0].__name__ == handler.__name__, registration
             _registered[registration] = (guarded, refusal, (*(needs or ()), *checks), wrap_decoder)
         return handler
 
@@ -117,6 +120,7 @@ def handles(
 def _guarded(handler: Handler, needs: Sequence[Permission]) -> Handler:
     named = [(right, _NAMED_BY[right.resource_type]) for right in needs]
 
+    @wraps(handler)
     def guarded(context: NodeContext, request: Message) -> Result:
         if context.services.authorizer is not None:
             caller = context.caller
