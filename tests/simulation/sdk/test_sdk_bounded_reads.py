@@ -574,3 +574,16 @@ async def test_stale_metadata_does_not_fail_a_read(world, monkeypatch, brokers):
         await asyncio.sleep(20)
         await write_more(world)
         assert len(await reading) == 7
+
+
+@pytest.mark.parametrize("policy", ["error", "latest"])
+@simulated(3)
+async def test_a_bound_of_zero_leaves_an_offset_outside_the_log_alone(world, policy):
+    await prepare(world)
+    async with Admin(world.bootstrap) as admin:
+        await admin.delete_records({B: 4})
+        await admin.alter_group_offsets("g", {C: 0, B: 2})
+        before = (await admin.list_group_offsets("g"))[B]
+        async with reader(world, group="g", until={C: 2, B: 0}, on_out_of_range=policy) as consumer:
+            assert await by_records(consumer) == [(2, 0), (2, 1)]
+        assert (await admin.list_group_offsets("g"))[B] == before
