@@ -10,19 +10,19 @@ import shutil
 import sys
 import textwrap
 from argparse import Namespace
-from pathlib import Path
 from typing import Any
 
 from minikafka.cli.connecting.arguments import DefaultBootstrap
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.connecting.running import run_async
-from minikafka.cli.exits import FAILED, OK, UsageError
+from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.output import print_json
 from minikafka.doctor import Finding, Report, examine_addresses
 from minikafka.doctor.for_kafka.examination import examine_for_kafka
 from minikafka.doctor.node_examination import NodeStart, examine_container, examine_node
 from minikafka.doctor.observing.host import User
 from minikafka.runtime.printable import printable
+from minikafka.text.properties import printable_stray
 
 
 def run(options: Namespace) -> int:
@@ -32,8 +32,13 @@ def run(options: Namespace) -> int:
         raise UsageError("--override, --cluster-id and --user require a server.properties file")
     if options.file is None and options.for_kafka:
         raise UsageError("--for-kafka requires a server.properties file")
-    if re.fullmatch(r"[^/]+:[0-9]+", options.file or "") and not Path(options.file).exists():
-        raise UsageError(f"there is no such file; to check a broker address, use -b {options.file}")
+    if options.file and not os.path.exists(options.file):
+        if printable_stray(options.file, options.overrides[-1:]) != options.file:
+            raise ToolError("the settings file does not exist, or an --override is not KEY=VALUE")
+        if re.fullmatch(r"[^/]+:[0-9]+", options.file):
+            raise UsageError(
+                f"there is no such file; to check a broker address, use -b {options.file}"
+            )
     arguments = configured_arguments(options, ADMIN)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
     limits = {"timeout_s": options.timeout, "watch_s": options.watch}
