@@ -15,10 +15,11 @@ from minikafka.cli.commands.partitions import command
 from minikafka.doctor.judging.replication import judge_replication
 from minikafka.doctor.observing.cluster import observe_cluster
 from minikafka.operations import Survey
+from minikafka.operations.unclean_elections import plan_unclean_elections
 from minikafka.protocol.messages.describe_log_dirs import DescribeLogDirsResponse
 from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
-from minikafka_client import Admin, Producer
+from minikafka_client import Admin, Producer, TopicPartition
 
 ELECT = "partitions elect t --unclean"
 on_three_brokers = simulated("1+3", SETTINGS | {"auto.leader.rebalance.enable": "false"})
@@ -78,6 +79,28 @@ async def test_advised_election_waits_for_every_broker_that_is_not_named(world):
     (skipped,) = await run(world, "partitions elect t:0,1 --unclean --lost 1")
     assert skipped.startswith("t-1: skipped, because broker 2 may have more records. Start")
     assert [partition(world, each).leader for each in (0, 1)] == [3, -1]
+
+
+@on_three_brokers
+async def test_leader_that_is_shutting_down_counts_as_stopped(world):
+    await world.create([1, 2])
+    controller, leader, follower, other = (each.machine.name for each in world.nodes)
+    await kill(world, 2)
+    await write(world, b"kept")
+    world.nodes[0].loop.network.cut(leader, follower)
+    await start(world, 2)
+    # The shutdown lasts until every broker has learned of it.
+    world.nodes[0].loop.network.cut(controller, other)
+    world.nodes[1].stop()
+    await until(lambda: partition(world).leader < 0)
+    await asyncio.sleep(0.1)
+    async with Admin(world.nodes[2].address) as admin:
+        plan = await plan_unclean_elections(
+            survey := Survey(admin), [TopicPartition("t", 0)], lost=[3]
+        )
+    assert not image(world).brokers[1].fenced
+    assert not plan.partitions
+    assert "broker 1 may have more records" in survey.gaps[0].reason
 
 
 @on_three_brokers
