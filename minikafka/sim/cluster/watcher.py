@@ -102,6 +102,10 @@ class Watcher:
                 self._inspect_settings(node_id, observed, broker, quorum)
             self._inspect_images(node_id, observed, quorum)
             self._partitions.applied_metadata[node_id] = quorum.image
+        elif (failed := broker._quorum) and 0 <= observed.committed <= failed.image.offset:
+            # The step that ended the quorum has applied records, on which the replicas have acted.
+            observed.committed = failed.image.offset + 1
+            self._metadata.committed(node_id, observed.committed, failed.node.epoch)
         partitions = partitions_of(broker)
         states = list(map(_partition_state, partitions))
         if states != observed.partition_states:
