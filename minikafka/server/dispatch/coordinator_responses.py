@@ -98,9 +98,10 @@ class CombinedResponse(PendingResponse):
         all results have arrived.
         """
         self._parts[index] = part
-        self._missing -= 1
-        if not self._missing:
+        if self._missing == 1:
             self.answer(self._combine(self._parts))
+        # This comes last, because a coordinator follows a failed answer with an error for its part.
+        self._missing -= 1
 
 
 class LongResponse(CombinedResponse):

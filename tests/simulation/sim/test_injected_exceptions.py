@@ -57,6 +57,7 @@ def test_background_work_continues_after_an_exception_between_its_rounds() -> No
         (166129, "coordinators/group/classic/rebalance.py:complete_join>CoordinatorTimer.cancel"),
         (166137, "coordinators/runtime/load_queue.py:_load_piece>Job.run"),
         (981830, "dispatch/handlers.py:register>_guarded"),
+        (856396, "dispatch/coordinator_responses.py:add>PendingResponse.answer"),
         (563914, "network/exchange.py:send_ready>Exchange.take_parts"),
     ],
 )
