@@ -9,7 +9,7 @@ from minikafka.protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponse,
     TopicRequest,
 )
-from minikafka_client.admin.calls import AdminCalls
+from minikafka_client.admin.calls import AdminCalls, check
 from minikafka_client.errors import BrokerError
 from minikafka_client.fetched import TopicPartition
 
@@ -26,6 +26,8 @@ async def eligible_leaders(
 
     def read(answer: DescribeTopicPartitionsResponse) -> Cursor | None:
         for topic in answer.topics:
+            if topic.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                check(topic.error_code, f"topic {topic.name}")
             for each in topic.partitions:
                 replicas = each.eligible_leader_replicas or [], each.last_known_elr or []
                 found[TopicPartition(topic.name or "", each.partition_index)] = replicas

@@ -81,9 +81,10 @@ async def test_advised_election_waits_for_every_broker_that_is_not_named(world):
     assert [partition(world, each).leader for each in (0, 1)] == [3, -1]
 
 
+@pytest.mark.parametrize(("replicas", "lost"), [([1, 2], [3]), ([2, 1], None)])
 @on_three_brokers
-async def test_leader_that_is_shutting_down_counts_as_stopped(world):
-    await world.create([1, 2])
+async def test_leader_that_is_shutting_down_counts_as_stopped(world, replicas, lost):
+    await world.create(replicas)
     controller, leader, follower, other = (each.machine.name for each in world.nodes)
     await kill(world, 2)
     await write(world, b"kept")
@@ -95,9 +96,7 @@ async def test_leader_that_is_shutting_down_counts_as_stopped(world):
     await until(lambda: partition(world).leader < 0)
     await asyncio.sleep(0.1)
     async with Admin(world.nodes[2].address) as admin:
-        plan = await plan_unclean_elections(
-            survey := Survey(admin), [TopicPartition("t", 0)], lost=[3]
-        )
+        plan = await plan_unclean_elections(survey := Survey(admin), [TopicPartition("t", 0)], lost)
     assert not image(world).brokers[1].fenced
     assert not plan.partitions
     assert "broker 1 may have more records" in survey.gaps[0].reason
