@@ -58,6 +58,7 @@ def test_background_work_continues_after_an_exception_between_its_rounds() -> No
         (166137, "coordinators/runtime/load_queue.py:_load_piece>Job.run"),
         (981830, "dispatch/handlers.py:register>_guarded"),
         (856396, "dispatch/coordinator_responses.py:add>PendingResponse.answer"),
+        (22418, "log/directories/directory.py:add>LogSegments.report_damage_to"),
         (563914, "network/exchange.py:send_ready>Exchange.take_parts"),
     ],
 )
