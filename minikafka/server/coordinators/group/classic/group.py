@@ -118,6 +118,7 @@ class ClassicGroup:
         """Add a member to the classic group. The first member becomes the group leader and sets the
         protocol type.
         """
+        self._recount([], member.protocols)
         if not self.members:
             self.protocol_type = protocol_type
         if self.leader is None:
@@ -126,7 +127,6 @@ class ClassicGroup:
         self.pending_join_members.pop(member.member_id, None)
         if member.instance_id is not None:
             self.static_members[member.instance_id] = member.member_id
-        self._count(member.protocols, 1)
 
     def remove(self, member_id: str) -> Member | None:
         """Remove a member from the classic group and return it, or return None if there is no such
@@ -136,10 +136,11 @@ class ClassicGroup:
         """
         self.pending_join_members.pop(member_id, None)
         self.pending_sync_members.pop(member_id, None)
-        member = self.members.pop(member_id, None)
+        member = self.members.get(member_id)
         if member is None:
             return None
-        self._count(member.protocols, -1)
+        self._recount(member.protocols, [])
+        del self.members[member_id]
         if member.instance_id is not None:
             self.static_members.pop(member.instance_id, None)
         if member.join_waiter is not None:
@@ -170,9 +171,8 @@ class ClassicGroup:
         member.member_id = member_id
 
     def set_protocols(self, member: Member, protocols: Protocols) -> None:
-        self._count(member.protocols, -1)
+        self._recount(member.protocols, protocols)
         member.protocols = protocols
-        self._count(protocols, 1)
 
     def park_join(self, member: Member, waiter: Waiter) -> None:
         """Hold a member's JoinGroup request until the next generation begins."""
@@ -218,9 +218,14 @@ class ClassicGroup:
 
     # -- protocols --------------------------------------------------------------------------------
 
-    def _count(self, protocols: Protocols, by: int) -> None:
-        for name in {name for name, _ in protocols}:
-            self._supporters[name] = self._supporters.get(name, 0) + by
+    def _recount(self, before: Protocols, after: Protocols) -> None:
+        """Count the change of a member's protocols in one step, which must precede that change.
+
+        A count that an exception has left wrong would refuse every later member.
+        """
+        old, new = dict(before), dict(after)
+        for name in old | new:
+            self._supporters[name] = self._supporters.get(name, 0) + (name in new) - (name in old)
             if not self._supporters[name]:
                 del self._supporters[name]
 
