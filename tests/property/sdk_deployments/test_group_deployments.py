@@ -22,6 +22,11 @@ def test_a_random_deployment(seed):
     run_plan(draw_plan(seed))
 
 
+def stay_connected_after_a_timeout(self, original=GroupCoordinator.disconnect):
+    if self._node is not None:
+        original(self)
+
+
 def claim_revoked_partitions(self, assignor, original=ClassicMembership._protocol):
     return original(self, replace(assignor, cooperative=False))
 
@@ -49,8 +54,13 @@ async def forget_start_offsets(self, deadline, original=TopicTracker.start):
             "of a foreign topic",
         ),
         ((TopicTracker, "start", forget_start_offsets), draw_plan(149).only([5]), "was skipped"),
+        (
+            (GroupCoordinator, "disconnect", stay_connected_after_a_timeout),
+            draw_plan(146740297),
+            "received at",
+        ),
     ],
-    ids=["claims", "inherited assignment", "start offsets"],
+    ids=["claims", "inherited assignment", "start offsets", "abandoned join"],
 )
 def test_a_planted_bug_is_found(bug, plan, complaint, monkeypatch):
     run_plan(plan)
