@@ -2,6 +2,7 @@
 
 A bound lies about a third above the typical ratio to Apache Kafka, which leaves room for the noise
 of a shared machine. Latencies vary too much to have bounds. Lower a bound when its ratio improves.
+A bound lies higher if Kafka's JVM was still compiling, because a warm one raises the ratio.
 """
 
 from collections.abc import Mapping
