@@ -56,7 +56,8 @@ def excuses_failure(instance, error, now, instances, coordinator_moves):
         )
     others = [
         each
-        for each in _members_since(now, instances, coordinator_moves)
+        for each in instances
+        if _may_have_session(each, now, coordinator_moves)
         if each is not instance and not _has_left(each, instance.started_at)
     ]
     match getattr(error, "code", None):
@@ -162,15 +163,17 @@ def _has_left(instance, at):
     )
 
 
-def _members_since(at, instances, coordinator_moves=()):
-    def forgotten_at(instance):
-        expires_at = instance.ended_at + SESSION_S
-        for moved_at in coordinator_moves:
-            if instance.ended_at < moved_at <= expires_at + _RECONNECT_S:
-                expires_at = moved_at + SESSION_S
-        return max(instance.ended_at + _FORGOTTEN_AFTER_S, expires_at + _REQUEST_S)
+def _members_since(at, instances):
+    return [each for each in instances if each.ended_at + _FORGOTTEN_AFTER_S > at]
 
-    return [each for each in instances if forgotten_at(each) > at]
+
+def _may_have_session(instance, now, coordinator_moves):
+    """Return whether an instance's session can still run. Each new coordinator restarts it."""
+    expires_at = instance.ended_at + SESSION_S
+    for moved_at in (min(each, now) for each in coordinator_moves):
+        if instance.ended_at < moved_at <= expires_at + _RECONNECT_S:
+            expires_at = moved_at + SESSION_S
+    return now < expires_at + _REQUEST_S
 
 
 def _is_compatible(instance, member, coordinator_moves):
