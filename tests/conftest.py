@@ -66,6 +66,21 @@ def abandoned_files():
         yield
 
 
+@pytest.fixture(scope="module")
+def earlier_clients_ended():
+    """End the librdkafka clients that earlier modules have left in reference cycles.
+
+    Their threads write a line to the standard error for each failed attempt to reconnect.
+    """
+    gc.collect()
+
+
+@pytest.fixture
+def capfd(earlier_clients_ended, capfd):
+    """Capture the file descriptors like pytest's fixture, without other modules' output."""
+    return capfd
+
+
 @pytest.fixture(scope="module", autouse=True)
 def no_leaked_files(request):
     """Fail a module that leaves files open.
