@@ -198,6 +198,13 @@ def respond(context: NodeContext, request: Message, response: Message, refusal: 
             context.send_response(refused)
 
 
+def close_connection(context: NodeContext, error: Exception) -> None:
+    """Close the connection because a request is malformed, is too large or has triggered a bug."""
+    if not isinstance(error, ProtocolError):
+        logger.error("%s v%d failed", context.api_key.name, context.version, exc_info=error)
+    context.exchange.close(str(error))
+
+
 class Api:
     """One Kafka API that a node serves, with its handler, error response builder, required
     permissions and message codecs.

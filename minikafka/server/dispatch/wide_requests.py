@@ -24,7 +24,7 @@ from minikafka.runtime.garbage import GarbageBound
 from minikafka.runtime.slices import Steps, in_slices
 from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.dispatch.context import ControllerContext, NodeContext
-from minikafka.server.dispatch.handlers import Api, Result, respond
+from minikafka.server.dispatch.handlers import Api, Result, close_connection, respond
 from minikafka.server.dispatch.merged_response import MergedResponse
 from minikafka.server.dispatch.part_exchange import PartExchange
 from minikafka.server.dispatch.request_limits import (
@@ -127,8 +127,8 @@ class WideRequests:
                 if not _is_abandoned(context):
                     self._garbage.collect_if_due()
                     await self._decode_and_serve(api, context, body, limit)
-        except Exception as error:  # noqa: BLE001 -- supervision, see `_close`
-            _close(context, error)
+        except Exception as error:  # noqa: BLE001 -- supervision, see `close_connection`
+            close_connection(context, error)
         finally:
             turns.count -= 1
             if not turns.count:
@@ -165,8 +165,8 @@ class WideRequests:
                 await self._serve_until_waiting(api, context, request)
             else:
                 await self._serve_parts(api, context, request, [Part(request)])
-        except Exception as error:  # noqa: BLE001 -- supervision, see `_close`
-            _close(context, error)
+        except Exception as error:  # noqa: BLE001 -- supervision, see `close_connection`
+            close_connection(context, error)
 
     async def _serve_until_waiting(self, api: Api, context: NodeContext, request: Message) -> None:
         """Call the API's handler, and return as soon as the handler has finished or is only
@@ -225,8 +225,8 @@ class WideRequests:
         exchange = PartExchange(context)
         try:
             self._handle(api, exchange.make_context(), part)
-        except Exception as error:  # noqa: BLE001 -- supervision, see `_close`
-            _close(context, error)
+        except Exception as error:  # noqa: BLE001 -- supervision, see `close_connection`
+            close_connection(context, error)
             return None
         return await exchange.response
 
@@ -289,10 +289,3 @@ def _api_for_part(api: Api, context: NodeContext, part: Any) -> Api:
 
 def _refusing(api: Api, error: KafkaError) -> Api:
     return api.with_handler(lambda context, request: api.refusal(context, request, error))
-
-
-def _close(context: NodeContext, error: Exception) -> None:
-    """Close the connection because a request is malformed, is too large or has triggered a bug."""
-    if not isinstance(error, ProtocolError):
-        logger.error("%s v%d failed", context.api_key.name, context.version, exc_info=error)
-    context.exchange.close(str(error))

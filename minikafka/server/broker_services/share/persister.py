@@ -71,9 +71,10 @@ def _element_count(call: _Call) -> int:
 class Persister:
     """Sends requests to the share coordinators to read and write the state of share partitions.
 
-    Each method takes a callback `done` and calls it exactly once with the partition's result,
+    Each method takes a callback `done` and calls it once with the partition's result,
     possibly before the method returns. If no coordinator is available for ten seconds, the result
-    has an error from `COORDINATOR_UNAVAILABLE_ERRORS`.
+    has an error from `COORDINATOR_UNAVAILABLE_ERRORS`. If `done` raises an exception, the response
+    counts as lost, so the call is retried.
     """
 
     def __init__(
@@ -202,10 +203,9 @@ class Persister:
         ):
             call.backoff = call.backoff or Backoff(self._random, *_BACKOFF_MS)
             self._loop.call_later(call.backoff.next_delay_s(), self._send, call)
-            call.awaits_result = False
         else:
-            call.awaits_result = False
             call.done(result)
+        call.awaits_result = False
 
     def _is_retriable(self, key: SharePartitionKey, code: int) -> bool:
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The coordinator's metadata may lag.
