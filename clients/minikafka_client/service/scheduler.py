@@ -222,11 +222,10 @@ class Scheduler:
                     "%s-%d: slowing down until a record succeeds, because several have failed",
                     *window.topic_partition,
                 )
-            waited_s = 0.0
             if job.overdue_call is not None:
-                waited_s = await self._wait_for_thread(job, is_dead_letter=delay_s is None)
+                await self._wait_for_thread(job, is_dead_letter=delay_s is None)
             if delay_s is not None:
-                self._retry_later(job, max(0.0, delay_s - waited_s))
+                self._retry_later(job, delay_s)
                 return
             if (successor := window.finish(job)) is not None:
                 heappush(self._ready, (successor.number, successor))
@@ -243,29 +242,31 @@ class Scheduler:
             self._running.pop(job, None)
             self._start_ready()
 
-    async def _wait_for_thread(self, job: Job, *, is_dead_letter: bool) -> float:
+    async def _wait_for_thread(self, job: Job, *, is_dead_letter: bool) -> None:
         """Hold back a job's retry and its successors while its overdue call is still running.
 
-        That call could otherwise overwrite their effects. Return the number of seconds waited.
+        That call could otherwise overwrite their effects. The wait does not count towards
+        `stuck_after_ms`, or a liveness probe could restart the service before every dead letter.
         """
         assert job.overdue_call is not None, "the job's last attempt must have timed out"
         (call, until), job.overdue_call = job.overdue_call, None
         if not job.window.is_ordered(job):
-            return 0.0
+            return
         now = asyncio.get_running_loop().time
         began, obstacle = now(), job.obstacle
         job.obstacle = "the handler has exceeded handler_timeout_ms, and is still running"
+        job.allowed_until = inf
         self._overdue[job] = is_dead_letter
         try:
             self._start_ready()
             await asyncio.wait([call.ended], timeout=max(0.0, until - began))
         finally:
             self._overdue.pop(job, None)
-        job.obstacle = obstacle
+        job.started += now() - began
+        job.obstacle, job.allowed_until = obstacle, began
         if not call.ended.done():
             logger.warning(
                 "%s-%d at offset %d: the order of records may break, because the service no longer "
                 "waits for a handler that is still running long after handler_timeout_ms",
                 *job.record[:3],
             )
-        return now() - began

@@ -38,10 +38,11 @@ class Work:
     record: ConsumerRecord
     attempts: int = 0
     started: float = inf
-    """The event loop time at which the handler was first called for the record."""
+    """The event loop time of the handler's first call, plus any waits for overdue threads."""
     allowed_until: float = -inf
     """The event loop time at which the running handler reaches `handler_timeout_ms`. Until then the
-    record is not stuck. The value is in the past if no such handler is running.
+    record is not stuck. The value is infinite during the wait for an overdue thread, and in the
+    past if no such handler is running.
     """
     failed_at: float = -inf
     """The event loop time at which the handler last failed for the record."""

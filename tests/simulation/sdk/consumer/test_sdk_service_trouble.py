@@ -209,3 +209,27 @@ async def test_a_stop_does_not_repeat_the_dead_letter_of_an_overdue_thread(
         stopped_at = now()
     assert now() - stopped_at < 2
     assert (called, await world.committed()) == ([0, 1], {0: committed})
+
+
+@pytest.mark.parametrize("attempts", [2, None])
+@scenario(simulated="1")
+async def test_waiting_for_an_overdue_thread_does_not_count_as_being_stuck(
+    world: World, attempts: int | None
+) -> None:
+    """A liveness probe would otherwise restart the service before it writes the dead letter."""
+    await world.create(records=1)
+    await world.create(topic="dead")
+
+    def hang(_: ConsumerRecord) -> ThreadCall:
+        return ThreadCall(asyncio.Future(), asyncio.Future())
+
+    options = {"handler_timeout_ms": 1000, "stuck_after_ms": 4000, "order": "partition"}
+    async with service_of(
+        world, hang, retry=Retry(attempts, 1000), dead_letter_topic="dead", **options
+    ) as service:
+        await within(10, lambda: service.health().in_progress)
+        was_healthy = True
+        for _ in range(100):
+            await asyncio.sleep(0.25)
+            was_healthy &= service.health().healthy
+        assert (was_healthy, dead_letter_count(service)) == ((True, 1) if attempts else (False, 0))
