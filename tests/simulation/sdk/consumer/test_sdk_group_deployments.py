@@ -175,6 +175,20 @@ async def test_a_dynamic_member_forgets_its_start_offsets_after_its_first_assign
         assert (owned(second), await topics_read(second)) == ("a0 a1 a2 a3 c0", "")
 
 
+@pytest.mark.parametrize("style", STYLES)
+@simulated(1, SETTINGS)
+async def test_a_static_member_does_not_repeat_a_partition_that_it_takes_over_later(world, style):
+    options = {"auto_commit_ms": None, "rebalance_timeout_ms": 5000}
+    async with Group(world, style) as group:
+        first = await group.start(None, "a", wait_s=1, **options)
+        second = await group.start("y", "a", wait_s=35, **options)
+        await group.write("a")
+        assert await topics_read(first, second) == "aaaa"
+        await first.close()
+        await asyncio.sleep(10)
+        assert (owned(second), await topics_read(second)) == ("a0 a1 a2 a3", "")
+
+
 @pytest.mark.parametrize("is_killed_at_once", [False, True])
 @simulated(1, SETTINGS)
 async def test_a_restarted_follower_gets_a_topic_that_is_created_later(
