@@ -59,7 +59,7 @@ func startConsumers(work plan, book *ledger) *consumers {
 		)
 		must(err)
 		all.clients = append(all.clients, client)
-		all.polling.Go(func() { poll(client, book) })
+		all.polling.Go(func() { poll(client, book.read) })
 	}
 	return all
 }
@@ -91,7 +91,7 @@ func skipEarlierRounds(assigned map[int32]kgo.Offset, endOffsets []int64) {
 	}
 }
 
-func poll(client *kgo.Client, book *ledger) {
+func poll(client *kgo.Client, handle func([]*kgo.Record)) {
 	for {
 		fetches := client.PollFetches(context.Background())
 		if fetches.IsClientClosed() {
@@ -101,7 +101,7 @@ func poll(client *kgo.Client, book *ledger) {
 		fetches.EachError(func(topic string, partition int32, err error) {
 			log.Printf("fetching %s-%d: %v", topic, partition, err)
 		})
-		book.read(fetches.Records())
+		handle(fetches.Records())
 	}
 }
 

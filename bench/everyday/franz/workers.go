@@ -1,8 +1,6 @@
 package main
 
 import (
-	"context"
-	"log"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -53,18 +51,11 @@ func startWorkers(work plan, book *ledger) *workers {
 
 // runJobs takes up to twice meanMs for each job, so that the jobs finish out of order.
 func runJobs(client *kgo.Client, book *ledger, meanMs int, random *rand.Rand) {
-	for {
-		fetches := client.PollFetches(context.Background())
-		if fetches.IsClientClosed() {
-			return
-		}
-		fetches.EachError(func(topic string, partition int32, err error) {
-			log.Printf("fetching %s-%d: %v", topic, partition, err)
-		})
+	poll(client, func(jobs []*kgo.Record) {
 		time.Sleep(time.Duration(random.IntN(2*meanMs+1)) * time.Millisecond)
-		client.MarkAcks(kgo.AckAccept, fetches.Records()...)
-		book.read(fetches.Records())
-	}
+		client.MarkAcks(kgo.AckAccept, jobs...)
+		book.read(jobs)
+	})
 }
 
 func (w *workers) settled() bool { return w.fetching.Load() == int64(len(w.clients)) }
