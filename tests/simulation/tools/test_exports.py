@@ -322,6 +322,30 @@ async def test_repeated_export_restarts_and_fails_once(world, reader, line, comm
 
 
 @pytest.mark.parametrize(
+    ("way", "statuses", "numbers"),
+    [("-c 1", [0, 0], [2, 3]), ("-o e@0", [1, 0], [])],
+)
+@pytest.mark.parametrize("group", ["-g g", "-o stored -X group.id=g"])
+@simulated("1+3", {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"})
+async def test_job_gets_past_a_truncation_of_its_offset(
+    world, reader, group, way, statuses, numbers
+):
+    """The first run ends at the committed offset, and must still replace its leader epoch."""
+    leader, follower, _ = (each for each in world.nodes if not each.settings.is_controller)
+    await world.create([leader.settings.node_id, follower.settings.node_id])
+    await consume(world, f"{group} -e")
+    await send(world, [0])
+    follower.crash(power=False)
+    await send(world, [1])
+    assert (await consume(world, f"{group} -e"), reader.numbers) == (0, [0, 1])
+    leader.crash(power=False)
+    follower.start()
+    await send(world, [2, 3])
+    assert [await consume(world, f"{group} {way}") for _ in statuses] == statuses
+    assert reader.numbers == [0, 1, *numbers]
+
+
+@pytest.mark.parametrize(
     ("line", "known", "numbers"),
     [
         *((line, FIRST, [1]) for line in REPEATED),
