@@ -246,6 +246,16 @@ def test_internal_topic_with_the_min_isr_of_one_node_is_reported(topic: str) -> 
     assert f"alter topic {topic} --set min.insync.replicas=2" in finding.remedy
 
 
+@pytest.mark.parametrize("topic", ["__consumer_offsets", "_schemas"])
+def test_min_isr_from_the_default_settings_is_only_a_note(topic: str) -> None:
+    default = {"min.insync.replicas": "1"}
+    health = {"topics": {topic: cluster(3).health.topics["orders"]}}
+    state = cluster(3, health, topic_configs={topic: default})
+    brokers = {node: {**configs, **default} for node, configs in state.broker_configs.items()}
+    (finding,) = judge_replication(state._replace(broker_configs=brokers))
+    assert (finding.code, finding.is_note) == ("internal-topic-min-isr", True)
+
+
 def test_throttle_of_a_running_reassignment_is_not_reported() -> None:
     assert judged(cluster(health={"reassigning": [PARTITION]}, topic_configs=THROTTLED)) == []
 
