@@ -8,9 +8,8 @@ from __future__ import annotations
 import shlex
 import shutil
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager
 from tempfile import TemporaryDirectory
-from typing import Any
 
 from minikafka.doctor.findings import Finding, Report
 from minikafka.doctor.observations import Host
@@ -42,16 +41,19 @@ def try_start(settings: BrokerSettings, host: Host) -> Report:
                     require_metadata(settings, disk, [each.path for each in host.directories])
                 if not disk.exists(original):
                     return Report()
-                image, _ = read_image(settings, disk, original)
+                with replayed_copy(settings, disk, original) as (image, _):
+                    return Report.of(_unusable_partitions(settings, host, disk, image))
             except StorageError as error:
                 return Report.of([_unusable_metadata(str(error), original)])
-            return Report.of(_unusable_partitions(settings, host, disk, image))
     except (OSError, ProtocolError) as error:  # A newer version may have written the metadata.
         return Report(unseen=(f"the files that the node reads at startup: {error}.",))
 
 
-def read_image(settings: BrokerSettings, disk: Disk, path: str) -> tuple[MetadataImage, list[Any]]:
-    """Replay a copy of a metadata log. Return the image, and the records after the snapshot."""
+@contextmanager
+def replayed_copy(
+    settings: BrokerSettings, disk: Disk, path: str
+) -> Iterator[tuple[MetadataImage, RaftLog]]:
+    """Replay a copy of a metadata log, and provide its image together with the open copy."""
     with TemporaryDirectory() as temporary:
         copy = shutil.copytree(path, f"{temporary}/{METADATA_LOG}")
         try:
@@ -59,7 +61,7 @@ def read_image(settings: BrokerSettings, disk: Disk, path: str) -> tuple[Metadat
                 replay_log(settings, log, replay := MetadataReplay(None))
                 replay.commit(log.log_end_offset)
                 log.read_election_state()
-                return replay.image, [e for batch in log.batches() for e in batch.records or ()]
+                yield replay.image, log
         except (StorageError, CorruptLogError) as error:
             raise StorageError(str(error).replace(copy, path)) from error
 

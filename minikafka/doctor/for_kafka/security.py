@@ -7,6 +7,7 @@ from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.server.broker_services.audit_log import AuditLog
 from minikafka.server.metadata import record_types
 from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.security.authorizer.caller import Caller
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
@@ -45,11 +46,12 @@ def security_risks(settings: BrokerSettings, image: MetadataImage, wall_ms: int)
             yield "super-user", f"User:{user}"
 
 
-def scram_risks(image: MetadataImage, recent: list[Any]) -> Risks:
+def scram_risks(image: MetadataImage, log: RaftLog) -> Risks:
     """Judge the records after the snapshot, which Kafka's `ScramDelta` applies in any order. It
     drops a whole mechanism if a deletion finds no other user, as it can if all users are recent.
     """
     kinds = (record_types.USER_SCRAM_CREDENTIAL, record_types.REMOVE_USER_SCRAM_CREDENTIAL)
+    recent: list[Any] = [each for batch in log.batches() for each in batch.records or ()]
     changed = {(each.name, each.mechanism) for each in recent if each.api_key in kinds}
     users = image.scram_credentials.keys()
     exposed = {each for _, each in changed - users} - {each for _, each in users - changed}
