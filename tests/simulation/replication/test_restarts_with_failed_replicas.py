@@ -133,6 +133,29 @@ def test_failed_log_that_has_lost_records_does_not_lead(monkeypatch, harm, idle_
     run(scenario, NO_CHECKPOINTS, ONE_SEGMENT)
 
 
+@pytest.mark.parametrize("harm", [None, halve, flip])
+def test_failed_log_that_is_moved_to_another_disk_is_checked_there(monkeypatch, harm):
+    async def scenario(world, victim, *others):
+        node = world.nodes[victim]
+        fault = await fail_last_member(world, monkeypatch, victim, *others)
+        await world.stop(victim)
+        fault.end()
+        if harm:
+            harm(world, victim)
+        source = node.partition_dir("t-0")
+        (target,) = {f"{LOG_DIR}/t-0", f"{SECOND_DIR}/t-0"} - {source}
+        node.disk.mount().rename(source, target)
+        if harm:
+            await assert_exits_once(world, victim)
+        else:
+            assert await restart_loses(world, victim) == set()
+            await world.until(lambda: world.partition.leader == victim)
+        await world.start(*others)
+        await world.assert_all_intact()
+
+    run(scenario, NO_CHECKPOINTS | {"log.dirs": f"{LOG_DIR},{SECOND_DIR}"}, ONE_SEGMENT)
+
+
 def test_loss_that_only_a_later_retry_finds_takes_the_directory_offline(monkeypatch):
     async def scenario(world, victim, *others):
         node = world.nodes[victim]
