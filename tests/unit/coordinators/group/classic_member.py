@@ -66,7 +66,7 @@ class ClassicMember:
             self.answer(error)
         return None if error is None else error.code
 
-    def join(self) -> Any:
+    def join(self, version: int = CLIENT.version) -> Any:
         """Send JoinGroup. Return the response, an error code, or None if the request is waiting."""
         self.asked, self.joined = "joined", None
         owned = [TopicPartition(topic=t, partitions=p) for t, p in self.owned.items()]
@@ -84,7 +84,12 @@ class ClassicMember:
         )
         error = self._decide(
             lambda decision, now: joining.join(
-                self.bench.shard.state, request, CLIENT, self, decision, now
+                self.bench.shard.state,
+                request,
+                CLIENT._replace(version=version),
+                self,
+                decision,
+                now,
             )
         )
         joined = self.joined

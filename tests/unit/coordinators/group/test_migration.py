@@ -244,17 +244,20 @@ def test_absent_static_member_delays_the_downgrade_until_its_session_ends(bench:
     assert (kind(bench), old.beat()) == (("classic", "PreparingRebalance"), REBALANCE)
 
 
-def test_static_member_can_return_with_the_classic_protocol(bench: Any) -> None:
+@pytest.mark.parametrize("version", [5, 9])
+def test_static_member_can_return_with_the_classic_protocol(bench: Any, version: int) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n", instance_id="i")
     follow(bench, [new], [old])
     new.beat(member_epoch=-2)
     back = ClassicMember(bench, instance_id="i")
-    assert back.join().generation_id == old.generation
-    assert not back.sync().error_code
+    assert back.join(version).generation_id == old.generation
+    assert encode(back.joined, version)
+    # An older leader computes an assignment, which must not replace the current one.
+    assert not back.sync({back.member_id: {"t": [0, 1, 2, 3]}} if version < 9 else {}).error_code
     assert (back.partitions, old.beat()) == (new.partitions, 0)
     assert kind(bench) == ("classic", "Stable")
     # The new leader is the one that will notice added partitions, so it must know of its role.
-    assert (back.joined.leader, back.joined.skip_assignment) == (back.member_id, True)
+    assert (back.joined.leader, back.joined.skip_assignment) == (back.member_id, version >= 9)
     assert len(back.joined.members) == 2
     bench.restart()
     assert (back.join(), old.beat()) == (None, REBALANCE)

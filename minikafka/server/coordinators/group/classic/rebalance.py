@@ -22,6 +22,9 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.classic.member import Member
     from minikafka.server.coordinators.group.state import GroupsState
 
+SKIP_ASSIGNMENT_SINCE = 9
+"""The first version of JoinGroup that can tell a leader to keep the assignment (KIP-814)."""
+
 
 def prepare_rebalance_or_complete_join(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
