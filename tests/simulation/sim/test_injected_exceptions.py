@@ -60,6 +60,11 @@ def test_background_work_continues_after_an_exception_between_its_rounds() -> No
         (856396, "dispatch/coordinator_responses.py:add>PendingResponse.answer"),
         (22418, "log/directories/directory.py:add>LogSegments.report_damage_to"),
         (563914, "network/exchange.py:send_ready>Exchange.take_parts"),
+        (916352, "broker_services/share/persister.py:_take_result>CoordinatorRuntime.is_open"),
+        (
+            880929,
+            "coordinators/group/modern/member.py:is_classic>ConsumerMember.own_session_timeout_ms",
+        ),
         (880892, "raft_runtime/peers.py:deliver>RequestFailed.__init__"),
         (880857, "dispatch/dispatcher.py:_await>_is_malformed_request"),
         (916314, "broker_services/share/led_partition.py:_find_start>LedSharePartition._guarded"),

@@ -172,6 +172,13 @@ class Persister:
             call.awaits_result = True
             self._requests.add(leader, call)
 
+    def _resend(self, call: _Call) -> None:
+        try:
+            self._send(call)
+        except Exception:  # No caller sees an exception in a timer, so it would wait forever.
+            self._take_result(call, None)
+            raise
+
     def _take_response(self, broker_id: int, calls: list[_Call], response: Any) -> None:
         results = {
             (topic.topic_id, result.partition): result
@@ -202,7 +209,7 @@ class Persister:
             and self._coordinators.is_open
         ):
             call.backoff = call.backoff or Backoff(self._random, *_BACKOFF_MS)
-            self._loop.call_later(call.backoff.next_delay_s(), self._send, call)
+            self._loop.call_later(call.backoff.next_delay_s(), self._resend, call)
         else:
             call.done(result)
         call.awaits_result = False
