@@ -323,14 +323,14 @@ async def test_repeated_export_restarts_and_fails_once(world, reader, line, comm
 
 @pytest.mark.parametrize(
     ("way", "statuses", "numbers"),
-    [("-c 1", [0, 0], [2, 3]), ("-o e@0", [1, 0], [])],
+    [("-c 1", [0, 0], [2, 3]), ("-o e@0", [1, 0], []), ("-e", [1, 0], [0, 2, 3])],
 )
 @pytest.mark.parametrize("group", ["-g g", "-o stored -X group.id=g"])
 @simulated("1+3", {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"})
 async def test_job_gets_past_a_truncation_of_its_offset(
     world, reader, group, way, statuses, numbers
 ):
-    """The first run ends at the committed offset, and must still replace its leader epoch."""
+    """Even a run that ends at the committed offset must replace its leader epoch."""
     leader, follower, _ = (each for each in world.nodes if not each.settings.is_controller)
     await world.create([leader.settings.node_id, follower.settings.node_id])
     await consume(world, f"{group} -e")
