@@ -138,6 +138,8 @@ class Promises:
         for instance in self.instances:
             for partition in instance.owned:
                 self._settled_since[partition] = min(self._owed_since(partition), self._loop.now)
+        if self.is_start_uncertain:  # A partition without an owner may still have no offset.
+            self._read_since.clear()
         self.is_start_uncertain = False
 
     def _owed_since(self, partition):

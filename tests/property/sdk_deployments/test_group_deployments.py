@@ -16,7 +16,7 @@ pytestmark = pytest.mark.usefixtures("quiet")
 
 
 @pytest.mark.parametrize(
-    "seed", [0, 1, *(pytest.param(each, marks=pytest.mark.slow) for each in range(2, 8))]
+    "seed", [0, 1, *(pytest.param(each, marks=pytest.mark.slow) for each in [*range(2, 8), 9257])]
 )
 def test_a_random_deployment(seed):
     run_plan(draw_plan(seed))
