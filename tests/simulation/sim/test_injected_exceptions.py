@@ -68,7 +68,6 @@ def test_background_work_continues_after_an_exception_between_its_rounds() -> No
         (880892, "raft_runtime/peers.py:deliver>RequestFailed.__init__"),
         (880857, "dispatch/dispatcher.py:_await>_is_malformed_request"),
         (916314, "broker_services/share/led_partition.py:_find_start>LedSharePartition._guarded"),
-        (673102, "coordinators/group/classic/group.py:set_protocols>ClassicGroup._recount"),
     ],
 )
 def test_nobody_waits_for_work_that_an_exception_has_interrupted(seed: int, site: str) -> None:

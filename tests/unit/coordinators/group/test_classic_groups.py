@@ -1,6 +1,8 @@
 """Tests the limits, retries and timeouts of classic groups. Transcripts show the usual cases."""
 
 from collections.abc import Sequence
+from contextlib import suppress
+from itertools import count
 from typing import Any
 
 import pytest
@@ -16,6 +18,7 @@ from minikafka.protocol.messages.leave_group import LeaveGroupRequest
 from minikafka.protocol.messages.sync_group import SyncGroupRequest
 from minikafka.server.coordinators.group import descriptions
 from minikafka.server.coordinators.group.classic import joining, membership, syncing
+from minikafka.server.coordinators.group.classic.group import ClassicGroup
 from minikafka.server.coordinators.group.classic.joining import NEW_MEMBER_JOIN_TIMEOUT_MS
 from minikafka.server.coordinators.group.classic.member import Client
 
@@ -445,3 +448,24 @@ def test_classic_group_is_not_described_as_a_missing_consumer_group(group: Group
     group.join()
     with pytest.raises(KafkaError, match="Group g is not a consumer group"):
         group.describe()
+
+
+@pytest.mark.parametrize("failing_call", [0, 1])
+def test_interrupted_change_of_protocols_refuses_no_later_member(
+    monkeypatch: pytest.MonkeyPatch, failing_call: int
+) -> None:
+    """A second call exists only if the old and the new protocols are counted separately."""
+    group, calls, original = Group(), count(), ClassicGroup._recount
+
+    def recount(*arguments: Any) -> None:
+        if next(calls) == failing_call:
+            raise MemoryError
+        original(*arguments)
+
+    first = group.join().response.member_id
+    with monkeypatch.context() as patch, suppress(MemoryError):
+        patch.setattr(ClassicGroup, "_recount", recount)
+        group.join(first, ["range", "sticky"])
+    assert next(calls) > 0
+    second = group.join()
+    assert (group.join(first).code, second.code) == (OK, OK)
