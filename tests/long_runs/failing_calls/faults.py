@@ -77,6 +77,8 @@ KNOWN = (
     *(Fault("restart", "stat", "/meta.properties", "EIO", n) for n in (1, 2)),
     Fault("produce", "sync_file_range", "*", "ENOSPC"),
     Fault("produce", "pthread_create", "-", "EAGAIN", duration_ms=1500),
+    # The error of this call has no file name of its own.
+    Fault("start", "close", "/.lock", "late-EIO"),
     # The kernel, the file system or a sandbox lacks a call.
     _always("madvise", "EINVAL"),
     _always("mincore", "ENOSYS"),
