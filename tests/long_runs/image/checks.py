@@ -55,7 +55,7 @@ def test_public_compose_file(network, name):
         node.output(setup.get("check", "true"))
         node.output(["test", "-f", f"{setup.get('data', DATA)}/meta.properties"])
     client = network.create("client", {}).start(["sleep", "infinity"])
-    assert client.is_healthy()
+    client.wait_until_healthy()  # The check fails while process 1 is in the middle of an exec.
     client.output(f"cub kafka-ready -b {setup['bootstrap']} {len(nodes)} 30")
     topics = client.output(f"kafka-topics --bootstrap-server {setup['bootstrap']} --list")
     assert topics.split() == setup.get("topics", [])
