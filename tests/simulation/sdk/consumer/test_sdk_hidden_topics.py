@@ -22,6 +22,8 @@ AUTHORIZER = {
         ("earliest", None, [b"buffered", b"new"]),
         ("latest", "recreate", [b"new"]),
         ("earliest", "unsubscribe", [b"read", b"buffered", b"new"]),
+        ("earliest", "assign", [b"read", b"buffered", b"new"]),
+        ("latest", "keep working", [b"read", b"buffered", b"new"]),
     ],
 )
 @simulated(1, AUTHORIZER)
@@ -34,6 +36,9 @@ async def test_a_pattern_continues_in_a_topic_that_was_hidden(world, start, mean
         async with Consumer(world.bootstrap, pattern="t", start=start) as consumer:
             await producer.send_many("t", [b"read", b"buffered"])
             assert (await anext(aiter(consumer))).value == b"read"
+            if meanwhile != "keep working":  # The next read finishes the record.
+                consumer.pause()
+                assert not await consumer.poll(timeout_ms=0)
             await allow("User:other")
             await asyncio.sleep(12)
             assert not consumer.assignment
@@ -41,6 +46,8 @@ async def test_a_pattern_continues_in_a_topic_that_was_hidden(world, start, mean
                 await consumer.unsubscribe()
                 await consumer.subscribe(pattern="t")
             await allow("User:*")
+            if meanwhile == "assign":
+                consumer.assign([("t", 0)])
             if meanwhile == "recreate":
                 await admin.delete_topic("t")
                 await admin.create_topic(NewTopic("t", 1))
