@@ -47,6 +47,8 @@ async def test_a_pattern_continues_in_a_topic_that_was_hidden(world, start, mean
                 await consumer.subscribe(pattern="t")
             await allow("User:*")
             if meanwhile == "assign":
+                consumer.assign([])
+                await consumer.end_offsets([("t", 0)])  # This also looks up the id of the topic.
                 consumer.assign([("t", 0)])
             if meanwhile == "recreate":
                 await admin.delete_topic("t")
