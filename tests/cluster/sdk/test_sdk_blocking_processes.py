@@ -219,6 +219,48 @@ def test_other_greenlets_run_during_a_call(run_program):
     assert run_program(program, first="import gevent.monkey; gevent.monkey.patch_all()") == ""
 
 
+# This handler runs after the SDK's, because it is registered before `logging` is imported.
+LAST_HANDLER_UNDER_GEVENT = """
+import atexit; atexit.register(lambda: last())
+import gevent.monkey; gevent.monkey.patch_all()
+"""
+
+
+def test_the_background_thread_is_outside_gevent_when_python_ends_it(run_program):
+    # The crash itself is too rare to test. The stack of gevent's hub lacks the thread's own frames.
+    program = """
+        import traceback
+        from minikafka_client.blocking import process
+        process._PAUSE_S = 3600
+
+        def last():
+            without_gevent("time", "sleep")(0.05)
+            frames = traceback.extract_stack(sys._current_frames()[background])
+            assert "run_forever" in [each.name for each in frames], frames
+
+        Producer(bootstrap).send(topic, b"")
+        without_gevent = gevent.monkey.get_original
+        (background,) = sys._current_frames().keys() - {without_gevent("_thread", "get_ident")()}
+    """
+    assert run_program(program, first=LAST_HANDLER_UNDER_GEVENT) == ""
+
+
+def test_a_greenlet_can_send_after_the_exit_has_paused_the_background_thread(run_program):
+    program = """
+        from minikafka_client.blocking import process
+        process._PAUSE_S = 3600
+
+        def last():
+            with gevent.Timeout(20):
+                assert gevent.spawn(Producer(bootstrap).send, topic, b"").get().offset == 1
+            os._exit(0)
+
+        Producer(bootstrap).send(topic, b"")
+        sys.exit(1)
+    """
+    assert run_program(program, first=LAST_HANDLER_UNDER_GEVENT) == ""
+
+
 def test_a_greenlet_writes_only_to_the_transaction_of_its_handle(run_program, stage):
     program = """
         def send_late(handle):
