@@ -44,4 +44,4 @@ in any version.
 PYTEST_DONT_REWRITE: else pytest warns if this was imported before it found our plugin.
 """
 
-__version__ = "0.10.0"
+__version__ = "0.11.0.dev0"
