@@ -11,7 +11,8 @@ from contextlib import closing
 
 import pytest
 from aiokafka import AIOKafkaConsumer
-from confluent_kafka import KafkaException, Producer, TopicPartition
+from confluent_kafka import Producer, TopicPartition
+from harness.third_party.clients import watermarks
 from harness.waiting import wait_until
 from testing.foreign_clients import PATIENCE_S, next_message
 from testing.projects import Project
@@ -200,18 +201,7 @@ def test_following_a_new_leader_is_not_starting_at_the_end(three, clients):
     three.faults.move_leader("t")
     leader = three.leader("t")
     wait_until(lambda: reader.list_topics("t").topics["t"].partitions[0].leader == leader)
-
-    def has_watermarks():
-        try:
-            assert reader.get_watermark_offsets(TopicPartition("t", 0), PATIENCE_S) == (0, 1)
-        except KafkaException as error:
-            # A new leader refuses until its high watermark has caught up (KIP-207).
-            if error.args[0].name() != "OFFSET_NOT_AVAILABLE":
-                raise
-            return False
-        return True
-
-    wait_until(has_watermarks)
+    assert watermarks(reader, TopicPartition("t", 0)) == (0, 1)
     reader.resume([TopicPartition("t", 0)])
     writer.send("t")
     assert next_message(reader).offset() == 1
