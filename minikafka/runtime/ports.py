@@ -1,8 +1,9 @@
-"""Opens the ports of HTTP servers, and finds out whether a server could listen on a TCP port."""
+"""Opens, probes and reserves the TCP ports of servers."""
 
 import socket
 import sys
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Final
 
 from minikafka.protocol.hosts import WILDCARD_HOSTS
@@ -32,9 +33,36 @@ def is_port_taken(host: str, port: int) -> bool:
     return not all(_can_bind(each, port) for each in hosts)
 
 
-def _can_bind(host: str, port: int) -> bool:
+def is_port_unused(host: str, port: int) -> bool:
+    """Return whether the port has no server, no reservation and no recently closed connection."""
+    return _can_bind(host, port, reuses_address=False)
+
+
+@contextmanager
+def reserving_ports(host: str, until: ExitStack) -> Iterator[Callable[[int], int]]:
+    """Yield a function that reserves a port for a server in another process, and returns its number
+    or raises `OSError`. The argument 0 selects an ephemeral port.
+
+    On Linux, the ports stay bound until `until` is closed. A program that searches for a free port
+    thus skips them while their server is starting or down, and connections to them are refused. On
+    other systems, the server could not listen then, so the ports are released when the block ends.
+    """
+    with ExitStack() as held:
+
+        def reserve(port: int) -> int:
+            sock = held.enter_context(socket.socket())
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, REUSES_ADDRESSES)
+            sock.bind((host, port))
+            return int(sock.getsockname()[1])
+
+        yield reserve
+        if CAN_RESERVE_PORTS:
+            until.push(held.pop_all())
+
+
+def _can_bind(host: str, port: int, *, reuses_address: bool = REUSES_ADDRESSES) -> bool:
     with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, REUSES_ADDRESSES)
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, reuses_address)
         try:
             probe.bind((host, port))
         except OSError:

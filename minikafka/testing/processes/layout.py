@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Mapping
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from minikafka.runtime.ports import CAN_RESERVE_PORTS, REUSES_ADDRESSES
+from minikafka.runtime.ports import reserving_ports
 from minikafka.server.settings.presets import DEV, replicated, voter_count
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.processes.options import ClusterOptions
@@ -59,22 +58,14 @@ def reserve_ports(
     The ports of a client listener are consecutive from its `port`, or arbitrary if that is 0. A
     node gets a metrics port only if its settings request one. Nodes that request the same metrics
     port get consecutive ports. Raises ClusterError if a port is unavailable.
-
-    On Linux, a node can listen on a port that this process has also bound. The ports therefore stay
-    bound until `until` is closed, so no other program can take one while its node is down, and
-    connections to it are refused. On other systems the ports are released before this function
-    returns.
     """
-    with ExitStack() as held:
+    with reserving_ports(HOST, until) as reserve_port:
 
         def reserve(port: int = 0) -> int:
-            sock = held.enter_context(socket.socket())
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, REUSES_ADDRESSES)
             try:
-                sock.bind((HOST, port))
+                return reserve_port(port)
             except (OSError, OverflowError) as error:
                 raise ClusterError(f"cannot listen on {HOST}:{port}: {error}") from None
-            return int(sock.getsockname()[1])
 
         nodes = options.configs
         clients = {
@@ -90,8 +81,6 @@ def reserve_ports(
             if (wanted := config.get(METRICS_PORT, "")).isdecimal():
                 earlier = sum(nodes[other][METRICS_PORT] == wanted for other in metrics)
                 metrics[node] = reserve(int(wanted) and int(wanted) + earlier)
-        if CAN_RESERVE_PORTS:
-            until.push(held.pop_all())
         return ports, metrics
 
 

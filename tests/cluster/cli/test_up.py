@@ -24,6 +24,7 @@ from minikafka.cli.commands.up.supervisor import Supervised
 from minikafka.cli.main import main
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.runtime.memory_limit import memory_limit
+from minikafka.runtime.ports import CAN_RESERVE_PORTS, is_port_taken, is_port_unused
 
 PATIENCE_S = 60
 
@@ -136,6 +137,21 @@ def test_killed_broker_is_restarted_and_keeps_its_data(
     assert again.end(signal.SIGINT) == 0
 
 
+@pytest.mark.skipif(not CAN_RESERVE_PORTS, reason="only Linux can reserve ports")
+def test_port_stays_reserved_while_its_broker_is_down(start: Callable[..., Up]) -> None:
+    up = start("--dev", "--brokers=1", "--port=0")
+    host, port = up.addresses.split(":")
+    up.process.send_signal(signal.SIGSTOP)  # This postpones the restart.
+    try:
+        os.kill(up.pids()[0], signal.SIGKILL)
+        wait_until(lambda: not is_port_taken(host, int(port)))
+        assert not is_port_unused(host, int(port))
+    finally:
+        up.process.send_signal(signal.SIGCONT)
+    up.wait_for_line("broker 1 is back")
+    assert up.end() == 0
+
+
 def test_up_exits_when_a_broker_cannot_start(start: Callable[..., Up], tmp_path: Path) -> None:
     up = start("--brokers", "1", "--data", str(tmp_path), "--override", "num.partitions=no")
     assert up.exit_status() == 2
@@ -196,7 +212,7 @@ def test_existing_directory_with_a_comma_keeps_its_records(
     project = tmp_path / "Acme, Inc"
     (project / "cluster").mkdir(parents=True)
     # Earlier releases prepared the directory like this, without checking its path.
-    prepare_directory(project / "cluster", plan(1, 0), {})
+    prepare_directory(project / "cluster", plan(1, 9092), {})
     for count in (1, 2):
         up = start("--brokers=1", "--port=0", cwd=project)
         commands = Commands(up.addresses)

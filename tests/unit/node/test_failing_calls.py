@@ -58,11 +58,11 @@ async def test_directory_that_cannot_be_examined_is_not_formatted(settings, tmp_
 
 
 def test_up_does_not_format_a_directory_that_cannot_be_examined(tmp_path):
-    prepare_directory(tmp_path, plan(1, 0), {})
+    prepare_directory(tmp_path, plan(1, 9092), {})
     identity = (tmp_path / "broker-1/meta.properties").read_bytes()
     # pathlib hides this error in every version of Python, and all errors in the newer ones.
     with failing_stat("meta.properties", errno.EBADF), pytest.raises(OSError, match="meta"):
-        prepare_directory(tmp_path, plan(1, 0), {})
+        prepare_directory(tmp_path, plan(1, 9092), {})
     assert (tmp_path / "broker-1/meta.properties").read_bytes() == identity
 
 
