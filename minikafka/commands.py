@@ -6,6 +6,7 @@ during startup exits without a traceback.
 
 import sys
 
+from minikafka.cli import SERVER_COMMANDS
 from minikafka.runtime.early_signals import exit_on_stop_signal
 
 INTERRUPTED = 130
@@ -14,7 +15,7 @@ INTERRUPTED = 130
 def minikafka() -> int:
     """Run the `minikafka` command and return its exit status."""
     try:
-        if sys.argv[1:2] in (["console"], ["registry"], ["up"]):
+        if len(sys.argv) > 1 and sys.argv[1] in SERVER_COMMANDS:
             exit_on_stop_signal()
         from minikafka.cli.main import main  # noqa: PLC0415  # Ctrl-C may come during imports.
 

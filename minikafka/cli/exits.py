@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import sys
 from typing import Final
 
 OK: Final = 0
@@ -36,11 +34,3 @@ class UsageError(ToolError):
 
     def __init__(self, text: str) -> None:
         super().__init__(text, USAGE)
-
-
-def discard_stdout() -> None:
-    """Discard all further output, after the reader of stdout has closed the pipe.
-
-    The interpreter flushes stdout again at exit, and would otherwise report the closed pipe.
-    """
-    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -9,7 +9,8 @@ from importlib import import_module  # noqa: TID251  # Each script loads only it
 from io import TextIOWrapper
 
 from minikafka.cli.commands.scripts.names import CLASS_OF_SCRIPT, SCRIPTS
-from minikafka.cli.exits import FAILED, INTERRUPTED, OK, ToolError, discard_stdout
+from minikafka.cli.exits import FAILED, INTERRUPTED, OK, ToolError
+from minikafka.cli.terminal.streams import discard_stdout, finish_stdout, replace_closed_streams
 from minikafka.runtime.printable import printable
 from minikafka.runtime.system import is_broken_stdout
 from minikafka.scripts.terminal import escaped_on_terminal
@@ -20,6 +21,7 @@ def main(words: Sequence[str]) -> int:
     its exit status. If the script raises an error, the status is 1 even for a usage error, as in
     Kafka.
     """
+    replace_closed_streams()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(encoding="utf-8", errors="surrogateescape", newline="\n")
@@ -46,7 +48,8 @@ def _run(words: Sequence[str]) -> int:
             # Java ignores a closed pipe, so `kafka-topics --list | grep -q X` passes with pipefail.
             discard_stdout()
             return OK
-        print(printable(str(error)), file=sys.stderr)
+        for line in dict.fromkeys(map(str, [error, *finish_stdout()])):
+            print(printable(line), file=sys.stderr)
         return FAILED
 
 

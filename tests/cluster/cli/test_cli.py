@@ -1,5 +1,6 @@
 """Tests the commands as subprocesses with pipes, against a real broker."""
 
+import errno
 import json
 import os
 import signal
@@ -41,6 +42,15 @@ class Tools:
         )
         assert done.returncode == code, (words, done.returncode, done.stderr.decode())
         return done
+
+    def shell(self, line: str) -> Done:
+        """Run `python -m` with the words and redirections in `line`, and with buffered output."""
+        return subprocess.run(
+            ["sh", "-c", f'exec "$0" -m {line}', sys.executable],
+            capture_output=True,
+            timeout=DEADLINE_S,
+            env=self.environment | {"PYTHONUNBUFFERED": ""},
+        )
 
     def out(self, *words: str) -> str:
         return self.run(*words).stdout.decode()
@@ -131,6 +141,32 @@ def test_consume_exits_silently_when_stdout_is_closed(tools: Tools) -> None:
         consumer.stdout.close()
         assert consumer.wait(DEADLINE_S) == 128 + signal.SIGPIPE
         assert consumer.stderr.read() == b""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "command", ["minikafka storage random-uuid", "minikafka.scripts kafka-storage random-uuid"]
+)
+@pytest.mark.parametrize(("output", "code"), [("/dev/full", errno.ENOSPC), ("&-", errno.EBADF)])
+def test_output_that_cannot_be_written_is_one_error(tools, command, output, code):
+    if output == "/dev/full" and sys.platform != "linux":
+        pytest.skip("only Linux has this device")
+    done = tools.shell(f"{command} >{output}")
+    (line,) = done.stderr.decode().splitlines()
+    assert (done.returncode, line.endswith(os.strerror(code))) == (1, True)
+
+
+@pytest.mark.slow
+def test_a_closed_stream_neither_loses_records_nor_counts_as_empty(tools):
+    tools.run("topics", "create", "cli-closed", "-P", "1")
+    tools.run("produce", "cli-closed", stdin=b"a\n")
+    export = "minikafka consume cli-closed -e -g cli-closed -X auto.offset.reset=earliest"
+    for line in (f"{export} >&-", "minikafka produce cli-closed <&-"):
+        done = tools.shell(line)
+        assert done.returncode == 1
+        assert done.stderr.decode().split(": ", 1)[1] == f"{os.strerror(errno.EBADF)}\n"
+    done = tools.shell(f"{export} <&- 2>&-")
+    assert (done.returncode, done.stdout) == (0, b"a\n")
 
 
 # --- groups

@@ -1,0 +1,45 @@
+"""Handles standard streams that are closed or cannot be written."""
+
+import os
+import sys
+from typing import Literal, TextIO
+
+from minikafka.runtime.system import is_broken_stdout
+
+
+def replace_closed_streams(*, needs_output: bool = True) -> None:
+    """Replace the streams that Python has set to None because they were closed, as by `>&-`.
+
+    Reading such a stream raises OSError, because missing input is not empty input. So does writing
+    output that the command needs, or a consumer would commit records that nobody has received.
+    """
+    # In this order, each stream gets its usual descriptor, which a socket could otherwise take.
+    sys.stdin = sys.stdin or _null_stream(os.O_WRONLY, "r")
+    sys.stdout = sys.stdout or _null_stream(os.O_RDONLY if needs_output else os.O_WRONLY, "w")
+    sys.stderr = sys.stderr or _null_stream(os.O_WRONLY, "w")
+
+
+def _null_stream(access: int, mode: Literal["r", "w"]) -> TextIO:
+    return open(
+        os.open(os.devnull, access), mode, encoding="utf-8", errors="replace", closefd=False
+    )
+
+
+def discard_stdout() -> None:
+    """Discard all further output after a write has failed.
+
+    The interpreter flushes stdout again at exit, and would otherwise report the same error.
+    """
+    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+
+
+def finish_stdout() -> list[OSError]:
+    """Flush a failed command's output. Return any error, unless the reader has merely exited."""
+    try:
+        if sys.stdout is not None:
+            sys.stdout.flush()
+    except OSError as error:
+        is_broken = is_broken_stdout(error)
+        discard_stdout()
+        return [] if is_broken else [error]
+    return []
