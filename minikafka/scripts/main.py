@@ -10,8 +10,8 @@ from io import TextIOWrapper
 
 from minikafka.cli.commands.scripts.names import CLASS_OF_SCRIPT, SCRIPTS
 from minikafka.cli.exits import FAILED, INTERRUPTED, OK, ToolError
-from minikafka.cli.terminal.streams import discard_stdout, finish_stdout, replace_closed_streams
 from minikafka.runtime.printable import printable
+from minikafka.runtime.streams import discard_stdout, finish_stdout, replace_closed_streams
 from minikafka.runtime.system import is_broken_stdout
 from minikafka.scripts.terminal import escaped_on_terminal
 

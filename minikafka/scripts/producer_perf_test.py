@@ -17,8 +17,8 @@ from typing import Final
 from minikafka.cli.connecting.client_configs import Arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, ToolError, UsageError
-from minikafka.cli.terminal.streams import discard_stdout
 from minikafka.runtime.entropy import random_source, random_uuid
+from minikafka.runtime.streams import discard_stdout
 from minikafka.runtime.system import is_broken_stdout
 from minikafka.scripts.connecting import Table, file_properties, start_within, with_time_limit
 from minikafka.scripts.java import exception_text

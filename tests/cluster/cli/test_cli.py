@@ -10,7 +10,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.brokers.broker import PROJECT, RunningBroker, Software, target
+from harness.brokers.broker import PROJECT, RunningBroker, Software, free_port_for_up, target
+from harness.waiting import wait_until
+
+from minikafka.runtime.ports import is_port_taken
 
 COMMAND = [sys.executable, "-m", "minikafka.cli.main"]
 DEADLINE_S = 60
@@ -167,6 +170,22 @@ def test_a_closed_stream_neither_loses_records_nor_counts_as_empty(tools):
         assert done.stderr.decode().split(": ", 1)[1] == f"{os.strerror(errno.EBADF)}\n"
     done = tools.shell(f"{export} <&- 2>&-")
     assert (done.returncode, done.stdout) == (0, b"a\n")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "server", ["broker --dev", "up --dev --brokers=1 --console --console-port=0"]
+)
+def test_a_server_runs_and_stops_with_closed_streams(server):
+    port = free_port_for_up()
+    line = f'exec "$0" -m minikafka {server} --port={port} <&- >&- 2>&-'
+    with subprocess.Popen(["sh", "-c", line, sys.executable]) as process:
+        try:
+            wait_until(lambda: process.poll() is not None or is_port_taken("127.0.0.1", port))
+            assert process.poll() is None
+        finally:
+            process.terminate()
+        assert process.wait(DEADLINE_S) == 0
 
 
 # --- groups

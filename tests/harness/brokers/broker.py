@@ -91,6 +91,13 @@ def free_port() -> int:
             return port
 
 
+def free_port_for_up() -> int:
+    """Reserve a port for one broker of `minikafka up`, and the port that its controller gets."""
+    while True:
+        if reserve_port((port := free_port()) + 1000):
+            return port
+
+
 def reserve_port(port: int) -> bool:
     """Reserve `port` for this process. Return False if it is in use or already reserved."""
     if port in _handed_out:

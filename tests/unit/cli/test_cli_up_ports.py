@@ -4,7 +4,7 @@ import socket
 from contextlib import ExitStack
 
 import pytest
-from harness.brokers.broker import free_port, reserve_port
+from harness.brokers.broker import free_port_for_up
 
 from minikafka.cli.commands.up import command as up
 from minikafka.cli.commands.up.arguments import parser
@@ -21,9 +21,7 @@ def test_default_ports_that_are_in_use_are_skipped(
         with pytest.raises(ToolError, match="--port 0"):
             up.default_port(1)
         assert f"port {taken}" in capsys.readouterr().err
-        free = free_port()
-        while not reserve_port(free + 1000):  # The controller's port must be free too.
-            free = free_port()
+        free = free_port_for_up()
         monkeypatch.setattr(up, "_DEFAULT_PORTS", [taken, free])
         assert up.default_port(1) == free
 
