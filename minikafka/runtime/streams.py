@@ -34,7 +34,7 @@ def discard_stdout() -> None:
 
 
 def finish_stdout() -> list[OSError]:
-    """Flush a failed command's output. Return any error, unless the reader has merely exited."""
+    """Flush a command's last output. Return any error, unless the reader has merely exited."""
     try:
         if sys.stdout is not None:
             sys.stdout.flush()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import sys
 from collections.abc import Sequence
 from contextlib import redirect_stderr, redirect_stdout
@@ -40,7 +41,10 @@ def _run(words: Sequence[str]) -> int:
         sys.stdout.flush()
         return status
     except SystemExit as end:  # The parser has printed the help, the version or an error.
-        return FAILED if end.code else OK
+        # `--version >&-` is a way to check that a script is installed.
+        if errors := [each for each in finish_stdout() if each.errno != errno.EBADF]:
+            print(*errors, file=sys.stderr)
+        return FAILED if end.code or errors else OK
     except KeyboardInterrupt:
         return INTERRUPTED
     except (ToolError, OSError) as error:

@@ -160,6 +160,23 @@ def test_output_that_cannot_be_written_is_one_error(tools, command, output, code
 
 
 @pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /dev/full")
+@pytest.mark.parametrize(
+    ("line", "errors"),
+    [
+        ("minikafka version >/dev/full", 1),
+        ("minikafka completion bash >&-", 1),
+        ("minikafka topics --help >/dev/full", 1),
+        ("minikafka.scripts kafka-topics --version >/dev/full", 1),
+        ("minikafka.scripts kafka-topics --version >&-", 0),
+    ],
+)
+def test_help_or_version_that_cannot_be_written(tools, line, errors):
+    done = tools.shell(line)
+    assert (done.returncode, len(done.stderr.splitlines())) == (errors, errors)
+
+
+@pytest.mark.slow
 def test_a_closed_stream_neither_loses_records_nor_counts_as_empty(tools):
     tools.run("topics", "create", "cli-closed", "-P", "1")
     tools.run("produce", "cli-closed", stdin=b"a\n")
