@@ -54,7 +54,8 @@ async def test_restored_node_catches_up_if_it_starts_last(tmp_path: Path) -> Non
         await fill(cluster.bootstrap, 3)
         intact[0].stop()
         async with Admin(intact[1].bootstrap) as admin:  # One intact node lacks this metadata.
-            await admin.create_topic(NewTopic("later", 1, 1))
+            # The controller could choose the stopped node, which it may not have fenced yet.
+            await admin.create_topic(NewTopic("later", assignments={0: [intact[1].node_id]}))
         restored.stop()
         intact[1].stop()
         shutil.rmtree(restored.log_dir)
