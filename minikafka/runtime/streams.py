@@ -10,8 +10,9 @@ from minikafka.runtime.system import is_broken_stdout
 def replace_closed_streams(*, needs_output: bool = True) -> None:
     """Replace the streams that Python has set to None because they were closed, as by `>&-`.
 
-    Reading such a stream raises OSError, because missing input is not empty input. So does writing
-    output that the command needs, or a consumer would commit records that nobody has received.
+    Reading the new stdin raises OSError, because missing input is not empty input. If
+    `needs_output` is true, writing to the new stdout raises it too, so that a consumer does not
+    commit records that nobody has received. Any other output is discarded.
     """
     # In this order, each stream gets its usual descriptor, which a socket could otherwise take.
     sys.stdin = sys.stdin or _null_stream(os.O_WRONLY, "r")
