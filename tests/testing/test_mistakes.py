@@ -201,7 +201,7 @@ def test_following_a_new_leader_is_not_starting_at_the_end(three, clients):
     three.faults.move_leader("t")
     leader = three.leader("t")
     wait_until(lambda: reader.list_topics("t").topics["t"].partitions[0].leader == leader)
-    assert watermarks(reader, TopicPartition("t", 0)) == (0, 1)
+    assert watermarks(reader, TopicPartition("t", 0), PATIENCE_S) == (0, 1)
     reader.resume([TopicPartition("t", 0)])
     writer.send("t")
     assert next_message(reader).offset() == 1
