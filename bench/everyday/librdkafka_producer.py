@@ -1,7 +1,7 @@
 """A producer with librdkafka's defaults. Usage: `librdkafka_producer.py BOOTSTRAP TOPIC RECORDS`.
 
 The program sends keyed random values as fast as it can, and prints the lines that
-`rounds.run_program` expects.
+`rounds.run_program` expects. After "begin", it waits until its stdin is closed.
 """
 
 import json
@@ -58,6 +58,7 @@ def main(bootstrap: str, topic: str, count: int) -> None:
     producer = Producer({"bootstrap.servers": bootstrap, **reports})
     _send(producer, topic, keys, values, _FIRST_RECORDS)
     print("begin", flush=True)
+    sys.stdin.read()  # A short round could otherwise end before the measurement starts.
     _send(producer, topic, keys, values, count)
     print("end", flush=True)
     print(json.dumps({"acknowledged": _FIRST_RECORDS + count, "measured": count}), flush=True)

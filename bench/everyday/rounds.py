@@ -150,7 +150,7 @@ class Program:
 
 
 @contextmanager
-def running(command: Sequence[str], stdin: IO[str] | None = None) -> Iterator[Program]:
+def running(command: Sequence[str], stdin: IO[str] | int | None = None) -> Iterator[Program]:
     """Run the command as a child process, and kill it when the block exits."""
     with (
         tempfile.TemporaryFile("w+") as stderr_file,
@@ -176,11 +176,14 @@ def run_program(cluster: RunningCluster, command: Sequence[str]) -> Outcome:
 
     The program must print "begin", then "end", and then its counts as a JSON object. Broker CPU is
     measured between "begin" and "end". Raises `LoadFailed` if the program exits before it has
-    printed these lines.
+    printed these lines. Its stdin is closed once the measurement has started, so that a program
+    with a short round can wait for that.
     """
-    with running(command) as program:
+    with running(command, subprocess.PIPE) as program:
+        assert program.process.stdin is not None
         program.line_with("begin")
         watch = Stopwatch(pids_of(cluster.nodes))
+        program.process.stdin.close()
         program.line_with("end")
         usage = watch.read()
         outcome = Outcome(usage, **json.loads(program.line_with("{")))
