@@ -132,15 +132,14 @@ def out_of_window(timestamp: int, rules: ProduceRules, wall_ms: int) -> bool:
 
     The arithmetic overflows like Java's `long`, to match Kafka.
     """
+    if -rules.after_max_ms <= wall_ms - timestamp <= rules.before_max_ms:
+        return False
     age = int64(wall_ms - timestamp)
     return age > rules.before_max_ms or int64(-age) > rules.after_max_ms
 
 
 def header_times_fit(header: BatchHeader, rules: ProduceRules, wall_ms: int) -> bool:
     """Return whether the broker can rely on the timestamps in a compressed batch's header.
-
-    If it can, the broker does not need to decompress the batch to read the timestamps of the
-    records.
 
     The header must have a plausible maximum timestamp, and its timestamps must be within the
     topic's allowed range. Producers that do not fill in the maximum write -1, 0, or a time before
@@ -165,12 +164,12 @@ def header_times_fit(header: BatchHeader, rules: ProduceRules, wall_ms: int) -> 
 def time_without_records(header: BatchHeader, rules: ProduceRules, wall_ms: int) -> int:
     """Estimate the maximum timestamp of a compressed batch without reading its records.
 
-    This is needed if the maximum in the header is unreliable and the codec's package is not
-    installed.
-
-    Return the first record's timestamp if it is positive, and `NO_TIMESTAMP` otherwise. Raises
-    `InvalidRecordsError` if the topic does not allow the timestamps in the header.
+    Return the header's maximum if it is plausible, or else the first record's timestamp if that is
+    positive, or else `NO_TIMESTAMP`. Raises `InvalidRecordsError` if the topic does not allow the
+    timestamps in the header.
     """
+    if header_times_fit(header, rules, wall_ms):
+        return header.max_timestamp
     first, largest = header.base_timestamp, header.max_timestamp
     if header.attributes & TIMESTAMP_TYPE_BIT or 0 < largest >= first:
         raise _out_of_range(largest, rules, wall_ms)

@@ -23,6 +23,12 @@ PRODUCED_LIMITS: Final = BatchLimits(bytes=100 << 20, records=100_000, headers=2
 The size equals the default of `socket.request.max.bytes`, which limits uncompressed batches.
 """
 
+ORDINARY_BYTES: Final = 8 << 20
+"""How far the leader expands a batch only to validate it, unless `max.message.bytes` is larger.
+
+The node serves nobody else meanwhile. Clients' default batches have at most about a megabyte.
+"""
+
 STORED_LIMITS: Final = PRODUCED_LIMITS._replace(records=1_000_000)
 """The limits for compaction, which works in steps, and for loading the internal logs.
 

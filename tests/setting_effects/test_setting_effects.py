@@ -62,6 +62,7 @@ NOT_IN_KAFKA = {
     "minikafka.scram.users": "cluster/node/test_image_variables.py",
     "minikafka.send.path": "cluster/wire/test_wire_bad_input.py",
     "minikafka.ssl.crl.location": "unit/security/tls/test_revocation.py",
+    "minikafka.trust.compressed.batches": "cluster/wire/test_compressed_batches.py",
     "minikafka.uvloop.enable": "unit/node/test_main_process.py",
 }
 """The settings that only minikafka has, and the file that tests each."""

@@ -12,9 +12,10 @@ from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.records.batch import TRANSACTIONAL_BIT, BatchHeader
-from minikafka.records.validation import require_one_batch, validate
+from minikafka.records.validation import InvalidRecordsError, require_one_batch, validate
 from minikafka.server.replication.appended import Appended
 from minikafka.server.replication.transaction_verification import SKIPPED
+from minikafka.server.replication.validation_warnings import UncheckedBatches, warn_of_refusal
 
 if TYPE_CHECKING:
     from minikafka.runtime.clock import WallClock
@@ -34,7 +35,7 @@ _VALID_ACKS: Final = (-1, 1, 0)
 class RecordAppender:
     """Appends batches to the partitions that this broker leads, and wakes the waiting requests."""
 
-    __slots__ = ("_image", "_purgatory", "_replicas", "_wall_clock")
+    __slots__ = ("_image", "_purgatory", "_replicas", "_unchecked", "_wall_clock")
 
     def __init__(
         self,
@@ -48,6 +49,7 @@ class RecordAppender:
         self._purgatory = purgatory
         self._image = image
         self._wall_clock = wall_clock
+        self._unchecked = UncheckedBatches()
 
     def append(
         self,
@@ -89,7 +91,12 @@ class RecordAppender:
         if not partition.is_leader:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         wall_ms = self._wall_clock.now_ms()
-        batch, header = validate(batch, partition.rules, wall_ms, partition.name)
+        rules, name = partition.rules, partition.name
+        try:
+            batch, header = validate(batch, rules, wall_ms, name, self._unchecked.warn)
+        except InvalidRecordsError as error:
+            warn_of_refusal(error, batch, rules, wall_ms, name, client_id)
+            raise
         return self._append(partition, batch, header, acks, wall_ms, verified)
 
     def append_own_batch(

@@ -20,8 +20,8 @@ HOUR_MS = 3_600_000
 THREE = [record(index, delta=5 * index) for index in range(3)]
 
 
-def accept(sent: bytes) -> tuple[memoryview, BatchHeader]:
-    return validate(memoryview(bytearray(sent)), ProduceRules(), WALL_MS)
+def accept(sent: bytes, *, trusts: bool = False) -> tuple[memoryview, BatchHeader]:
+    return validate(memoryview(bytearray(sent)), ProduceRules(trusts_compressed=trusts), WALL_MS)
 
 
 @pytest.mark.parametrize("left_out", [-1, 0, 7, WALL_MS - 1])
@@ -39,9 +39,11 @@ def test_the_first_timestamp_may_be_missing_too(left_out: int) -> None:
 
 
 @pytest.mark.parametrize(("age_ms", "error_ms"), [(5_000, 5_000), (5_001, 0), (200 * HOUR_MS, 0)])
-def test_understated_maximum_is_corrected_unless_it_is_recent(age_ms: int, error_ms: int) -> None:
+def test_understated_maximum_is_corrected_unless_it_is_trusted(age_ms: int, error_ms: int) -> None:
     records, old = [record(0), record(1, delta=age_ms), record(2)], WALL_MS - age_ms
-    kept, _ = accept(gzipped(records, base_timestamp=old, max_timestamp=old))
+    sent = gzipped(records, base_timestamp=old, max_timestamp=old)
+    assert accept(sent)[1].max_timestamp == WALL_MS
+    kept, _ = accept(sent, trusts=True)
     assert bytes(kept) == gzipped(records, base_timestamp=old, max_timestamp=WALL_MS - error_ms)
 
 

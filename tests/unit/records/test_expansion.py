@@ -1,5 +1,6 @@
 """A small compressed batch cannot make the leader parse millions of records or headers."""
 
+from functools import partial
 from random import Random
 
 import pytest
@@ -7,7 +8,7 @@ from unit.records.raw import WALL_MS, batch, gzip, gzipped, record
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records import compression
-from minikafka.records.compression import Codec, decompress
+from minikafka.records.compression import Codec, compress, decompress
 from minikafka.records.errors import CorruptRecordError, DecompressionLimitError
 from minikafka.records.validation import InvalidRecordsError, ProduceRules, validate
 
@@ -28,6 +29,54 @@ def test_too_many_records_or_headers_are_refused(records):
     with pytest.raises(InvalidRecordsError) as caught:
         validate(memoryview(bytearray(gzipped(records))), COMPACTED, WALL_MS)
     assert caught.value.code == ErrorCode.MESSAGE_TOO_LARGE
+
+
+def unchecked_causes(sent, **rules):
+    causes = []
+    batch, rules = memoryview(bytearray(sent)), ProduceRules(**rules)
+    validate(batch, rules, WALL_MS, "t-0", lambda _, excess: causes.append(excess.unit))
+    assert batch == sent
+    return causes
+
+
+@pytest.mark.parametrize("codec", list(Codec)[1:])
+def test_ordinary_batch_is_checked_up_to_8_mib(codec):
+    invalid = partial(batch, compress=partial(compress, codec), attributes=codec)
+    beyond = invalid(body=bytes((8 << 20) + 1))
+    assert unchecked_causes(beyond) == ["bytes"]
+    assert unchecked_causes(invalid(body=bytes(2001)), decompression_bytes=2000) == ["bytes"]
+    for sent, rules in [
+        (invalid(body=bytes(8 << 20)), {}),
+        (invalid(body=bytes((8 << 20) + 1), base_timestamp=WALL_MS - 5001), {}),
+        (beyond, {"max_message_bytes": 9 << 20}),
+        (beyond, {"compacted": True}),
+    ]:
+        with pytest.raises(InvalidRecordsError, match="INVALID_RECORD"):
+            unchecked_causes(sent, **rules)
+
+
+def test_ordinary_batch_with_too_many_records_or_headers_is_stored():
+    assert unchecked_causes(gzipped([record(value=bytes(10))] * 100_001)) == ["records"]
+    assert unchecked_causes(gzipped([record(**MANY_HEADERS)])) == ["headers"]
+
+
+@pytest.mark.parametrize(
+    ("codec", "body"),
+    [
+        (Codec.SNAPPY, b"\xff\xff\xff\x7f rubbish"),
+        (
+            Codec.LZ4,
+            b"\x04\x22\x4d\x18\x60\x40\x82" + (b"\0\1\0\0" + b"\xff" * 256) * 200 + bytes(4),
+        ),
+        (Codec.ZSTD, b"\x28\xb5\x2f\xfd\0\x58" + b"\x24\0\0\xff\xff\xff\xff" * 100 + b"\1\0\0"),
+    ],
+    ids=["snappy", "lz4", "zstd"],
+)
+def test_invalid_data_does_not_pass_for_an_oversized_batch(codec, body):
+    with pytest.raises(DecompressionLimitError):
+        decompress(codec, body, 8 << 20)
+    with pytest.raises(InvalidRecordsError, match="UNKNOWN_SERVER_ERROR"):
+        unchecked_causes(batch(body=body, attributes=codec))
 
 
 def test_batch_may_expand_far_beyond_the_maximum_size():

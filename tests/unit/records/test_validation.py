@@ -453,9 +453,10 @@ HEADER_ONLY = {name: recrc(payload) for name, payload in HEADER_ONLY.items()}
 
 
 @pytest.mark.parametrize("payload", HEADER_ONLY.values(), ids=HEADER_ONLY)
-def test_compressed_records_are_not_validated(payload: bytes) -> None:
-    """This is a documented difference. Kafka decompresses every batch and rejects these."""
-    stored, _ = accept(payload)
+def test_invalid_compressed_records_are_stored_only_if_they_are_trusted(payload: bytes) -> None:
+    assert refuse(payload).reason
+    refuse(payload, ProduceRules(trusts_compressed=True, compacted=True))
+    stored, _ = accept(payload, ProduceRules(trusts_compressed=True))
     assert stored == payload
 
 
@@ -468,11 +469,6 @@ OPENED: dict[str, tuple[bytes, ErrorCode | None]] = {
     "leftover record": (gzipped(body=b"".join([*TWO, record(2)]), count=2), INVALID),
     "missing record": (gzipped(TWO, count=3), INVALID),
     "empty": (gzipped(body=b"", count=1), INVALID),
-    **{
-        f"record length {length} is not looked at": (gzipped([record(length=length), TWO[1]]), None)
-        for length in (-1, 0, 7, 9, 2**31 - 1)
-    },
-    "wrong length and wrong offset": (gzipped([record(5, length=9), TWO[1]]), UNKNOWN),
     "length is no varint": (gzipped(body=b"\xff" * 6 + record()[1:], count=1), INVALID),
     "header count -1": (gzipped([record(header_count=-1)]), INVALID),
     "header count too high": (gzipped([record(header_count=2**31 - 1)]), INVALID),
@@ -486,18 +482,34 @@ OPENED: dict[str, tuple[bytes, ErrorCode | None]] = {
         batch(TWO, compress=lambda body: gzip(body) + b"rubbish", attributes=1),
         None,
     ),
-    "null key": (gzipped([record(key=None, length=3)]), INVALID),
+    "zlib": (batch(TWO, compress=zlib.compress, attributes=1), UNKNOWN),
+    "unset offsets": (gzipped([record(0)] * 3), UNKNOWN),
 }
 
 
 @pytest.mark.parametrize(("payload", "code"), OPENED.values(), ids=OPENED)
-def test_compressed_records_of_a_compacted_topic(payload: bytes, code: ErrorCode | None) -> None:
+@pytest.mark.parametrize("rules", [PLAIN, COMPACTED, LOG_APPEND, TO_GZIP])
+def test_compressed_records(payload: bytes, code: ErrorCode | None, rules: ProduceRules) -> None:
     if code is None:
-        stored, _ = accept(payload, COMPACTED)
-        assert stored == payload
+        stored, _ = accept(payload, rules)
+        assert stored == payload or (rules is LOG_APPEND and stored[61:] == payload[61:])
     else:
-        error = refuse(payload, COMPACTED)
-        assert (error.code, error.before_log) == (code, False)
+        error = refuse(payload, rules)
+        assert (error.code, error.before_log, error.message) == (code, False, "")
+        assert error.reason
+
+
+@pytest.mark.parametrize("length", [-1, 0, 7, 9, 2**31 - 1])
+def test_only_a_compacted_topic_refuses_wrong_record_lengths(length: int) -> None:
+    sent = gzipped([record(length=length), TWO[1]])
+    assert accept(sent)[0] == sent
+    assert refuse(sent, COMPACTED).code == INVALID
+    assert refuse(gzipped([record(5, length=length), TWO[1]])).code == UNKNOWN
+
+
+def test_header_cannot_hide_a_future_timestamp() -> None:
+    error = refuse(gzipped([record(), record(1, delta=FAR)], max_timestamp=WALL_MS))
+    assert (error.code, error.reason) == (TIMESTAMP, window_text(WALL_MS + FAR, 1))
 
 
 @pytest.mark.parametrize("attributes", [1, 9])

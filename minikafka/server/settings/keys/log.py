@@ -344,8 +344,8 @@ class LogSettings(Declared):
         at_most=2147483639,
         dynamic="cluster-wide",
         doc="The size of the largest record, after decompression, that the broker accepts in a "
-        "compressed batch. With a value below the default, the broker decompresses every batch "
-        "that it receives. Compaction and lookups by timestamp fail at a larger stored record.",
+        "compressed batch. With a value below the default, the broker refuses a batch that it "
+        "cannot examine. Compaction and lookups by timestamp fail at a larger stored record.",
     )
     message_max_bytes = setting(
         "message.max.bytes",

@@ -104,7 +104,7 @@ async def test_a_compressed_batch_is_copied_only_if_it_fits_when_decompressed(qu
     assert [each[3] for each in await letters(queue)] == [bytes(100), bytes(100), None, None]
 
 
-@queue_scenario(simulated="1")
+@queue_scenario(simulated="1", settings={"minikafka.trust.compressed.batches": "true"})
 async def test_a_batch_that_cannot_be_decompressed_gets_dead_letters_without_copies(queue, world):
     await queue.create()
     await name_topic(queue, copy=True)

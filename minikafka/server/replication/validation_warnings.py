@@ -1,0 +1,64 @@
+"""Logs the compressed batches that the leader refuses or cannot check.
+
+Kafka's error codes for such batches carry no message, so only the log can say what is wrong.
+"""
+
+import logging
+from typing import Final
+
+from minikafka.extras import install_hint
+from minikafka.records.batch import read_header
+from minikafka.records.errors import InvalidRecordsError, OversizedBatchError
+from minikafka.records.rules import ProduceRules
+from minikafka.records.validation import is_ordinary
+
+logger = logging.getLogger("minikafka.validation")
+
+_SETTING_HELPS: Final = "would store such batches, although consumers may fail to read them"
+_SETTING_DOES_NOT_HELP: Final = (
+    "does not apply, because of the topic's configs or the batch's timestamps"
+)
+
+
+def warn_of_refusal(
+    error: InvalidRecordsError,
+    batch: memoryview,
+    rules: ProduceRules,
+    wall_ms: int,
+    topic_partition: str,
+    client_id: str | None,
+) -> None:
+    """Log why `validate` has raised `error`, if the cause is in the body of a compressed batch."""
+    header = read_header(batch)
+    if header.codec and error.reason:
+        logger.warning(
+            "refused a compressed batch for %s from client %s with %s: %s. Correct the producer; "
+            "minikafka.trust.compressed.batches=true %s",
+            topic_partition,
+            client_id,
+            error.code.name,
+            error.reason,
+            _SETTING_HELPS if is_ordinary(header, rules, wall_ms) else _SETTING_DOES_NOT_HELP,
+        )
+
+
+class UncheckedBatches:
+    """Logs the first batch that a node accepts unchecked for each cause."""
+
+    def __init__(self) -> None:
+        self._causes: set[str] = set()
+
+    def warn(self, topic_partition: str, excess: OversizedBatchError | None) -> None:
+        """Report a batch that exceeds a limit, or whose codec is missing if `excess` is None."""
+        cause = "codec" if excess is None else excess.unit
+        if cause in self._causes:
+            return
+        self._causes.add(cause)
+        logger.warning(
+            "storing a compressed batch for %s unchecked, and later ones of its kind without "
+            "this warning: %s",
+            topic_partition,
+            f"to check snappy, lz4 and zstd, restart the node with {install_hint('compression')}"
+            if excess is None
+            else f"{excess.reason}. Make the producer's batches smaller",
+        )

@@ -1,0 +1,92 @@
+"""Tests which compressed batches a node refuses, and what it logs about them."""
+
+import time
+import zlib
+from functools import partial
+
+import lz4.frame
+import pytest
+import zstandard
+from harness.brokers.broker import RunningBroker, Software
+from harness.protocol.peer import Peer, Topic
+from unit.records.raw import batch, gzip, record
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.records.compression import Codec, compress
+
+UNKNOWN, INVALID = ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.INVALID_RECORD
+TWO = [record(index, value=bytes(50_000)) for index in range(2)]
+
+
+def recent(codec, records=TWO, compressor=None):
+    """Build a batch that is dated a minute ahead, so that it stays recent on a slow machine."""
+    compressor = compressor or partial(compress, codec)
+    timestamp = int(time.time() * 1000) + 60_000
+    return batch(records, compress=compressor, attributes=codec, base_timestamp=timestamp)
+
+
+def zstd_with_window(window_log, body):
+    stream = zstandard.ZstdCompressor().compressobj()
+    frame = stream.compress(body) + stream.flush()
+    return frame[:5] + bytes([window_log - 10 << 3]) + frame[6:]
+
+
+REFUSED = {
+    "linked lz4": (UNKNOWN, Codec.LZ4, TWO, lz4.frame.compress),
+    "unterminated lz4": (UNKNOWN, Codec.LZ4, TWO, lambda body: compress(Codec.LZ4, body)[:-4]),
+    "zlib as gzip": (UNKNOWN, Codec.GZIP, TWO, zlib.compress),
+    "zstd window of 256 MiB": (UNKNOWN, Codec.ZSTD, TWO, partial(zstd_with_window, 28)),
+    "unset offset deltas": (UNKNOWN, Codec.SNAPPY, [record(), record()]),
+    "hidden future": (ErrorCode.INVALID_TIMESTAMP, Codec.GZIP, [record(), record(1, delta=10**8)]),
+    "surplus bytes": (INVALID, Codec.GZIP, TWO, lambda body: gzip(body + b"\0")),
+}
+
+
+@pytest.mark.parametrize("case", REFUSED)
+def test_invalid_batch_gets_kafkas_error(make_topic, case):
+    code, *arguments = REFUSED[case]
+    topic = make_topic()
+    assert topic.produce(recent(*arguments)).error_code == code
+    assert topic.produce(recent(Codec.ZSTD, TWO, partial(zstd_with_window, 27))).base_offset == 0
+
+
+def produce_to_new_node(directory, batches, settings=None):
+    """Return the error code of each batch, and the node's warnings about validation."""
+    with RunningBroker(directory, settings, Software.MINIKAFKA) as node:
+        with Peer(node.host, node.port) as peer:
+            topic = Topic.create(peer, "t", 1, {})
+            codes = [topic.produce(each).error_code for each in batches]
+        node.stop()
+    lines = node.output_file.read_text().splitlines()
+    return codes, [line for line in lines if line.endswith("(minikafka.validation)")]
+
+
+def test_refusals_are_logged_at_a_limited_rate(tmp_path):
+    batches = [recent(Codec.LZ4, TWO, lz4.frame.compress)] * 100 + [batch(attributes=Codec.GZIP)]
+    _, lines = produce_to_new_node(tmp_path, batches)
+    assert "t-0" in lines[0]
+    assert "linked blocks" in lines[0]
+    assert "minikafka.trust.compressed.batches=true would store" in lines[0]
+    (of_old_batch,) = (line for line in lines if "gzip" in line)
+    assert "minikafka.trust.compressed.batches=true does not apply" in of_old_batch
+    assert len(lines) < 25
+
+
+def test_setting_stores_invalid_batches(tmp_path):
+    batches = [recent(*arguments) for _, *arguments in REFUSED.values()]
+    settings = {"minikafka.trust.compressed.batches": "true"}
+    assert produce_to_new_node(tmp_path, batches, settings) == ([0] * len(batches), [])
+
+
+def test_unchecked_batches_are_logged_once_for_each_cause(tmp_path, monkeypatch):
+    attempts = tmp_path / "attempts"
+    (tmp_path / "cramjam.py").write_text(
+        f"with open({str(attempts)!r}, 'a') as file: file.write('x')\nraise ImportError"
+    )
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    batches = [*map(recent, Codec), recent(Codec.GZIP, [record(value=bytes(8 << 20))])] * 3
+    codes, (of_codec, of_size) = produce_to_new_node(tmp_path, batches)
+    assert not any(codes)
+    assert "minikafka[compression]" in of_codec
+    assert "more than 8388608 bytes" in of_size
+    assert attempts.read_text() == "x"
