@@ -8,9 +8,8 @@ import pytest
 from simulation.sdk.test_sdk_commit_races import INPUT, member, write
 from simulation.sdk_world import simulated
 
+from minikafka_client import Consumer, Producer
 from minikafka_client.consumer import leases
-
-pytestmark = pytest.mark.usefixtures("quiet")
 
 VALUES = [b"%d" % number for number in range(12)]
 
@@ -88,3 +87,61 @@ async def test_the_repeats_for_a_pending_cancellation_are_limited_where_python_m
     assert Counter(seen) == {**dict.fromkeys([0, 1], 11 if is_miscounted else 15), 2: 1}
     errors = [each.getMessage()[:16] for each in caplog.records if each.levelname == "ERROR"]
     assert errors == ["in-0 at offset 0", "in-0 at offset 1"] * is_miscounted
+    assert caplog.text.count("will be delivered again because") == is_miscounted
+
+
+async def return_with_a_pending_cancellation():
+    asyncio.current_task().cancel()
+    with suppress(asyncio.CancelledError):
+        await asyncio.sleep(1)
+
+
+@pytest.mark.parametrize("way", ["poll", "fill", "batch", "deserialized batch"])
+@simulated(1)
+async def test_a_list_at_the_limit_of_repeats_is_delivered_record_by_record(
+    world, monkeypatch, caplog, way
+):
+    async def handle():
+        if "batch" in way:
+            records = await consumer.next_batch()
+        else:
+            records = await consumer.poll(max_records=3, timeout_ms=30_000, fill=way == "fill")
+        assert caplog.text.count("will be delivered again because") == bool(seen)
+        seen.append(offsets := [each.offset for each in records])
+        if offsets[0] < 2:
+            await return_with_a_pending_cancellation()
+
+    seen = []
+    monkeypatch.setattr(leases, "_MISCOUNTS_CANCELLATIONS", True)
+    await world.create([1])
+    options = {"value_deserializer": int} if way == "deserialized batch" else {}
+    async with (
+        Producer(world.bootstrap) as producer,
+        Consumer(world.bootstrap, "t", group="g", start="earliest", **options) as consumer,
+    ):
+        await producer.send_many("t", VALUES[:3])
+        async with asyncio.timeout(10):  # A single record must not wait for its list to fill.
+            for _ in range(34):
+                await asyncio.create_task(handle())
+        await producer.send_many("t", VALUES[:3])
+        await handle()
+    assert seen == [[0, 1, 2]] * 11 + [[0]] * 11 + [[1]] * 11 + [[2], [3, 4, 5]]
+
+
+@simulated(1)
+async def test_the_limit_of_repeats_finishes_no_list_of_small_batches(world, monkeypatch):
+    async def hang():
+        sizes.append(len(await consumer.poll(max_records=12, timeout_ms=30_000, fill=True)))
+        await return_with_a_pending_cancellation()
+
+    sizes = []
+    monkeypatch.setattr(leases, "_MISCOUNTS_CANCELLATIONS", True)
+    await world.create([1], [1], [1])
+    async with Producer(world.bootstrap) as producer:
+        for number, value in enumerate(VALUES):
+            await producer.send("t", value, partition=number % 3)
+    async with Consumer(world.bootstrap, "t", group="g", start="earliest", until="end") as consumer:
+        for _ in range(21):
+            await asyncio.create_task(hang())
+        assert {each.value async for each in consumer} == set(VALUES)
+    assert sizes == [12] * 11 + [1] * 10
