@@ -29,12 +29,12 @@ class StagedOffsets:
         group: GroupMetadata,
         offsets: Mapping[TopicPartition, OffsetAndEpoch],
         check_ownership: Callable[[], None],
-        renewal_ended: asyncio.Event | None,
+        commit_ended: asyncio.Event | None,
     ) -> None:
         self.group = group
         self.offsets = offsets
         self.check_ownership = check_ownership
-        self._renewal_ended = renewal_ended
+        self._commit_ended = commit_ended
         self._cluster = cluster
         self._subscriptions = subscriptions
         self._loop = asyncio.get_running_loop()
@@ -45,12 +45,12 @@ class StagedOffsets:
             for each, state in states.items()
         }
 
-    async def wait_for_renewal(self, deadline: float) -> None:
-        """Wait for the renewal of the old offsets, if one was in flight, or raise Timeout.
+    async def wait_for_earlier_commit(self, deadline: float) -> None:
+        """Wait for the consumer's own commit or renewal, if one was in flight, or raise Timeout.
 
         It uses another connection, so it could arrive after these offsets and overwrite them.
         """
-        if (ended := self._renewal_ended) is None:
+        if (ended := self._commit_ended) is None:
             return
         try:
             async with asyncio.timeout_at(deadline):
@@ -60,7 +60,7 @@ class StagedOffsets:
                     waiting = asyncio.run_coroutine_threadsafe(ended.wait(), self._loop)
                     await asyncio.wrap_future(waiting)
         except TimeoutError:
-            text = f"group {self.group.group_id}: a renewal of the committed offsets has not ended"
+            text = f"group {self.group.group_id}: an earlier commit of the consumer has not ended"
             raise Timeout(text) from None
 
     def check_exists(self, topic: str) -> None:

@@ -183,11 +183,15 @@ async def test_a_queued_auto_commit_does_not_lower_an_offset(world, monkeypatch,
 @pytest.mark.parametrize("loses_partition", [False, True])
 @simulated(1)
 async def test_a_retried_auto_commit_does_not_lower_an_offset(world, monkeypatch, loses_partition):
+    async def transact():
+        async with producer.transaction():
+            await producer.send_offsets(other if loses_partition else consumer, {INPUT: 10})
+
     async def overtake():
         if loses_partition:
             await lose_and_regain(consumer, monkeypatch)
-        async with producer.transaction():
-            await producer.send_offsets(other if loses_partition else consumer, {INPUT: 10})
+        # The consumer's own transaction waits for this attempt, but not for the retry.
+        await asyncio.wait([asyncio.create_task(transact())], timeout=3)
 
     await write(world, b"1")
     async with (
