@@ -13,6 +13,7 @@ until the next rebalance.
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from typing import TypeVar
@@ -43,13 +44,14 @@ from minikafka_client.group.consumer_protocol import (
     PROTOCOL_TYPE,
     read_assignment,
     read_subscription,
-    read_topics,
     write_assignment,
     write_subscription,
 )
 from minikafka_client.group.membership import REMOVED_MEMBER_ERRORS, Membership, RebalanceListener
 from minikafka_client.group.settings import GroupSettings
 from minikafka_client.group_coordinator import GroupCoordinator
+
+logger = logging.getLogger(__name__)
 
 R = TypeVar("R", bound=Message)
 
@@ -252,7 +254,9 @@ class ClassicMembership(Membership):
 
     async def _lead(self, joined: JoinGroupResponse) -> Assignment:
         members = {
-            each.member_id: read_subscription(each.metadata, each.group_instance_id)
+            each.member_id: self._subscription(
+                each.member_id, each.metadata, each.group_instance_id
+            )
             for each in joined.members
         }
         topics = sorted({topic for each in members.values() for topic in each.topics})
@@ -264,6 +268,19 @@ class ClassicMembership(Membership):
         assignors = {each.name: each for each in self._settings.assignors}
         return run_assignor(assignors[joined.protocol_name or ""], members, self._assigned_counts)
 
+    def _subscription(
+        self, member_id: str, data: bytes, instance_id: str | None = None
+    ) -> Subscription:
+        """Decode a member's subscription. A malformed one must not stop the other members."""
+        try:
+            return read_subscription(data, instance_id)
+        except BrokerError as error:
+            text = (
+                "group %s: member %r gets no partitions, because its subscription is malformed: %s"
+            )
+            logger.warning(text, self._coordinator.group_id, member_id, error)
+            return Subscription([])
+
     async def _look_up_predecessor_topics(self) -> list[str] | None:
         """Return the topics that a stable group has stored for this instance id, or None.
 
@@ -272,7 +289,7 @@ class ClassicMembership(Membership):
         holder = self._holder_of_instance_id(await self._describe_classic_group())
         if holder is None or not holder.member_metadata:
             return None
-        return sorted(read_topics(holder.member_metadata))
+        return sorted(self._subscription(holder.member_id, holder.member_metadata).topics)
 
     async def _check_inherited(self, inherited: list[TopicPartition]) -> list[TopicPartition]:
         """Return the subscribed part of a static member's first assignment.
@@ -299,7 +316,7 @@ class ClassicMembership(Membership):
         topics: set[str] = set()
         owned: set[TopicPartition] = set()
         for member in group.members:
-            topics.update(read_topics(member.member_metadata))
+            topics.update(self._subscription(member.member_id, member.member_metadata).topics)
             owned.update(read_assignment(member.member_assignment))
         await cluster.refresh(topics, cluster.config.request_timeout_s, create=False)
         # This member may not be allowed to see the topics of the others.

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
+from contextlib import suppress
 from struct import Struct
 from struct import error as struct_error
 from typing import Final, TypeVar
@@ -52,14 +53,6 @@ def read_subscription(data: bytes, instance_id: str | None) -> Subscription:
     )
 
 
-def read_topics(data: bytes) -> Sequence[str]:
-    """Decode the topics of a member's subscription. Raise BrokerError if they are malformed.
-
-    Like Kafka's broker, this ignores the fields of later versions, which some clients omit.
-    """
-    return read_subscription(_VERSION.pack(0) + data[_VERSION.size :], None).topics
-
-
 def write_assignment(partitions: Iterable[TopicPartition]) -> bytes:
     """Encode one member's assignment for a SyncGroup request."""
     message = assignment_schema.ConsumerProtocolAssignment(
@@ -89,10 +82,14 @@ def read_assignment(data: bytes) -> list[TopicPartition]:
 def _read(schema: type[M], data: bytes) -> M:
     """Decode a consumer protocol subscription or assignment, which starts with its version number.
 
-    Newer versions only append fields, so they are decoded as the latest known version.
+    Newer versions only append fields, so they are decoded as the latest known version. Some
+    clients omit fields of the version that they declare, so the highest version that fits is used.
     """
     try:
         version = min(max(_VERSION.unpack_from(data)[0], 0), schema.versions[1])
-        return decode(schema, version, data, _VERSION.size)[0]
+        for each in range(version, 0, -1):
+            with suppress(ProtocolError):
+                return decode(schema, each, data, _VERSION.size)[0]
+        return decode(schema, 0, data, _VERSION.size)[0]
     except (ProtocolError, struct_error) as error:
         raise BrokerError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, message=str(error)) from error
