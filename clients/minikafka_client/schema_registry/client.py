@@ -490,7 +490,12 @@ def _warn_of_rules(document: Mapping[str, Any]) -> None:
     rules = [*(rule_set.get("domainRules") or ()), *(rule_set.get("encodingRules") or ())]
     if names := [each.get("name") for each in rules if not each.get("disabled")]:
         subject = document.get("subject") or "a schema"
-        logger.warning("%s has data contract rules, which are not applied: %s", subject, names)
+        logger.warning(
+            "%s has data contract rules, which are not applied: %s; fields are not encrypted or "
+            "decrypted, even if a rule requires it",
+            subject,
+            names,
+        )
 
 
 def _schema_path(schema_id: int | UUID, subject: str | None) -> str:

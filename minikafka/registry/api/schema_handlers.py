@@ -189,7 +189,7 @@ def _with_id(call: Call, state: RegistryState) -> Version:
         call.warning = (
             f"schema id {found.id} has different schemas in the contexts {contexts}, and clients "
             f"that ask with the subject {call.text('subject')!r} get the first; to choose one, end "
-            "their registry URL with /contexts/NAME"
+            "their registry URL with /contexts/NAME, or with /contexts/:.: for the default context"
         )
     return found
 

@@ -112,6 +112,20 @@ def test_confluents_client_finds_nested_references_in_their_context(registry):
             assert value == {"outer": {"inner": {field: 7}}}
 
 
+async def test_advised_url_selects_the_default_context(registry):
+    registry.register("Pay", record("Pay", cents="int"))
+    registry.register(":.staging:pay-value", record("Pay", account="int"))
+    data, where = prefix(1) + b"\x0e", SerializationContext("pay", "value")
+    for suffix, value in (("", {"account": 7}), ("/contexts/:.:", {"cents": 7})):
+        async with SchemaRegistry(registry.url + suffix) as client:
+            await (deserializer := AvroDeserializer(client)).prepare([data], where)
+            assert deserializer.deserialize(data, where) == value
+        with SchemaRegistryClient({"url": registry.url + suffix}) as client:
+            context = serialization.SerializationContext("pay", "value")
+            assert avro.AvroDeserializer(client)(data, context) == value
+    registry.wait_for("/contexts/:.: for the default context")
+
+
 async def test_other_instance_does_not_answer_with_the_default_context_too_early(
     registry, shared_broker, tmp_path
 ):

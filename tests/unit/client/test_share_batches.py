@@ -6,6 +6,7 @@ from uuid import UUID
 import pytest
 
 from minikafka.protocol.messages.share_fetch import AcquiredRecords, PartitionData
+from minikafka.records.batch import encode_batch, read_header
 from minikafka.records.builder import build_batch
 from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client import CorruptData, TopicPartition
@@ -58,6 +59,11 @@ def test_unreadable_records_are_not_gaps(damage):
         (2, CorruptData),
         (3, CorruptData),
     ]
+
+
+def test_a_malformed_batch_with_a_correct_crc_names_the_offset_after_it():
+    (record,) = read(encode_batch(read_header(batch(4, 3)), b"\xff" * 24), (5, 5, 1)).unreadable
+    assert "seek to 7 to skip the batch" in str(record.error)
 
 
 def test_a_batch_is_decoded_once_and_only_while_its_header_is_the_same():

@@ -159,6 +159,7 @@ async def test_unapplied_data_contract_rules_are_logged(
     server.add("t-value", '"string"')["ruleSet"] = {"domainRules": [{"name": "encryptPII"}]}
     await write(AvroSerializer(registry, use_latest_version=True), "secret")
     assert "t-value has data contract rules, which are not applied: ['encryptPII']" in caplog.text
+    assert "fields are not encrypted" in caplog.text
 
 
 async def test_a_registration_is_cached(server: StandIn, registry: SchemaRegistry) -> None:
