@@ -74,10 +74,17 @@ class Identity:
         path.write_text(self.key_pem() + self.chain_pem)
         return str(path)
 
-    def pkcs12(self, password: str, others: Sequence["Identity"] = ()) -> bytes:
-        rest = [each.certificate for each in (*others, *self.chain[1:])]
+    def pkcs12(
+        self, password: str, others: Sequence["Identity"] = (), **entries: "Identity"
+    ) -> bytes:
+        """Build a key store. Of the other certificates, only `entries` have aliases."""
+        rest = [(None, each) for each in (*others, *self.chain[1:])]
+        named = [(alias.encode(), each) for alias, each in entries.items()]
+        bags = [
+            pkcs12.PKCS12Certificate(each.certificate, alias) for alias, each in (*named, *rest)
+        ]
         return pkcs12.serialize_key_and_certificates(
-            b"kafka", self.key, self.certificate, rest, _encryption(password)
+            b"kafka", self.key, self.certificate, bags, _encryption(password)
         )
 
 

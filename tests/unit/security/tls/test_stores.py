@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from cryptography.hazmat.primitives.serialization import PrivateFormat
+from cryptography.hazmat.primitives.serialization import NoEncryption, PrivateFormat, pkcs12
 from harness.security.certificates import Identity, client_context, jks, pkcs12_trust_store
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, settings_of
 
@@ -77,7 +77,7 @@ async def test_rsa_1024_keys_are_accepted_as_in_java() -> None:
         (jks("secret", [LEAF], [UNRELATED]), "secret", [UNRELATED, LEAF]),
         (pkcs12_trust_store("secret", ROOT, UNRELATED), "secret", [ROOT, UNRELATED]),
         (LEAF.pkcs12("secret"), "secret", [LEAF]),
-        (LEAF.pkcs12("secret", [ROOT]), "secret", [LEAF, ROOT]),
+        (LEAF.pkcs12("secret", root=ROOT), "secret", [LEAF, ROOT]),
         (ROOT.pem + UNRELATED.pem, "", [ROOT, UNRELATED]),
     ],
     ids=["JKS", "JKS with a key", "PKCS12", "PKCS12 with a key", "and with its root", "PEM"],
@@ -88,6 +88,39 @@ def test_trusted_certificates_of_each_store_format(
     values = stored(tmp_path, content, "truststore") | {"ssl.truststore.password": password}
     stores = read_stores(ssl_config(settings_of(values), "CLIENT", "SSL"))
     assert {each.der for each in stores.trusted} == {each.der for each in trusted}
+
+
+RENEWED = Identity("CN=middle", ROOT, is_authority=True)
+ALIASES = {
+    "no alias": ([(MIDDLE, None), (UNRELATED, None)], [], [UNRELATED]),
+    "an alias": ([(MIDDLE, None), (UNRELATED, b"clients")], [UNRELATED], []),
+    "a link twice": ([(MIDDLE, None)] * 2, [], [MIDDLE]),
+    "two chains from Java": ([(MIDDLE, b"CN=middle")] * 2, [], [MIDDLE]),
+    "another key's chain": ([(UNRELATED, b"CN=stranger")], [], [UNRELATED]),
+    "Java 17's T61String": ([(UNRELATED, "CN=str\ufffdnger".encode())], [], [UNRELATED]),
+    "Java 17's BMPString": ([(UNRELATED, rb"CN=\00s\00t")], [], [UNRELATED]),
+    "links and an entry": ([(MIDDLE, b"CN=middle")] * 2 + [(MIDDLE, b"ca")], [MIDDLE], []),
+    "links with -caname": ([(MIDDLE, b"middle"), (ROOT, b"root")], [], []),
+    "-caname and an entry": ([(MIDDLE, b"middle"), (MIDDLE, b"ca")], [MIDDLE], []),
+    "an entry with a link's subject": ([(MIDDLE, None), (RENEWED, b"ca")], [RENEWED], [MIDDLE]),
+}
+"""The certificates beside a key, those that are trusted, and those that a warning names."""
+
+
+@pytest.mark.parametrize("case", ALIASES)
+def test_certificate_beside_a_pkcs12_key_needs_its_own_alias(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, case: str
+) -> None:
+    others, trusted, warned = ALIASES[case]
+    bags = [pkcs12.PKCS12Certificate(each.certificate, alias) for each, alias in others]
+    content = pkcs12.serialize_key_and_certificates(
+        b"kafka", LEAF.key, LEAF.certificate, bags, NoEncryption()
+    )
+    values = stored(tmp_path, content, "truststore")
+    stores = read_stores(ssl_config(settings_of(values), "CLIENT", "SSL"))
+    assert {each.der for each in stores.trusted} == {each.der for each in (LEAF, *trusted)}
+    for each, message in zip(warned, caplog.messages, strict=True):
+        assert f"truststore.jks: the certificate {each.name.rfc4514_string()} is not" in message
 
 
 @pytest.mark.parametrize("anchor", ["intermediate", "own"])
