@@ -93,6 +93,21 @@ async def test_only_a_consumer_that_keeps_up_with_one_topic_may_join_its_crowd(b
         assert not exchange.connection.tailed_topic
 
 
+@pytest.mark.parametrize("index", [0, 1], ids=["same partition", "another partition"])
+async def test_consumer_whose_next_batch_does_not_fit_does_not_join_a_crowd(broker, wait, index):
+    small = await append(broker, 0, records=1000)  # The index shows where such a batch ends.
+    for _ in range(2):
+        await append(broker, index, records=5000)
+    exchange = wait(limit=4 * small)
+    assert sizes(exchange)[:2] == [small, 0]
+    assert not exchange.connection.tailed_topic
+    if session_id := exchange.response.session_id:
+        exchange = broker.send(wide_fetch(4 * small, session_id=session_id, session_epoch=1), 12)
+        assert not exchange.connection.tailed_topic
+        exchange = broker.send(wide_fetch(session_id=session_id, session_epoch=2), 12)
+        assert exchange.connection.tailed_topic == "wide"
+
+
 async def test_wait_ends_when_an_unchanged_partition_no_longer_fits(broker, wait):
     small = await append(broker, 0)
     await append(broker, 1, records=100)
