@@ -264,6 +264,20 @@ def test_only_the_newest_cut_files_are_kept(folder: Path) -> None:
     assert times == [3, 4, 5, 6, 7]
 
 
+def test_torn_tails_do_not_evict_saved_records(folder: Path) -> None:
+    saved = [folder / f"{0:020d}.{number}.cut" for number in range(5)]
+    for path in saved:
+        path.write_bytes(batch(3))
+    for number in range(6):
+        overwrite(folder / SECOND, 4 * SIZE, b"torn")
+        open_log(folder, wall_ms=NOW_MS + number).close()
+    assert all(path.exists() for path in saved)
+    overwrite(folder / SECOND, 4 * SIZE - 4, b"flip")
+    open_log(folder, wall_ms=NOW_MS + 6).close()
+    assert [path for path in saved if path.exists()] == saved[1:]
+    assert len(list(folder.glob("*.torn.cut"))) == 5
+
+
 def test_the_zeros_of_preallocation_are_not_kept(folder: Path) -> None:
     overwrite(folder / SECOND, 3 << 20, b"\0")
     open_log(folder).close()

@@ -8,7 +8,8 @@ time of its removal in milliseconds:
 Neither minikafka nor Apache Kafka loads these files, and retention does not count them. The files
 of the last five removals are kept. So are all restored files that could not be taken back, which
 have `restored-` before the time. If crash recovery has found no complete batch in the data, the
-name ends in `.torn.cut`. `minikafka dump-log` can read them all.
+name ends in `.torn.cut`. Those files have their own limit of five, so that they never evict
+records. `minikafka dump-log` can read them all.
 
 See docs/design/replication.md#offline-repair.
 """
@@ -201,13 +202,13 @@ class CutFiles:
 
     def _prepare_path(self, offset: int) -> str:
         """Return the path for a new `.cut` file, and delete the `.cut` files of all but the last
-        five recoveries or repairs.
+        five recoveries or repairs. Torn tails and other copies are counted separately.
         """
         if self._is_permanent:  # The operator may have moved the only copy here.
             return f"{self._directory}/{offset:020d}.restored-{self._wall_ms}{CUT_SUFFIX}"
-        times = {}
+        times, is_torn = {}, self._suffix == _TORN_SUFFIX
         for name in self._disk.listdir(self._directory):
-            if name.endswith(CUT_SUFFIX):
+            if name.endswith(CUT_SUFFIX) and name.endswith(_TORN_SUFFIX) == is_torn:
                 with suppress(ValueError):  # Keep files that the operator has renamed.
                     times[name] = int(name.split(".")[1])
         earlier = sorted(set(times.values()) - {self._wall_ms}, reverse=True)
