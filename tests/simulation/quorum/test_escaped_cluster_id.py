@@ -11,6 +11,8 @@ from collections.abc import Awaitable, Callable
 import pytest
 from harness.waiting import eventually
 
+from minikafka.channel.channel import Channel
+from minikafka.protocol.apis import ApiKey
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.raft_runtime import peers
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
@@ -134,3 +136,25 @@ def test_refusal_does_not_wait_for_a_hanging_lookup(monkeypatch: pytest.MonkeyPa
         assert reason(broker).endswith("of its quorum does not.")
 
     play("1+3", scenario)
+
+
+def test_foreign_voter_with_an_old_api_stops_no_healthy_node(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    version_of, asked = Channel.version_of, []
+
+    def with_old_api(channel: Channel, api_key: int, at_most: int | None = None) -> int:
+        if api_key == ApiKey.DESCRIBE_CLUSTER:
+            asked.append(channel.address)
+            at_most = 0
+        return version_of(channel, api_key, at_most)
+
+    async def scenario(foreign: BrokerNode, *healthy: BrokerNode) -> None:
+        await restart("other", foreign)
+        monkeypatch.setattr(Channel, "version_of", with_old_api)
+        await restart("own", *healthy)
+        assert any(foreign.host in address for address in asked)
+        assert all(node.is_serving for node in healthy)
+
+    play("3", scenario)
+    assert "UnsupportedVersion" not in caplog.text
