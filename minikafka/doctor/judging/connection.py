@@ -188,8 +188,8 @@ def _judge_bootstrap(probe: Probe) -> Iterator[Finding]:
     elif not probe.nodes:
         yield Finding(
             "no-brokers",
-            f"The broker at {probe.address} does not advertise any brokers to clients.",
-            "The broker is starting, is fenced, or has no entry for this listener in "
+            f"The broker at {probe.address} does not advertise any active brokers to clients.",
+            "The broker is starting or stopping, is fenced, or has no entry for this listener in "
             "advertised.listeners. Run `minikafka doctor server.properties` on the broker's "
             "machine.",
             at,

@@ -182,9 +182,11 @@ async def _ask_about_cluster(channel: Channel, probe: Probe, timeout_s: float) -
             leader_id=quorum.controller_id,
         )
     answer = await channel.call(MetadataRequest(topics=None), MetadataResponse, timeout_s)
+    # Any unfenced broker can be named as the controller, so without one, all listed are fenced.
+    active = () if answer.controller_id == -1 else answer.brokers
     return probe._replace(
         cluster_id=answer.cluster_id,
-        nodes=tuple(sorted(Node(each.node_id, each.host, each.port) for each in answer.brokers)),
+        nodes=tuple(sorted(Node(each.node_id, each.host, each.port) for each in active)),
         topics=frozenset(each.name for each in answer.topics if each.name),
     )
 

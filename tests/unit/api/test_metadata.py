@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.protocol.types import ZERO_UUID
@@ -178,6 +179,20 @@ async def test_fenced_brokers_are_not_listed_and_their_replicas_are_offline(clus
     assert 2 not in oldest.replica_nodes
     seen = {(await cluster.ask(metadata_request("a"), 9)).controller_id for _ in range(50)}
     assert seen == {1, 3}, "any broker that is alive forwards to the controller"
+
+
+@pytest.mark.parametrize(("own_listener", "listed"), [("PLAINTEXT", [1, 2]), ("OTHER", [])])
+async def test_fenced_brokers_are_listed_instead_of_none(
+    bare: Any, own_listener: str, listed: list[int]
+) -> None:
+    for broker_id, listener in enumerate((own_listener, "PLAINTEXT", "OTHER"), 1):
+        bare.add_broker(broker_id, f"{listener}://h{broker_id}:9092", fenced=True)
+    answer = await bare.ask(metadata_request(), 12)
+    assert ([each.node_id for each in answer.brokers], answer.controller_id) == (listed, -1)
+    assert (await bare.ask(DescribeClusterRequest(), 0)).brokers == []
+    assert (await bare.ask(metadata_request(None), 11)).brokers == []
+    bare.add_broker(4, "PLAINTEXT://h4:9092")
+    assert [each.node_id for each in (await bare.ask(metadata_request(), 12)).brokers] == [4]
 
 
 async def test_replicas_in_a_failed_directory_are_offline(cluster: Any) -> None:

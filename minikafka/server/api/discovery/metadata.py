@@ -110,11 +110,7 @@ def _response(
     context: RequestContext, request: MetadataRequest, view: ListenerView, topics: EncodedArray
 ) -> MetadataResponse:
     return MetadataResponse(
-        brokers=[
-            MetadataResponseBroker(node_id=broker.broker_id, host=host, port=port, rack=broker.rack)
-            for broker, (host, port) in view.listed(include_fenced=True)
-            if not broker.fenced or broker.broker_id in context.services.departed_brokers
-        ],
+        brokers=_brokers(context, view),
         cluster_id=context.services.cluster_id,
         controller_id=alive_controller_id(context),
         topics=topics,
@@ -122,6 +118,27 @@ def _response(
             context.caller, asked=request.include_cluster_authorized_operations
         ),
     )
+
+
+def _brokers(context: RequestContext, view: ListenerView) -> list[MetadataResponseBroker]:
+    """List the unfenced and the recently departed brokers that have the client's listener.
+
+    If there are none, as when the last broker stops, list the fenced ones. An empty list can make
+    librdkafka forget all addresses for good (librdkafka#5301), and a list of only this broker
+    would strand other clients if it does not return.
+    """
+    services, registered = context.services, view.listed(include_fenced=True)
+    listed = [
+        (broker, address)
+        for broker, address in registered
+        if not broker.fenced or broker.broker_id in services.departed_brokers
+    ]
+    if not listed and services.node_id in view.addresses:
+        listed = registered
+    return [
+        MetadataResponseBroker(node_id=broker.broker_id, host=host, port=port, rack=broker.rack)
+        for broker, (host, port) in listed
+    ]
 
 
 def _topics(context: RequestContext, request: MetadataRequest) -> _Answers:
