@@ -1,4 +1,4 @@
-"""Diagnoses stored dynamic configs that are not in effect on a node."""
+"""Diagnoses stored dynamic configs that are not in effect on a node, or weaken its listeners."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import named
-from minikafka.server.settings.listener_protection import HOW_TO_OPEN
+from minikafka.server.settings.listener_protection import HOW_TO_OPEN, HOW_TO_PROTECT
 
 if TYPE_CHECKING:
     from minikafka.server.node.dynamic_config import NodeConfigs
@@ -31,7 +31,8 @@ _REMEDIES: Final = {
 def judge_dynamic_configs(
     stored: NodeConfigs | None, load_error: str | None, reported: Mapping[str, float]
 ) -> Iterator[Finding]:
-    """Yield a finding for each reason why stored configs are not in effect.
+    """Yield a finding for each reason why stored configs are not in effect, and a note if they
+    weaken a listener.
 
     `stored` and `load_error` come from the node's files, and give the details. `reported` is the
     metric of the running node, whose files may have changed since it read them.
@@ -54,6 +55,13 @@ def judge_dynamic_configs(
     if is_ignoring and "suspended" not in problems:
         problem = f"With {_IGNORE}=true, a change to TLS, SASL or listeners will have no effect."
         yield Finding("configs-unapplied", problem, _REMEDIES["suspended"], is_note=True)
+    if stored and stored.weaker:
+        problem = (
+            "The dynamic configs give these listeners a weaker protocol than the static settings "
+            f"do: {'; '.join(stored.weaker.values())}."
+        )
+        names = tuple(stored.weaker)
+        yield Finding("listener-weakened", problem, f"{HOW_TO_PROTECT}.", names, is_note=True)
 
 
 def _describe_ignored(stored: NodeConfigs) -> Iterator[tuple[str, str]]:

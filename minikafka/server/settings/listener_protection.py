@@ -1,8 +1,10 @@
-"""Finds the listeners that lose protection when a node does not apply some dynamic configs.
+"""Finds the listeners that lose protection when static settings and dynamic configs disagree.
 
 A listener's address and its security protocol come from two keys. If a conflict drops either, the
 node combines values that nobody has chosen together. Dropping both is no safer, because it reopens
 a listener that only the stored protocols secure. The node therefore leaves such a listener closed.
+
+A weaker stored protocol without a conflict may be deliberate, so it applies and is only reported.
 """
 
 from collections.abc import Iterator, Mapping
@@ -20,6 +22,11 @@ HOW_TO_OPEN: Final = (
     f"To open such a listener, give it the stronger protocol in {PROTOCOL_MAP} of both sources. "
     "Change the dynamic config with `minikafka configs alter broker`, or change the static setting "
     "and restart the node"
+)
+HOW_TO_PROTECT: Final = (
+    "Unless that is intended, restart the node with minikafka.ignore.dynamic.network.configs=true, "
+    f"correct or delete the dynamic config {PROTOCOL_MAP} with `minikafka configs alter broker`, "
+    "and restart it without that setting"
 )
 
 
@@ -40,6 +47,18 @@ def weakened_listeners(
         for name, _, _, protocol in settings.broker_listeners()
         for source, protocols in sources.items()
         if name != settings.inter_broker_listener_name and _lacks(protocol, protocols.get(name, ""))
+    }
+
+
+def weaker_stored_protocols(own: BrokerSettings, settings: BrokerSettings) -> dict[str, str]:
+    """Describe, by name, each listener of the effective `settings` that lacks the SASL or TLS that
+    the static settings `own` give it. This includes the inter-broker listener.
+    """
+    static = security_protocols(own)
+    return {
+        name: f"{name} has {protocol} instead of {static[name]}"
+        for name, _, _, protocol in settings.broker_listeners()
+        if _lacks(protocol, static.get(name, ""))
     }
 
 

@@ -104,3 +104,36 @@ async def test_closed_listener_is_named_and_the_advice_opens_it(tmp_path: Path) 
         await until_found(lambda: examine(outside), "wants-login")
         await alter({"listeners": None})
         await until_found(lambda: examine_at_home(node))
+
+
+async def test_weaker_stored_protocol_is_a_note_and_the_advice_ends_it(tmp_path: Path) -> None:
+    node, key = RunningBroker(tmp_path), "listener.security.protocol.map"
+    outside = f"127.0.0.1:{free_port()}"
+    listeners = f"PLAINTEXT://{node.bootstrap},OUT://{outside}"
+    protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OUT:"
+    static = {
+        "listeners": f"{listeners},CONTROLLER://127.0.0.1:{node.controller_port}",
+        "advertised.listeners": listeners,
+        "sasl.enabled.mechanisms": "SCRAM-SHA-256",
+        "listener.name.out.scram-sha-256.sasl.jaas.config": SCRAM_MODULE,
+    }
+    secured = static | {key: f"{protocols}SASL_PLAINTEXT"}
+
+    async def store_and_restart(value: str | None) -> None:
+        async with Admin(node.bootstrap) as admin:
+            await admin.alter_configs(ResourceType.BROKER, node.node_id, {key: value})
+        node.stop()
+        node.configure(secured)
+        node.start()
+
+    node.configure(static | {key: f"{protocols}PLAINTEXT"})
+    with node:
+        await store_and_restart(f"{protocols}PLAINTEXT")
+        report = await examine_at_home(node)
+        assert (codes(report), found(report, "listener-weakened").subjects) == ([], ("OUT",))
+        assert codes(await examine(outside)) == []
+        node.stop()
+        node.configure(secured | {IGNORE: "true"})
+        node.start()
+        await store_and_restart(None)
+        assert codes(await examine(outside)) == ["wants-login"]

@@ -406,6 +406,35 @@ def test_listener_that_only_the_file_secures_stays_closed_until_the_stored_map_a
     assert "closed: NEW would use PLAINTEXT, but the static settings specify SASL_PL" in caplog.text
 
 
+@pytest.mark.parametrize("inter_broker", ["PLAINTEXT", "NEW"])
+def test_client_listener_does_not_fall_back_with_less_protection(inter_broker, caplog):
+    async def scenario(nodes):
+        (node,) = nodes
+        await alter(node, listeners(SASL_PORT, "NEW://b1:7002") | {MAP: PROTOCOLS})
+        assert "weaker protocol" not in caplog.text
+        edited = {
+            "advertised.listeners": WITH_NEW["listeners"],
+            "inter.broker.listener.name": inter_broker,
+            "sasl.mechanism.inter.broker.protocol": "PLAIN",
+        }
+        login = sasl_plain_settings("NEW", (), ("bert", "bert"))
+        kill(node, settings=WITH_NEW | SECURED | edited | login)
+        taken = occupy(node, 7002)
+        await start(node)
+        await alter(node, {"log.retention.ms": "77000"})
+        assert await answers(node, 7001) == ("NEW" in registered(node)) == (inter_broker == "NEW")
+        assert unapplied(node) == ["failed"]
+        assert await users_of(node) == {"anna"}
+        kill(node)
+        taken.close()
+        await start(node)
+        assert await answers(node, 7002)
+
+    run(scenario, "1")
+    assert "NEW has PLAINTEXT instead of SASL_PLAINTEXT" in caplog.text
+    assert ("NEW://b1:7001 stays closed" in caplog.text) == (inter_broker != "NEW")
+
+
 def test_change_that_would_revive_a_weaker_dropped_map_is_refused():
     async def scenario(nodes):
         (node,) = nodes
