@@ -46,10 +46,11 @@ def connection_word_count(words: Sequence[str]) -> int:
 
 def move_connection_options_last(words: Sequence[str]) -> list[str]:
     """Move connection options such as `-b HOST` and `-X KEY=VALUE` from the start of the argument
-    list to its end.
+    list to the end of the options.
     """
     count = connection_word_count(words)
-    return [*words[count:], *words[:count]] if count < len(words) else list(words)
+    end = words.index("--", count) if "--" in words[count:] else len(words)
+    return [*words[count:end], *words[:count], *words[end:]]
 
 
 def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
@@ -59,6 +60,8 @@ def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
     Raises UsageError if a topic option has no value, as after `--topic $UNSET`. Without the option,
     some commands would select all topics.
     """
+    if tool == "drill":  # Its arguments include the command of another program.
+        return list(words)
     found: list[str] = []
     for index, word in enumerate(words):
         option, equals, value = word.partition("=")

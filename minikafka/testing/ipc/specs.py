@@ -14,7 +14,7 @@ CLIENTS: Final = "clients"
 affects.
 """
 
-FIXTURE_CLIENTS: Final = ("kafka_producer", "kafka_consumer", "kafka_admin")
+FIXTURE_CLIENTS: Final = ("kafka_producer", "kafka_consumer", "kafka_admin", "kafka_drill")
 """The client ids of the client fixtures."""
 
 QueuePartition = tuple[str, str, int]

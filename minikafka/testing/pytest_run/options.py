@@ -6,8 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-_ADDRESS_PARTS: Final = ("bootstrap", "host", "port", "registry")
-_PLACEHOLDER: Final = re.compile(r"\{(\w+)\}")
+from minikafka.testing.placeholders import ADDRESS_PARTS, PLACEHOLDER, with_addresses
 
 
 class RunOptions(NamedTuple):
@@ -48,12 +47,7 @@ class RunOptions(NamedTuple):
         """Return the environment variables to set for the tests, with placeholders such as
         `{bootstrap}` and `{registry}` replaced by the cluster's addresses.
         """
-        host, port = bootstrap.split(",")[0].split(":")
-        parts = dict(zip(_ADDRESS_PARTS, (bootstrap, host, port, registry), strict=True))
-        return {
-            name: _PLACEHOLDER.sub(lambda found: parts[found[1]], template)
-            for name, template in self.env.items()
-        }
+        return {name: with_addresses(each, bootstrap, registry) for name, each in self.env.items()}
 
 
 def with_free_ports(cluster: Mapping[str, Any]) -> dict[str, Any]:
@@ -146,7 +140,7 @@ def _templates(lines: Iterable[str], default: str = "{bootstrap}") -> dict[str, 
     for name, template in templates.items():
         if not re.fullmatch(r"[\w.-]+", name):
             raise ValueError(f"{name!r} is not a valid name for an environment variable")
-        if unknown := set(_PLACEHOLDER.findall(template)).difference(_ADDRESS_PARTS):
+        if unknown := set(PLACEHOLDER.findall(template)).difference(ADDRESS_PARTS):
             raise ValueError(
                 f"unknown placeholder {{{min(unknown)}}}; "
                 "use {bootstrap}, {host}, {port} or {registry}"

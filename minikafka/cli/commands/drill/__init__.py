@@ -1,0 +1,1 @@
+"""The `minikafka drill` command, which puts a consumer through incidents on a temporary cluster."""

@@ -1,0 +1,69 @@
+"""Argument parser for `minikafka drill`."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from typing import Any, Final
+
+from minikafka.cli.terminal.help_pages import with_help
+from minikafka.testing.drill.incidents import INCIDENTS
+
+_HELP: Final = """\
+Run your consumer on a temporary cluster, put it through crashes, rebalances
+and outages, and check that it loses no record. The service uses whichever
+brokers and databases it is configured for. Let it read the drill's address
+from KAFKA_BOOTSTRAP_SERVERS, and give it a test database.
+
+examples:
+  minikafka drill orders --group billing --record '{"id": {n}}' \\
+      --results-topic invoices --field id -- node billing.js
+  minikafka drill orders --group billing --record '{n}' --reset 'rm -f ids' \\
+      --results-command 'cat ids' -- ./billing --brokers '{bootstrap}'
+
+The commands and --env can use {bootstrap}, {host}, {port} and {registry}.
+The exit status is 1 if an incident failed or none ran. For the incidents, see
+docs/reference/drill.md#incidents.
+"""
+
+
+class _Parser(ArgumentParser):
+    """Leaves the service's command as it is. argparse would remove a `--` from it."""
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        end = args.index("--") + 2 if "--" in args else len(args)
+        options, unknown = super().parse_known_args(args[:end], namespace)
+        options.command += args[end:]
+        return options, unknown
+
+
+def parser() -> ArgumentParser:
+    found = _Parser("minikafka drill")
+    add = found.add_argument
+    add("topic", metavar="TOPIC", help="the topic that the service reads")
+    add("command", nargs="+", metavar="COMMAND", help="the service's command, after --")
+    add("-g", "--group", required=True, help="the group in which the service commits")
+    add("--record", required=True, metavar="TEMPLATE", help="a record's value; {n} is its number")
+    add("--key", metavar="TEMPLATE", help="a record's key; {n} is its number")
+    add_source = found.add_mutually_exclusive_group(required=True).add_argument
+    add_source("--results-topic", metavar="TOPIC", help="the output whose JSON records are results")
+    add_source(
+        "--results-command",
+        metavar="CMD",
+        help="a shell command that prints the number of each handled record on a line",
+    )
+    add("--field", metavar="NAME", help="the field with the record's number, as in id or order.id")
+    add("--dead-letter-topic", metavar="TOPIC", help="where the service sets records aside")
+    add("--reset", metavar="CMD", help="a shell command that empties the state before each case")
+    add("--once", action="store_true", help="fail if a record has several results")
+    add("--ordered", action="store_true", help="fail if records with equal keys change their order")
+    for option, metavar, text in (
+        ("--output", "TOPIC", "a topic that the service writes, which gets write faults"),
+        ("--env", "NAME=VALUE", "set an environment variable for the commands"),
+        ("--only", "INCIDENT", f"run only this one of {', '.join(INCIDENTS)}"),
+        ("--include", "INCIDENT", "also run this optional incident, such as transactions"),
+        ("--skip", "INCIDENT", "leave this incident out"),
+    ):
+        add(option, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
+    add("--timeout", metavar="DURATION", help="how long to wait without progress (default: 90s)")
+    add("--json", action="store_true", help="print the verdicts as JSON")
+    return with_help(found, _HELP)

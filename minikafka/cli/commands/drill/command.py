@@ -1,0 +1,146 @@
+"""Implements `minikafka drill`."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from argparse import Namespace
+from collections.abc import Iterable, Sequence
+
+from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
+from minikafka.cli.terminal.output import print_json, print_message, print_table
+from minikafka.runtime.children.process_group import HAS_PROCESS_GROUPS
+from minikafka.runtime.printable import printable
+from minikafka.testing.cluster import Cluster
+from minikafka.testing.drill.engine import run_case, skip_case
+from minikafka.testing.drill.incidents import INCIDENTS, require_incidents
+from minikafka.testing.drill.plan import Plan
+from minikafka.testing.drill.supervisor import environment, filled
+from minikafka.testing.drill.verdicts import NEEDS_POSIX, Verdict, summary
+from minikafka.testing.errors import ClusterError
+from minikafka.testing.timing import parse_timeout, seconds
+from minikafka_client import ClientError
+
+
+def run(options: Namespace) -> int:
+    if not HAS_PROCESS_GROUPS:
+        raise ToolError(NEEDS_POSIX)
+    try:
+        kafka, only = Cluster(3), _names(options.only)
+        require_incidents(only)
+        plan = _plan(kafka, options)
+        with kafka:
+            names = [name for name in INCIDENTS if name in only or not only]
+            verdicts = _run_cases(kafka, plan, names, options)
+    except ValueError as error:
+        raise UsageError(str(error)) from error
+    except (ClusterError, ClientError) as error:
+        raise ToolError(str(error)) from error
+    if options.json:
+        print_json([*map(_document, verdicts)])
+    else:
+        print_table(("incident", "verdict", "details"), map(_row, verdicts))
+    for line in summary(verdicts, can_hinder_work=plan.can_hinder_work):
+        print(line, file=sys.stderr if options.json else sys.stdout)
+    if not (outcomes := {each.verdict for each in verdicts} - {"skipped"}):
+        raise ToolError("no incident ran")
+    return FAILED if "failed" in outcomes else OK
+
+
+def _plan(kafka: Cluster, options: Namespace) -> Plan:
+    topic = options.results_topic
+    if (topic is None) != (options.field is None):
+        raise UsageError("--results-topic and --field need each other")
+    if "{n}" not in options.record and "{n}" not in (options.key or ""):
+        raise UsageError("--record or --key must contain {n}, which becomes the record's number")
+    if not all(each.find("=") > 0 for each in options.env):
+        raise UsageError("--env expects NAME=VALUE")
+
+    def results() -> Iterable[object]:
+        if topic is None:
+            return _shell(kafka, plan, "--results-command", options.results_command).split()
+        return [_field(each.value, options.field) for each in kafka.records(topic) if each.value]
+
+    plan = Plan(
+        options.command,
+        options.topic,
+        group=options.group,
+        record=lambda n: options.record.replace("{n}", str(n)),
+        key=None if options.key is None else lambda n: options.key.replace("{n}", str(n)),
+        results=results,
+        outputs=[each for each in dict.fromkeys([topic, *options.output]) if each is not None],
+        dead_letter_topic=options.dead_letter_topic,
+        env=dict(each.split("=", 1) for each in options.env),
+        once=options.once,
+        ordered=options.ordered,
+        include=_names([*options.include, *options.only]),
+        skip=_names(options.skip),
+        timeout=Plan.timeout if options.timeout is None else parse_timeout(options.timeout),
+    )
+    return plan
+
+
+def _run_cases(
+    kafka: Cluster, plan: Plan, names: Sequence[str], options: Namespace
+) -> list[Verdict]:
+    verdicts: list[Verdict] = []
+    for position, name in enumerate(names, 1):
+        if (verdict := skip_case(plan, name, verdicts)) is None:
+            print_message(f"[{position}/{len(names)}] {name}")
+            kafka.reset()
+            if options.reset:
+                _shell(kafka, plan, "--reset", options.reset)
+            verdict = run_case(kafka, plan, name)
+        if verdict.verdict == "failed" and not options.json:
+            print(*map(printable, verdict.report()), "", sep="\n")
+        verdicts.append(verdict)
+    return verdicts
+
+
+def _names(arguments: Iterable[str]) -> list[str]:
+    return [name for each in arguments for name in each.split(",")]
+
+
+def _shell(kafka: Cluster, plan: Plan, option: str, command: str) -> str:
+    """Return the output of a shell command, or raise ToolError if it fails."""
+    try:
+        done = subprocess.run(
+            filled(kafka, command),
+            shell=True,
+            env=environment(kafka, plan.env),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=seconds(plan.timeout),
+        )
+    except subprocess.TimeoutExpired:
+        raise ToolError(f"{option} did not end within the timeout") from None
+    if done.returncode:
+        raise ToolError(
+            f"{option} exited with status {done.returncode}: {done.stderr[-300:].strip()}"
+        )
+    return done.stdout
+
+
+def _field(value: bytes, name: str) -> object:
+    """Return a field of a JSON value, or else the value itself, which a failure can then show."""
+    try:
+        found = json.loads(value)
+        for part in [name] if name in found else name.split("."):
+            found = found[part]
+    except (ValueError, LookupError, TypeError):
+        return value
+    return found
+
+
+def _document(verdict: Verdict) -> dict[str, object]:
+    fields = verdict._asdict()
+    fields["stopsDrill"] = fields.pop("stops_drill")
+    return fields
+
+
+def _row(verdict: Verdict) -> tuple[str, str, str]:
+    reason = f"{verdict.kind}: {verdict.reason}" if verdict.verdict == "failed" else verdict.reason
+    return verdict.incident, verdict.verdict, "; ".join(filter(None, [reason, *verdict.remarks]))

@@ -1,0 +1,214 @@
+"""The steps from which incidents are made: sending records, and waiting for the service."""
+
+from __future__ import annotations
+
+import math
+import tempfile
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing, suppress
+from typing import Any, Final
+
+from minikafka.runtime.entropy import random_source
+from minikafka.testing.active_faults import Fault
+from minikafka.testing.clients import connect
+from minikafka.testing.cluster import Cluster
+from minikafka.testing.debugger import WAIT_CLOCK
+from minikafka.testing.drill.judging import Tally
+from minikafka.testing.drill.ledger import Input, Ledger
+from minikafka.testing.drill.observer import Observer
+from minikafka.testing.drill.plan import Plan
+from minikafka.testing.drill.supervisor import Supervisor, poll
+from minikafka.testing.drill.verdicts import (
+    CannotJudgeError,
+    CaseFailedError,
+    Finding,
+    NotReachedError,
+    named,
+)
+from minikafka.testing.running import RUNNING
+from minikafka.testing.timing import seconds
+from minikafka_client import Admin, Producer
+
+_CLIENT_ID: Final = "kafka_drill"
+_OUTAGE_MIN_S: Final = 6
+"""An outage must outlast the automatic commit, which most clients make every five seconds."""
+_REMINDERS: Final = 2
+_UNREADABLE_S: Final = 15
+_TALLY_INTERVAL_S: Final = 0.1
+
+
+class Case:
+    """One run of the service. Every wait restarts the service if necessary.
+
+    Attributes:
+        is_calm: Whether the incident has yet to begin.
+        pace_s: How long the service took to handle and commit its first records.
+    """
+
+    def __init__(self, kafka: Cluster, plan: Plan, resources: ExitStack) -> None:
+        self.kafka, self.faults, self.plan, self._resources = kafka, kafka.faults, plan, resources
+        self.is_calm, self.pace_s = True, 0.0
+        self.timeline: list[str] = []
+        self._timeout_s = seconds(plan.timeout)
+        self._began_s = self._progress_s = self._tally_due_s = WAIT_CLOCK.now_s()
+        self._achieved: set[object] = set()
+        first = random_source().getrandbits(30)
+        self._ledger = Ledger(first, plan.record, plan.key, ordered=plan.ordered)
+        self.observer = Observer(kafka, plan)
+        self._producer = self._connect(Producer)
+        output = resources.enter_context(tempfile.TemporaryFile("a+b", buffering=0))  # noqa: SIM115  # The stack closes it.
+        self.service = Supervisor(kafka, plan, self.observer, output, self.note)
+        resources.enter_context(closing(self.service))
+
+    @property
+    def age_s(self) -> float:
+        return WAIT_CLOCK.now_s() - self._began_s
+
+    @property
+    def outage_s(self) -> float:
+        """The time in which this service would commit, if it did not wait for its work."""
+        return max(_OUTAGE_MIN_S, min(1.5 * self.pace_s, self._timeout_s / 2))
+
+    def note(self, text: str) -> None:
+        self.timeline.append(f"{self.age_s:5.1f} s  {text}")
+
+    def begin(self) -> None:
+        """Start the service, and require it to handle records while nothing goes wrong."""
+        self.await_reading()
+        self.send()
+        sent_s = self.age_s
+        self.settle()
+        self.is_calm, self.pace_s = False, self.age_s - sent_s
+
+    # -- the input --------------------------------------------------------------------------------
+
+    def send(self, each: int = 4) -> list[Input]:
+        """Send about `each` records to every partition, and return them."""
+        inputs = self._ledger.add(each, self.observer.partition_count())
+        self._write(self._producer, inputs, "")
+        return inputs
+
+    def send_tombstone(self) -> None:
+        inputs = self._ledger.add_tombstone(self.observer.partition_count())
+        self._write(self._producer, inputs, " without a value")
+
+    def send_transaction(self, *, is_aborted: bool) -> None:
+        producer = self._connect(Producer, transactional_id=f"{_CLIENT_ID}-{len(self.timeline)}")
+        inputs = self._ledger.add(1, self.observer.partition_count(), is_aborted=is_aborted)
+        with suppress(InterruptedError), producer.transaction():
+            self._write(producer, inputs, f" in {'an aborted' if is_aborted else 'a'} transaction")
+            if is_aborted:
+                raise InterruptedError
+
+    def add_partition(self) -> int:
+        """Add a partition to the input, and return its index once every broker knows it."""
+        index, nodes = self.observer.partition_count(), RUNNING[self.kafka].nodes
+        self._connect(Admin).create_partitions(self.plan.topic, index + 1)
+        poll(lambda: self.observer.partition_count() > index, self._timeout_s)
+        nodes.wait_until_in_sync()
+        self.note(f"{self.plan.topic} gets the partition {index}")
+        return index
+
+    def _connect(self, kind: type, **options: str) -> Any:
+        settings = self.kafka.client_settings("sdk") | options | {"client_id": _CLIENT_ID}
+        return self._resources.enter_context(connect(kind, self.kafka.bootstrap, **settings))
+
+    def _write(self, producer: Any, inputs: Sequence[Input], how: str) -> None:
+        topic = self.plan.topic
+        for sent in [
+            producer.submit(topic, i.value, key=i.key, partition=i.partition) for i in inputs
+        ]:
+            sent.result()
+        self.note(f"the drill sends {named(each.number for each in inputs)}{how}")
+
+    # -- waiting ----------------------------------------------------------------------------------
+
+    def wait(self, condition: Callable[[], object], limit_s: float) -> bool:
+        """Wait up to `limit_s` for a condition, and return whether it was met."""
+
+        def is_met() -> bool:
+            if condition():
+                return True
+            self.service.keep_running(may_exit=not self.is_calm)
+            return False
+
+        return poll(is_met, limit_s)
+
+    def follow(self, condition: Callable[[], object], *, unless_done: bool = False) -> bool:
+        """Wait for a condition while the service makes progress, and return whether it was met.
+
+        With `unless_done`, also give up once the service has nothing left to do.
+        """
+
+        def is_over() -> bool:
+            if condition():
+                return True
+            if WAIT_CLOCK.now_s() < self._tally_due_s:
+                return False
+            return (self.tally().is_complete and unless_done) or self._idle_s() > self._timeout_s
+
+        self._progress_s = WAIT_CLOCK.now_s()
+        # The user's `results` may be slow, and must not delay a strike that is due at once.
+        self._tally_due_s = self._progress_s + 1
+        self.wait(is_over, math.inf)
+        return bool(condition())
+
+    def reach(self, faults: Sequence[Fault], action: str) -> Fault:
+        """Return the first of `faults` that the service meets, or raise NotReachedError."""
+        if not self.follow(lambda: any(each.hits for each in faults), unless_done=True):
+            raise NotReachedError(f"the service did not {action}")
+        return next(each for each in faults if each.hits)
+
+    def await_reading(self) -> None:
+        """Wait until the service would get every new record, even if it starts at `latest`."""
+        self.service.keep_running(may_exit=not self.is_calm)
+        if not self.wait(self.observer.is_reading, self._timeout_s):
+            self.service.require_contact(f"the service was killed after {self._timeout_s:g} s")
+            text = f"the service did not read every partition of {self.plan.topic}"
+            raise CaseFailedError(Finding("stuck", f"{text} within {self._timeout_s:g} s"))
+
+    def settle(self) -> Tally:
+        """Wait until every record is handled and committed, or raise CaseFailedError."""
+        plan, reminders, self._progress_s = self.plan, _REMINDERS, WAIT_CLOCK.now_s()
+        readable_s = self.age_s
+        while True:
+            self.wait(lambda: WAIT_CLOCK.now_s() >= self._tally_due_s, math.inf)
+            tally, error = self.tally(), self.observer.results_error
+            is_late = self._idle_s() > self._timeout_s
+            if error is not None:
+                is_due = not tally.evidence.lag
+                if self.age_s - readable_s > _UNREADABLE_S and (is_due or is_late):
+                    raise CannotJudgeError(f"cannot read the results: {error!r}") from error
+                continue
+            readable_s = self.age_s
+            for each in tally.violations(
+                once=plan.once, ordered=plan.ordered, is_calm=self.is_calm
+            ):
+                raise CaseFailedError(each)
+            if tally.is_complete:
+                self.note("every record is handled and committed")
+                return tally
+            if is_late:
+                raise CaseFailedError(tally.shortfall(self._timeout_s))
+            is_idle = self._idle_s() > min(self.outage_s, self._timeout_s / 2)
+            if reminders and is_idle and not tally.missing:
+                # After a refused commit, many services commit again only with their next record.
+                reminders -= 1
+                self.send(1)
+                self._progress_s = WAIT_CLOCK.now_s()
+
+    def tally(self) -> Tally:
+        """Look at the service's work, and note whether it has made progress."""
+        began_s = WAIT_CLOCK.now_s()
+        tally = Tally(self._ledger.inputs, self.observer.evidence())
+        now_s = WAIT_CLOCK.now_s()
+        if news := tally.achievements() - self._achieved:
+            self._achieved |= news
+            self._progress_s = now_s
+        # Looking must not take the processor, or a database's lock, away from the service.
+        pause_s = max(_TALLY_INTERVAL_S, now_s - began_s, self._idle_s() / 20)
+        self._tally_due_s = now_s + min(pause_s, 1)
+        return tally
+
+    def _idle_s(self) -> float:
+        return WAIT_CLOCK.now_s() - self._progress_s

@@ -1,0 +1,106 @@
+"""Runs the cases of a drill, and turns what happens in each into a verdict."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from typing import Final
+
+from minikafka.testing.cluster import Cluster
+from minikafka.testing.drill.case import Case
+from minikafka.testing.drill.incidents import INCIDENTS, OPTIONAL, Incident
+from minikafka.testing.drill.plan import Plan
+from minikafka.testing.drill.verdicts import (
+    REFERENCE,
+    CaseFailedError,
+    Finding,
+    NotReachedError,
+    Verdict,
+    likely_causes,
+    named,
+)
+
+_INPUT_PARTITIONS: Final = 2
+_OUTPUT_PARTITIONS: Final = 3
+
+
+def skip_case(plan: Plan, name: str, earlier: list[Verdict]) -> Verdict | None:
+    """Return the verdict of a case that must not run, or None if it should."""
+    incident = INCIDENTS[name]
+    if name in plan.skip:
+        return Verdict(name, "skipped", "excluded", "you chose to skip it")
+    if incident in OPTIONAL and name not in plan.include:
+        return Verdict(name, "skipped", "excluded", "it runs only if you include it")
+    if stopped := [each.incident for each in earlier if each.stops_drill]:
+        return Verdict(name, "skipped", "stopped", f"the set-up failed in the case {stopped[0]}")
+    if incident.targets and not getattr(plan, incident.targets):
+        return Verdict(name, "skipped", "unreached", f"the drill was given no {incident.targets}")
+    return None
+
+
+def run_case(kafka: Cluster, plan: Plan, name: str) -> Verdict:
+    """Put the service through one incident. The caller resets the cluster between cases."""
+    __tracebackhide__ = True
+    _create_topics(kafka, plan)
+    with ExitStack() as resources:
+        case = Case(kafka, plan, resources)
+        try:
+            verdict = _play(case, name, INCIDENTS[name])
+        except CaseFailedError as error:
+            verdict = _failure(case, name, error.finding)
+        case.service.close()
+        try:
+            case.service.require_gone()
+        except CaseFailedError as error:
+            verdict = _failure(case, name, error.finding)
+        return verdict._replace(
+            remarks=[*([] if case.is_calm else case.service.remarks()), *verdict.remarks],
+            seconds=round(case.age_s, 1),
+            timeline=case.timeline,
+        )
+
+
+def _create_topics(kafka: Cluster, plan: Plan) -> None:
+    # The order of results in different partitions cannot be seen.
+    outputs = dict.fromkeys(plan.outputs, 1 if plan.ordered else _OUTPUT_PARTITIONS)
+    wanted = {plan.topic: _INPUT_PARTITIONS, **outputs}
+    if plan.dead_letter_topic:
+        # Some frameworks keep a dead letter's partition index, and an incident adds a partition.
+        wanted.setdefault(plan.dead_letter_topic, _INPUT_PARTITIONS + 1)
+    for topic, partitions in wanted.items():
+        if topic not in kafka.topics():
+            kafka.create_topic(topic, partitions)
+
+
+def _play(case: Case, name: str, incident: Incident) -> Verdict:
+    case.begin()
+    targets = incident.targets
+    rounds = [[each] for each in getattr(case.plan, targets)] if targets else [[]]
+    misses, dead = [], set()
+    for arguments in rounds if name != "calm" else ():
+        try:
+            incident.strike(case, *arguments)
+        except NotReachedError as miss:
+            misses.append(str(miss))
+        # The commit of a later record shows that a skipped one is lost, and not merely late.
+        case.send(1)
+        dead = case.settle().dead
+    remarks = [f"the service made dead letters of {named(dead)}"] if dead else []
+    if len(misses) == len(rounds):
+        return Verdict(name, "skipped", "unreached", "; ".join(misses), remarks=remarks)
+    return Verdict(name, "passed", remarks=[*remarks, *misses])
+
+
+def _failure(case: Case, name: str, finding: Finding) -> Verdict:
+    kind, is_calm = finding.kind, case.is_calm
+    stops_drill = is_calm or kind == "error"
+    return Verdict(
+        name,
+        "failed",
+        kind,
+        f"before any incident, {finding.text}" if is_calm and kind != "error" else finding.text,
+        finding.records,
+        output=case.service.last_output(),
+        causes=likely_causes(kind, INCIDENTS[name].causes.get(kind, ""), is_calm=is_calm),
+        remedy=f"{REFERENCE}#{'calm' if stops_drill else name}",
+        stops_drill=stops_drill,
+    )

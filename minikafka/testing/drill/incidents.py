@@ -1,0 +1,271 @@
+"""The incidents of a drill (docs/reference/drill.md#incidents).
+
+Most of them hold the service at one request and only then strike, so that they do not depend on
+the machine's speed. Each does only what can also happen in production, and none of them judges.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
+
+from minikafka.testing.drill.verdicts import NotReachedError
+
+if TYPE_CHECKING:
+    from minikafka.testing.active_faults import Fault
+    from minikafka.testing.drill.case import Case
+
+_HEARTBEATS: Final = (
+    "Heartbeat",
+    "ConsumerGroupHeartbeat",
+    "ShareGroupHeartbeat",
+    "StreamsGroupHeartbeat",
+)
+_UNTIL_RELEASED: Final = "1d"
+_UNAVAILABLE: Final = "NOT_ENOUGH_REPLICAS"
+_LOADING: Final = "COORDINATOR_LOAD_IN_PROGRESS"
+_IDLE_COMMITS_MAX: Final = 3
+_SENDS_IN_REBALANCE_MAX: Final = 10
+_MOMENT_S: Final = 0.5
+_BRIEF_OUTAGE_S: Final = 2
+
+
+def calm(case: Case) -> None:
+    """Add nothing to the calm beginning that every case has."""
+
+
+def tombstone(case: Case) -> None:
+    case.send_tombstone()
+
+
+def transactions(case: Case) -> None:
+    case.send_transaction(is_aborted=True)
+    case.send_transaction(is_aborted=False)
+    # A further record would help a service that waits for the offset of the transaction's marker.
+    case.settle()
+
+
+def retry(case: Case, output: str) -> None:
+    with (
+        case.faults.delay_response("Produce", "1s", topic=output, count=1),
+        case.faults.error("Produce", _UNAVAILABLE, topic=output, count=1) as refusal,
+    ):
+        _reach_write(case, output, [refusal], f"is slowly refused with {_UNAVAILABLE}")
+        case.send()
+        case.wait(lambda: not case.tally().missing, case.outage_s)
+    with case.faults.drop_response("Produce", disconnect=True, topic=output, count=1) as loss:
+        _reach_write(case, output, [loss], "is stored, but its response is lost")
+
+
+def crash_before_commit(case: Case) -> None:
+    faults, topic, handled = case.faults, case.plan.topic, len(case.tally().counts)
+    with ExitStack() as stack:
+        in_transaction = stack.enter_context(faults.error("TxnOffsetCommit", _LOADING, topic=topic))
+        refusal = stack.enter_context(faults.error("OffsetCommit", _LOADING, topic=topic))
+        for remaining in reversed(range(_IDLE_COMMITS_MAX)):
+            case.send()
+            if case.reach([in_transaction, refusal], "commit offsets") is in_transaction:
+                break
+            has_worked = case.wait(lambda: len(case.tally().counts) > handled, 1 + case.pace_s)
+            if has_worked or not remaining:
+                break
+            # A loop that also commits after an empty poll is held before it has any record.
+            with refusal:
+                refusal = faults.error("OffsetCommit", _LOADING, topic=topic, skip=1)
+                stack.enter_context(refusal)
+        case.note(f"a commit is refused with {_LOADING}")
+        case.service.kill()
+
+
+def crash_after_commit(case: Case) -> None:
+    before = case.observer.committed()
+    with (
+        case.faults.delay_response("OffsetCommit", "2s", topic=case.plan.topic),
+        _delaying(case, ("EndTxn", "ShareAcknowledge"), "2s"),
+    ):
+        case.send()
+        if not case.follow(lambda: case.observer.committed() != before, unless_done=True):
+            raise NotReachedError("the service did not commit offsets")
+        case.note("a commit is stored, but not yet answered")
+        case.service.kill()
+
+
+def revocation(case: Case) -> None:
+    with _delaying(case, _HEARTBEATS, _UNTIL_RELEASED) as held:
+        _expel(case)
+        if not case.follow(lambda: any(each.hits for each in held)):
+            raise NotReachedError("the service sent no heartbeat")
+        case.send()
+        case.wait(lambda: False, _MOMENT_S)
+    case.note("the service learns that it has lost its partitions")
+    case.follow(case.observer.members)
+
+
+def rebalance(case: Case) -> None:
+    _expel(case)
+    for _ in range(_SENDS_IN_REBALANCE_MAX):
+        case.send(1)
+        if case.wait(case.observer.members, _MOMENT_S):
+            return
+    case.follow(case.observer.members)
+
+
+def crash_in_outage(case: Case, output: str) -> None:
+    with _together(
+        case.faults.error("Produce", _UNAVAILABLE, topic=output, partition=index)
+        for index in range(len(case.kafka.topics()[output]))
+    ) as refusals:
+        # Only a partition that the service uses stays unavailable, so later records can overtake.
+        met = _reach_write(case, output, refusals, "is refused, and its partition stays down")
+        for each in refusals:
+            if each is not met:
+                each.end()
+        _crash_after_outage(case)
+
+
+def dependency_down(case: Case, outage: Callable[[], AbstractContextManager[object]]) -> None:
+    with outage():
+        case.note("an outage begins")
+        _crash_after_outage(case)
+    case.note("the outage ends")
+    if not ((tally := case.tally()).missing or tally.dead):
+        raise NotReachedError("the service handled every record during an outage")
+
+
+def stop_in_outage(case: Case, output: str) -> None:
+    with case.faults.error("Produce", _UNAVAILABLE, topic=output) as refusal:
+        _reach_write(case, output, [refusal], f"is refused with {_UNAVAILABLE}")
+        case.service.ask_to_stop()
+        case.service.ends_within(_BRIEF_OUTAGE_S)
+    case.note("the outage ends")
+    case.service.await_stop()
+
+
+def refused_write(case: Case, output: str) -> None:
+    code, topics = "TOPIC_AUTHORIZATION_FAILED", filter(None, (output, case.plan.dead_letter_topic))
+    with _together(case.faults.error("Produce", code, topic=each) for each in topics) as refusals:
+        _reach_write(case, output, refusals, f"is refused with {code}")
+        case.service.ends_within(case.outage_s, unless=lambda: not case.observer.lag())
+    case.note("writes are allowed again")
+    # Many clients treat this error as fatal, so an operator would restart the service.
+    case.service.ask_to_stop()
+    case.service.await_stop()
+
+
+def leader_lost(case: Case, output: str) -> None:
+    kafka, faults, partitions = case.kafka, case.faults, case.kafka.topics()[output]
+    if any(len(each.replicas) < 3 for each in (*partitions, *kafka.topics()[case.plan.topic])):
+        raise NotReachedError(f"{case.plan.topic} and {output} need three replicas")
+    roles = kafka.controller(), kafka.coordinator(case.plan.group)
+    leader = min(partitions[0].isr, key=roles.count)
+    for index, each in enumerate(partitions):
+        if leader in each.isr and leader != each.leader:
+            faults.move_leader(output, index, to=leader)
+    with ExitStack() as isolation:
+        with _delaying(case, ("Fetch", "ShareFetch"), _UNTIL_RELEASED):
+            case.send()
+            isolation.enter_context(faults.cut(leader, peers=[*kafka.pids.keys() - {leader}]))
+            writes = isolation.enter_context(faults.observe("Produce", topic=output, node=leader))
+        case.note(f"node {leader}, which leads {output}, is cut off from its followers")
+        if not case.wait(lambda: writes.hits, case.outage_s):
+            raise NotReachedError(f"the service did not write to the isolated leader of {output}")
+        case.wait(lambda: False, _MOMENT_S)
+        with faults.kill(leader):
+            case.note(f"node {leader} dies with writes that it could not replicate")
+            case.note(f"node {kafka.leader(output)} takes over")
+
+
+def new_partition(case: Case) -> None:
+    case.service.ask_to_stop()
+    case.service.await_stop()
+    added = case.add_partition()
+    if all(each.partition != added for each in case.send()):
+        raise NotReachedError("every key already belongs to an earlier partition")
+    case.await_reading()
+
+
+def _reach_write(case: Case, output: str, faults: list[Fault], effect: str) -> Fault:
+    case.send()
+    met = case.reach(faults, f"write to {output}")
+    case.note(f"a write to {output} {effect}")
+    return met
+
+
+def _crash_after_outage(case: Case) -> None:
+    case.send()
+    case.wait(lambda: not case.observer.lag(), case.outage_s)
+    case.service.kill()
+
+
+def _expel(case: Case) -> None:
+    if not case.service.expel():
+        raise NotReachedError(f"the service is not a member of the group {case.plan.group}")
+    case.note("the group drops the service")
+
+
+def _delaying(case: Case, apis: Iterable[str], delay: str) -> AbstractContextManager[list[Fault]]:
+    return _together(case.faults.delay_response(api, delay) for api in apis)
+
+
+@contextmanager
+def _together(faults: Iterable[Fault]) -> Iterator[list[Fault]]:
+    with ExitStack() as stack:
+        yield [stack.enter_context(each) for each in faults]
+
+
+class Incident(NamedTuple):
+    """An incident, which is named after its function.
+
+    Attributes:
+        strike: The function. It raises NotReachedError if it has missed the service.
+        causes: The bugs that the incident usually reveals, one per line, by the kind of finding.
+        targets: The argument of the drill whose items are struck in turn, if there is one.
+    """
+
+    strike: Callable[..., None]
+    causes: Mapping[str, str]
+    targets: Literal["outputs", "outages"] | None = None
+
+
+_NO_VALUE: Final = "The handler assumes that every record has a value."
+_EARLY: Final = "Auto commit, or a concurrent handler, commits a record that is not finished."
+_IGNORED: Final = "The service ignores an error or a timeout of its work, and commits the record."
+_REVOKED: Final = {
+    "repeated": "The service still handles buffered records of partitions that it has lost.",
+    "lost": "The service commits records that it discarded in the rebalance.",
+    "stuck": "The service does not rejoin its group, or does not handle a refused commit.",
+}
+_STANDARD: Final = (
+    Incident(calm, {}),
+    Incident(tombstone, {"stuck": _NO_VALUE, "lost": _NO_VALUE}),
+    Incident(retry, {"lost": _IGNORED, "repeated": "The producer is not idempotent."}, "outputs"),
+    Incident(crash_before_commit, {"lost": "The service marks a record as done before it is."}),
+    Incident(crash_after_commit, {"lost": "The service commits before its work is done."}),
+    Incident(revocation, _REVOKED),
+    Incident(rebalance, _REVOKED),
+    Incident(crash_in_outage, {"lost": f"{_EARLY}\n{_IGNORED}"}, "outputs"),
+    Incident(dependency_down, {"lost": f"{_EARLY}\n{_IGNORED}"}, "outages"),
+    Incident(stop_in_outage, {"lost": "The shutdown commits without a flush."}, "outputs"),
+    Incident(refused_write, {"lost": f"{_IGNORED}\n{_EARLY}"}, "outputs"),
+    Incident(leader_lost, {"lost": f"The producer does not use acks=all.\n{_IGNORED}"}, "outputs"),
+    Incident(new_partition, {"lost": "The consumer's auto.offset.reset is latest."}),
+)
+OPTIONAL: Final = (
+    Incident(
+        transactions,
+        {
+            "aborted": "The consumer's isolation.level is not read_committed.",
+            "stuck": "The service expects offsets without gaps.",
+        },
+    ),
+)
+"""These run only if they are included. New incidents belong here, so an upgrade fails no test."""
+INCIDENTS: Final = {each.strike.__name__: each for each in (*_STANDARD, *OPTIONAL)}
+
+
+def require_incidents(names: Iterable[str]) -> None:
+    """Raise ValueError for a name that no incident has."""
+    for name in names:
+        if name not in INCIDENTS:
+            raise ValueError(f"there is no incident {name!r}; choose from {', '.join(INCIDENTS)}")

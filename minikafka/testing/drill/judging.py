@@ -1,0 +1,126 @@
+"""Compares what a service has done with what it was sent. It knows nothing of the incidents."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from minikafka.testing.drill.ledger import Input
+from minikafka.testing.drill.verdicts import Finding, named
+
+
+class Evidence(NamedTuple):
+    """What can be seen of a service's work at one moment.
+
+    Attributes:
+        lag: What the group has yet to commit, or "" if it has committed every record.
+        committed: The committed offsets of the input, by partition.
+        ends: The end offsets of the input, by partition.
+        results: What the user's function has returned.
+        dead_letters: The key and the value of each dead letter.
+    """
+
+    lag: str
+    committed: Mapping[int, int]
+    ends: Mapping[int, int]
+    results: Sequence[object]
+    dead_letters: Collection[tuple[bytes | None, bytes | None]]
+
+
+class Tally:
+    """The state of each input, according to one piece of evidence.
+
+    Attributes:
+        counts: How many results each record has, in the order of their first results.
+        dead: The records that have become dead letters.
+        missing: The records that are due, but have neither a result nor a dead letter.
+    """
+
+    def __init__(self, inputs: Sequence[Input], evidence: Evidence) -> None:
+        self.evidence = evidence
+        self._inputs = {each.number: each for each in inputs if each.value is not None}
+        self.counts = Counter(n for n in map(_number, evidence.results) if n in self._inputs)
+        self.dead = _dead(inputs, evidence.dead_letters)
+        # A tombstone entitles the service to delete the earlier results of its key.
+        deleted = {each.key: each.number for each in inputs if each.key and each.value is None}
+        self.missing = [
+            n
+            for n, each in self._inputs.items()
+            if not (each.is_aborted or n in self.counts or n in self.dead)
+            and n > deleted.get(each.key or b"", -1)
+        ]
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether every record is handled and committed."""
+        return not (self.missing or self.evidence.lag)
+
+    def achievements(self) -> set[object]:
+        """Return what counts as progress when it is new. Repeating work does not count."""
+        # A service that keeps writing a record back to its input must not progress forever.
+        highest = 2 * len(self._inputs)
+        offsets = {(p, min(offset, highest)) for p, offset in self.evidence.committed.items()}
+        return {*self.counts, *self.dead, *offsets}
+
+    def violations(self, *, once: bool, ordered: bool, is_calm: bool) -> Iterator[Finding]:
+        """Yield the faults that no further waiting can repair."""
+        for partition, offset in sorted(self.evidence.committed.items()):
+            if offset > (end := self.evidence.ends.get(partition, offset)):
+                text = f"the group committed offset {offset} of partition {partition}"
+                yield Finding("overcommitted", f"{text}, which ends at {end}")
+                break
+        if is_calm and self.dead:
+            yield _about("rejected", "the service made dead letters of {}", self.dead)
+        if aborted := [n for n in self.counts if self._inputs[n].is_aborted]:
+            yield _about("aborted", "the service handled {} of an aborted transaction", aborted)
+        if once and (repeated := [n for n, count in self.counts.items() if count > 1]):
+            yield _about("repeated", "{} had more than one result", repeated)
+        if ordered and (pair := self._overtaking()):
+            text = "record {} has overtaken record {}, which has the same key".format(*pair)
+            yield Finding("reordered", text, pair)
+
+    def shortfall(self, waited_s: float) -> Finding:
+        """Explain incomplete work, once the service has made no progress for `waited_s`."""
+        if lag := self.evidence.lag:
+            state = f"no result for {named(self.missing)}" if self.missing else "all results"
+            text = f"no progress for {waited_s:g} s, with {state}; {lag}"
+            found = Finding("stuck", text, tuple(self.missing))
+        else:
+            found = _about("lost", "the group committed {} without a result", self.missing)
+        if self.evidence.results and not self.counts:
+            hint = f"results such as {self.evidence.results[-1]!r:.80} are not the records' numbers"
+            return found._replace(text=f"{found.text}; {hint}")
+        return found
+
+    def _overtaking(self) -> tuple[int, int] | None:
+        latest: dict[object, int] = {}
+        for each in (self._inputs[n] for n in self.counts if n not in self.dead):
+            if (before := latest.get((each.partition, each.key), -1)) > each.number:
+                return before, each.number
+            latest[each.partition, each.key] = each.number
+        return None
+
+
+def _about(kind: str, template: str, numbers: Iterable[int]) -> Finding:
+    records = tuple(sorted(numbers))
+    return Finding(kind, template.format(named(records)), records)
+
+
+def _number(result: object) -> int:
+    """Return the integer that a result is or spells, or else -1, which no record has."""
+    text = result.decode("latin-1") if isinstance(result, bytes | bytearray) else str(result)
+    return int(text) if re.fullmatch(r"\s*\d{1,40}\s*", text, re.ASCII) else -1
+
+
+def _dead(
+    inputs: Sequence[Input], letters: Collection[tuple[bytes | None, bytes | None]]
+) -> set[int]:
+    """Find the dead letters' records by their values, and also by their keys if values repeat."""
+    values, sent = {value for _, value in letters}, Counter(each.value for each in inputs)
+    return {
+        each.number
+        for each in inputs
+        if each.value in values and (sent[each.value] == 1 or (each.key, each.value) in letters)
+    }

@@ -1,0 +1,175 @@
+"""Starts, restarts and stops the user's service, as systemd or Kubernetes would."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import IO, Final
+
+from minikafka.runtime.children.process_group import ProcessGroup
+from minikafka.runtime.printable import printable
+from minikafka.runtime.unpatched import block
+from minikafka.testing.cluster import Cluster
+from minikafka.testing.debugger import WAIT_CLOCK
+from minikafka.testing.drill.observer import Observer
+from minikafka.testing.drill.plan import Plan
+from minikafka.testing.drill.verdicts import CannotJudgeError, CaseFailedError, Finding
+from minikafka.testing.placeholders import with_addresses
+from minikafka.testing.running import RUNNING
+from minikafka.testing.timing import seconds
+from minikafka.text.wording import counted
+
+_ADDRESS_VARIABLES: Final = ("KAFKA_BOOTSTRAP_SERVERS", "MINIKAFKA_BOOTSTRAP_SERVER")
+_GRACE_S: Final = 30  # This is the default of Kubernetes.
+_DISCONNECT_S: Final = 15
+_BACKOFF_MAX_S: Final = 3
+_POLL_S: Final = 0.02
+_OUTPUT_BYTES: Final = 1 << 16
+_OUTPUT_LINES: Final = 15
+_LINE_LENGTH: Final = 300
+
+
+def filled(kafka: Cluster, template: object) -> str:
+    """Replace the placeholders for addresses. `{registry}` starts the schema registry."""
+    registry = kafka.start_registry() if "{registry}" in str(template) else ""
+    return with_addresses(str(template), kafka.bootstrap, registry)
+
+
+def environment(kafka: Cluster, env: Mapping[str, object] | None) -> dict[str, str]:
+    """Return the whole environment of a user's command."""
+    given = {name: filled(kafka, value) for name, value in (env or {}).items()}
+    return os.environ | given | dict.fromkeys(_ADDRESS_VARIABLES, kafka.bootstrap)
+
+
+def poll(condition: Callable[[], object], limit_s: float) -> bool:
+    """Wait up to `limit_s` for a condition, and return whether it was met."""
+    began_s = WAIT_CLOCK.now_s()
+    while not condition():
+        if (waited_s := WAIT_CLOCK.now_s() - began_s) >= limit_s:
+            return False
+        block(_POLL_S * min(1 + waited_s, 5))
+    return True
+
+
+class Supervisor:
+    """Owns the service's processes in one case. They append to `output`."""
+
+    def __init__(
+        self,
+        kafka: Cluster,
+        plan: Plan,
+        observer: Observer,
+        output: IO[bytes],
+        note: Callable[[str], None],
+    ) -> None:
+        self._kafka, self._plan, self._observer = kafka, plan, observer
+        self._output, self._note = output, note
+        self._group: ProcessGroup | None = None
+        self._statuses: list[int] = []
+        self._start_due_s = 0.0
+        self._grace_s = min(_GRACE_S, seconds(plan.timeout))
+        self._has_ignored_stop = False
+
+    def keep_running(self, *, may_exit: bool) -> None:
+        """Start the service unless it is running. An exit fails the case unless it `may_exit`."""
+        if self._notice_exit() and not may_exit:
+            text = f"the service exited with status {self._statuses[-1]}"
+            self.require_contact(text)
+            raise CaseFailedError(Finding("exited", f"{text}, but it must keep running"))
+        if self._group is None and WAIT_CLOCK.now_s() >= self._start_due_s:
+            self._start()
+
+    def _notice_exit(self) -> bool:
+        """Return whether the service has just exited by itself, and clean up if so."""
+        if self._group is None or (status := self._group.status()) is None:
+            return False
+        if status == 0 and self._group.is_running():  # A script has left it in the background.
+            return False
+        self._note(f"the service exits with status {status}")
+        self._start_due_s = WAIT_CLOCK.now_s() + min(len(self._statuses), _BACKOFF_MAX_S)
+        self._statuses.append(status)
+        self.close()
+        return True
+
+    def require_contact(self, what_happened: str) -> None:
+        """Raise CannotJudgeError if the service has never connected."""
+        if not self._observer.has_connected():
+            raise CannotJudgeError(
+                f"{what_happened}, and nothing connected to the drill's brokers, so it may have "
+                f"used another cluster. Let it read {_ADDRESS_VARIABLES[0]}, or pass it "
+                "{bootstrap} in its command or in another variable"
+            )
+
+    def expel(self) -> bool:
+        """Remove the service from its group, and return whether it was a member."""
+        if self._observer.members():
+            with suppress(ValueError):  # It has just left.
+                self._kafka.faults.expel(self._plan.group)
+                return True
+        return False
+
+    def ask_to_stop(self) -> None:
+        if not self._notice_exit() and self._group is not None:
+            self._group.terminate()
+            self._note("the service gets SIGTERM")
+
+    def ends_within(self, limit_s: float, unless: Callable[[], bool] = lambda: False) -> bool:
+        """Wait for the end of all processes, or for `unless`. Return False after `limit_s`."""
+        group = self._group
+        return group is None or poll(lambda: not group.is_running() or unless(), limit_s)
+
+    def await_stop(self) -> None:
+        """Wait for a graceful shutdown, and kill the service when its grace period is over."""
+        if not self.ends_within(self._grace_s):
+            self._has_ignored_stop = True
+            self._note("the service is killed, because it has not stopped")
+        self.close()
+
+    def kill(self) -> None:
+        if not self._notice_exit() and self._group is not None:
+            self.close()
+            self._note("the service is killed")
+
+    def close(self) -> None:
+        """Kill whatever is left of the service, and wait until it has ended."""
+        if self._group is not None:
+            self._group.kill()
+            self.ends_within(_DISCONNECT_S)
+            self._group = None
+
+    def require_gone(self) -> None:
+        """Raise CannotJudgeError if the service has survived the end of its process group."""
+        if not poll(lambda: not self._observer.is_connected(), _DISCONNECT_S):
+            raise CannotJudgeError(
+                "the service is still connected after its process group was killed. Stop it "
+                "yourself, and run it directly: containers and daemons are not supported"
+            )
+
+    def remarks(self) -> list[str]:
+        found = []
+        if self._statuses:
+            times = counted(len(self._statuses), "time")
+            found += [f"the service exited with status {self._statuses[-1]}, and was restarted"]
+            found[0] += f" {times}" if self._statuses[1:] else ""
+        if self._has_ignored_stop:
+            found += [f"the service was killed {self._grace_s:g} s after SIGTERM"]
+        return found
+
+    def last_output(self) -> list[str]:
+        self._output.seek(max(0, self._output.seek(0, os.SEEK_END) - _OUTPUT_BYTES))
+        lines = self._output.read(_OUTPUT_BYTES).decode(errors="replace").expandtabs(4).splitlines()
+        return [printable(line[:_LINE_LENGTH]) for line in lines[-_OUTPUT_LINES:]]
+
+    def _start(self) -> None:
+        kafka, plan = self._kafka, self._plan
+        self.require_gone()
+        # The sessions and transactions of a dead process would time out in about a minute.
+        self.expel()
+        RUNNING[kafka].nodes.call_all("transactions.abort_all", False)
+        command, env = [filled(kafka, each) for each in plan.command], environment(kafka, plan.env)
+        try:
+            self._group = ProcessGroup(command, env, plan.cwd, self._output)
+        except OSError as error:
+            raise CannotJudgeError(f"cannot start the service: {error}") from None
+        self._note("the service starts")

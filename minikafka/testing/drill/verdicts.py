@@ -1,0 +1,125 @@
+"""The outcome of a case, and the words in which both front ends report it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from itertools import groupby
+from typing import Final, Literal, NamedTuple
+
+from minikafka.text.wording import counted, some_of
+
+NEEDS_POSIX: Final = "a drill needs process groups and signals, which Windows lacks"
+REFERENCE: Final = "docs/reference/drill.md"
+
+_TIMELINE_LINES: Final = 16
+_SETUP_CAUSES: Final = (
+    "The set-up is wrong: the topic, group, record or results do not match the service.",
+    "The service kept state from an earlier case, such as offsets in a database. Empty it with a "
+    "fixture or --reset.",
+)
+_CAUSES: Final = {
+    "stuck": (
+        "The service hangs, keeps crashing, or needs more time than the timeout.",
+        "The service does not commit the offset of its last record plus one.",
+    ),
+    "overcommitted": ("The service adds one to a position that is already the next offset.",),
+    "repeated": (
+        "The service's work is neither idempotent nor in one transaction with its offset.",
+    ),
+    "reordered": (
+        "The producer is not idempotent, or records with equal keys are handled concurrently.",
+        "The results are not listed in the order in which they were written.",
+    ),
+}
+
+
+class Finding(NamedTuple):
+    """One thing that went wrong. docs/reference/drill.md#verdicts lists the kinds."""
+
+    kind: str
+    text: str
+    records: tuple[int, ...] = ()
+
+
+class CaseFailedError(Exception):
+    """Ends a case with a finding."""
+
+    def __init__(self, finding: Finding) -> None:
+        super().__init__(finding.text)
+        self.finding = finding
+
+
+class CannotJudgeError(CaseFailedError):
+    """The drill cannot control or observe the service, so no further case may run."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(Finding("error", text))
+
+
+class NotReachedError(Exception):
+    """The incident did not reach the service, for the reason in the message."""
+
+
+class Verdict(NamedTuple):
+    """The outcome of one case. docs/reference/drill.md#json-output explains the fields."""
+
+    incident: str
+    verdict: Literal["passed", "failed", "skipped"]
+    kind: str = ""
+    reason: str = ""
+    records: Sequence[int] = ()
+    remarks: Sequence[str] = ()
+    seconds: float = 0.0
+    timeline: Sequence[str] = ()
+    output: Sequence[str] = ()
+    causes: Sequence[str] = ()
+    remedy: str = ""
+    stops_drill: bool = False
+
+    def report(self) -> list[str]:
+        """Return the lines that explain a failure."""
+        timeline, half = list(self.timeline), _TIMELINE_LINES // 2
+        if len(timeline) > _TIMELINE_LINES:
+            timeline[half:-half] = ["  ..."]
+        lines = [f"{self.incident}: {self.kind}: {self.reason}"]
+        for title, section in (
+            ("Timeline", timeline),
+            ("Remarks", self.remarks),
+            ("End of the service's output", self.output or ["(none)"]),
+            ("Likely causes", self.causes),
+        ):
+            lines += [f"{title}:", *(f"  {line}" for line in section)] if section else []
+        return [*lines, f"Remedy: {self.remedy}"]
+
+
+def likely_causes(kind: str, specific: str, *, is_calm: bool) -> list[str]:
+    """List the causes of a kind of finding. `specific` has those that the incident suggests."""
+    if kind == "error":
+        return []
+    general = _CAUSES.get(kind, ())
+    if is_calm:
+        return [*_SETUP_CAUSES, *general]
+    return [*specific.splitlines(), *general] or ["The service commits unfinished records."]
+
+
+def summary(verdicts: Sequence[Verdict], *, can_hinder_work: bool) -> list[str]:
+    """Count the verdicts on one service, and say what they leave untested."""
+    counts = Counter(each.verdict for each in verdicts)
+    lines = [f"{counts['passed']} passed, {counts['failed']} failed, {counts['skipped']} skipped"]
+    if unreached := sum(each.kind == "unreached" for each in verdicts):
+        lines[0] += f"; {counted(unreached, 'incident')} did not reach the service"
+    if not can_hinder_work:
+        lines.append(
+            "Without outputs, nothing made the service's work fail. Pass `outages` to the fixture "
+            f"kafka_drill to interrupt its database: {REFERENCE}#dependency_down"
+        )
+    return lines
+
+
+def named(numbers: Iterable[int]) -> str:
+    """Name records by their numbers, as in "records 3, 7 to 9"."""
+    ordered = sorted(numbers)
+    runs = [[n for _, n in run] for _, run in groupby(enumerate(ordered), lambda at: at[1] - at[0])]
+    texts = [f"{run[0]} to {run[-1]}" if run[1:] else str(run[0]) for run in runs]
+    return f"record{'s' if ordered[1:] else ''} {some_of(texts, 8)}"
