@@ -14,10 +14,12 @@ from mutants.mutant import Mutant, Plant
 
 from minikafka.operations import reassignments
 from minikafka.server.api.groups import membership
+from minikafka.server.broker_services.share import truncation
 from minikafka.server.controller_core.nodes.unreachable import UnreachableBrokers
 from minikafka.server.controller_core.replicas import alter_partition
 from minikafka.server.coordinators.group.consumer import migration
 from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
+from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
 from minikafka.server.dispatch.handlers import refuse_with_error_code
 from minikafka.server.log.compaction.compaction_pass import Compaction
 from minikafka.server.log.directories import offset_checkpoint
@@ -61,6 +63,7 @@ from minikafka.sim.combined.gateway import NOBODY_FENCED
 from minikafka.sim.combined.idle import WHILE_IDLE
 from minikafka.sim.combined.lasting_faults import WRITABLE
 from minikafka.sim.combined.ledger import ACKNOWLEDGED, NONE_SKIPPED, ONCE, ONLY_COMMITTED
+from minikafka.sim.combined.lost_jobs import RESUMES
 from minikafka.sim.combined.pauses import FIRST_BATCH
 from minikafka.sim.combined.readers import BOUNDED
 from minikafka.sim.combined.returned_files import SERVED_AGAIN
@@ -400,7 +403,33 @@ def send_loading_error_to_members(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(membership, "refuse_member", refuse_with_error_code)
 
 
+def resume_queue_at_log_start(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(truncation, "resume_offset", lambda replica, _: replica.log.log_start_offset)
+
+
+def compare_queue_with_present_end(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(truncation, "allowed_end_offset", lambda replica, *_: replica.log.log_end_offset)
+
+
+def reset_queue_without_leader_epoch(patch: pytest.MonkeyPatch) -> None:
+    """Make the share coordinator behave like that of 0.10.0."""
+    initialize = ShareCoordinatorShard.initialize
+
+    def keep_epoch(shard: Any, key: Any, data: Any, decision: Any, now: Any) -> None:
+        count = len(decision.records)
+        initialize(shard, key, data, decision, now)
+        for record in decision.records[count:]:
+            record.value.leader_epoch = shard.summary(key).leader_epoch
+
+    patch.setattr(ShareCoordinatorShard, "initialize", keep_epoch)
+
+
 MUTANTS: dict[str, Mutant] = {
+    "lost jobs repeat their queue": mutant(resume_queue_at_log_start, "lost jobs, sharer", RESUMES),
+    "regrown queue skips jobs": mutant(
+        compare_queue_with_present_end, "lost jobs, sharer", RESUMES
+    ),
+    "forward reset undone": mutant(reset_queue_without_leader_epoch, "lost jobs, sharer", RESUMES),
     "trimmed segment not flushed": mutant(
         leave_trimmed_segment, "preallocate, fsync, power", *LOST, INTACT, REUSED
     ),

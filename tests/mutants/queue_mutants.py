@@ -9,7 +9,7 @@ from mutants.mutant import Mutant, Plant
 from mutants.transaction_mutants import assign_what_others_own, replace, wrap
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.server.broker_services.share import led_partition
+from minikafka.server.broker_services.share import truncation
 from minikafka.server.broker_services.share.dead_letters import writer
 from minikafka.server.broker_services.share.dead_letters.originals import Originals
 from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
@@ -99,9 +99,9 @@ def reset_start_offset_at_each_load(original: Any, led: Any, result: Any) -> Any
     return original(led, result)
 
 
-@wrap(led_partition, "rewind")
-def rewind_past_the_first_record(original: Any, stored: Any, log_start_offset: int) -> Any:
-    return original(stored, log_start_offset + 1)
+@wrap(truncation, "rewind")
+def rewind_past_the_first_record(original: Any, stored: Any, offset: int) -> Any:
+    return original(stored, offset + 1)
 
 
 @wrap(ShareCoordinatorShard, "first_needed_offset")
@@ -209,7 +209,7 @@ MUTANTS = {
         reset_start_offset_at_each_load, NONE_SKIPPED, faults=("kill",)
     ),
     "state beyond the log's end kept": mutant(
-        replace(led_partition, "stored_end_offset", 0), AVAILABLE, faults=()
+        replace(truncation, "allowed_end_offset", 1 << 62), AVAILABLE, faults=()
     ),
     "state beyond the log's end resumed too late": mutant(
         rewind_past_the_first_record, NONE_SKIPPED, faults=()

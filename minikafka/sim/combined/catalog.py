@@ -16,6 +16,7 @@ from minikafka.sim.combined import (
     gateway,
     idle,
     lasting_faults,
+    lost_jobs,
     name_faults,
     needed_replicas,
     operations,
@@ -146,6 +147,7 @@ PARTS: Final = {
             "group.share.delivery.count.limit": 10,
         },
     ),
+    lost_jobs.PART: PartSpec(0.5, needs=("sharer",)),
     "auditor": PartSpec(0.6, _clients(audit.auditor, exits=True)),
     "slow reader": PartSpec(0.1, _clients(windows.slow_reader, 3, exits=True)),
     "raw transactions": PartSpec(0.05, writers.raw_transactions),
@@ -388,6 +390,10 @@ EXCLUSIONS: Final = {
     ],
     "only a partition's only replica skips lost files, and takes them back": [
         Exclusion((returned_files.FAULT,), given=(PEERS,))
+    ],
+    "the checks of restored files expect the cluster as the audit has left it": [
+        Exclusion((lost_jobs.PART,), given=(fault,))
+        for fault in (returned_files.FAULT, restored_cluster.FAULT)
     ],
     "a broker notices lost records only if its recovery points or indexes tell of them": [
         Exclusion(("damage checkpoints", "delete derived files"), given=(damaging,))

@@ -22,6 +22,7 @@ from minikafka.sim.combined import (
     damage,
     failed_restart,
     file_actions,
+    lost_jobs,
     operations,
     probes,
     redeployments,
@@ -43,6 +44,7 @@ BRANCHES: Final = (
     *operations.BRANCHES,
     *failed_restart.BRANCHES,
     *file_actions.BRANCHES,
+    *lost_jobs.BRANCHES,
     *returned_files.BRANCHES,
     "fault inside a rare change",
     "follower cut its log",
@@ -200,6 +202,7 @@ def _make_parts(names: set[str], cluster: SimCluster) -> list[Part]:
     checks = (
         damage.Repairs(world),
         Audit(world),
+        lost_jobs.LostJobs(world),
         returned_files.ReturnedFiles(world),
         RestoredCluster(world),
     )

@@ -53,21 +53,24 @@ class ShareShard(ShardWriter):
             for (group, topic, index), progress in wanted.items():
                 key = SharePartitionKey(group, self._image.topics[topic].topic_id, index)
                 if self._runtime.partition_for(key.coordinator_key) == self.index:
-                    decision.records.append(records.snapshot_record(key, _state(progress, now)))
+                    leader_epoch = self._image.topics[topic].partitions[index].leader_epoch
+                    state = _state(progress, leader_epoch, now)
+                    decision.records.append(records.snapshot_record(key, state))
 
         self.write(decide)
 
 
-def _state(progress: QueueProgress, now: CurrentTime) -> ShareState:
-    """Build the state of a share partition from saved progress, with the lowest possible epochs.
+def _state(progress: QueueProgress, leader_epoch: int, now: CurrentTime) -> ShareState:
+    """Build the state of a share partition from saved progress, with the lowest state epoch.
 
     A restore also recreates the share group. If the state had a higher epoch, the share coordinator
-    would reject the new group's requests as fenced.
+    would reject the new group's requests as fenced. `leader_epoch` must be the present one, or the
+    leader would take the progress for that of a log which has lost records.
     """
     return ShareState(
         snapshot_epoch=0,
         state_epoch=FIRST_EPOCH,
-        leader_epoch=0,
+        leader_epoch=leader_epoch,
         start_offset=progress.start_offset,
         delivery_complete_count=progress.delivery_complete_count,
         created_ms=now.wall_ms,

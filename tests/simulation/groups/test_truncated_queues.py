@@ -1,4 +1,4 @@
-"""A share partition whose state reaches beyond its log's end repeats records, but skips none."""
+"""A share partition whose state reaches beyond its log's end goes back, and skips no record."""
 
 import asyncio
 import re
@@ -8,6 +8,7 @@ import pytest
 from harness.guides import blocks
 from harness.protocol import share_worker
 from harness.protocol.share_worker import ACCEPT, Queue
+from mutants.combined_mutants import reset_queue_without_leader_epoch
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import SETTINGS, image, run
@@ -31,6 +32,7 @@ on_three_brokers = simulated(
         "offsets.topic.replication.factor": "1",
     },
 )
+on_one_broker = simulated(1, share_worker.SETTINGS)
 
 
 async def create(world):
@@ -96,11 +98,12 @@ async def test_lost_offsets_stay_available_after_a_reload(world, caplog, kept, a
     async with await create(world) as queue:
         await lose_records(world, queue, kept, *acks)
         await queue.put(2)
-        assert await available(queue) == [*range(kept + 2)]
+        first = kept if acks[0][0] == 0 and acks[0][1] >= kept + 2 else 0
+        assert await available(queue) == [*range(first, kept + 2)]
         await queue.put(10)
         await restart(world, 3)
         await restart(world, 2)
-        assert await available(queue) == [*range(kept + 12)]
+        assert await available(queue) == [*range(first, kept + 12)]
     assert [each.levelname for each in caplog.records if ERROR in each.message] == ["ERROR"]
 
 
@@ -111,7 +114,7 @@ async def test_later_leader_changes_do_not_hide_the_truncation(world):
         for _ in range(3):
             await queue.put(2)
             await restart(world, 2)
-        assert await available(queue) == [*range(9)]
+        assert await available(queue) == [*range(3, 9)]
 
 
 @pytest.mark.parametrize("acks", [(0, 9), (1, 9)])
@@ -130,7 +133,7 @@ async def test_crash_during_the_reset_skips_nothing(world, monkeypatch, is_store
             patch.setattr(Persister, "initialize", initialize)
             assert await available(queue) == []
             await restart(world, 2)
-        assert await available(queue) == [*range(5)]
+        assert await available(queue) == [*range(0 if acks[0] else 3, 5)]
 
 
 @pytest.mark.parametrize("is_altered", [False, True])
@@ -139,7 +142,7 @@ async def test_delayed_reset_outlasts_regrowth_but_yields_to_an_operator(
     world, monkeypatch, is_altered
 ):
     def initialize(persister, key, epoch, offset, done):
-        if is_failing and offset == 0:
+        if is_failing and offset == 3:
             done(unavailable)
         else:
             original(persister, key, epoch, offset, done)
@@ -153,10 +156,10 @@ async def test_delayed_reset_outlasts_regrowth_but_yields_to_an_operator(
         assert await worker.fetch() == []
         await queue.put(10)
         if is_altered:
-            await queue.initialize(3, state_epoch=2)
+            await queue.initialize(5, state_epoch=2)
         await asyncio.sleep(2)
         is_failing = False
-        assert await worker.take() == [(3 if is_altered else 0, 12, 1)]
+        assert await worker.take() == [(5 if is_altered else 3, 12, 1)]
 
 
 @on_three_brokers
@@ -197,10 +200,10 @@ async def test_offset_of_an_operator_holds_unless_it_is_beyond_the_end(
 async def test_return_of_the_lost_log_repeats_records_and_skips_none(world):
     async with await create(world) as queue:
         await lose_records(world, queue, 3, (0, 9))
-        assert await available(queue) == [0, 1, 2]
+        assert await available(queue) == []
         await fail_over(world, 2, 1)
         await queue.put(1)
-        assert await available(queue) == [*range(11)]
+        assert await available(queue) == [*range(3, 11)]
 
 
 @pytest.mark.parametrize("source", ["output", "manual", "manual, before the log regrows"])
@@ -269,3 +272,101 @@ async def test_every_job_that_survives_repeated_truncations_is_delivered(world, 
             assert set(jobs) <= set(await work(queue))
             await start(world, other)
             await until(lambda: len(image(world).partition("t", 0).isr) == 2)
+
+
+@on_three_brokers
+async def test_state_whose_epoch_the_log_lacks_resumes_at_the_start(world):
+    async with await create(world) as queue:
+        await queue.put(3)
+        await kill(world, 2)
+        await restart(world, 1)
+        await queue.put(7)
+        assert len(await work(queue)) == 10
+        await fail_over(world, 1, 2)
+        assert await available(queue) == [0, 1, 2]
+
+
+@on_three_brokers
+async def test_older_coordinator_stores_the_cut_and_its_forward_reset_holds(world, monkeypatch):
+    reset_queue_without_leader_epoch(monkeypatch)
+    async with await create(world) as queue:
+        await lose_records(world, queue, 3, (0, 9))
+        await queue.put(2)
+        assert await available(queue) == [3, 4]
+        await restart(world, 2)
+        await queue.put(10)
+        await queue.initialize(14, state_epoch=2)
+        assert await available(queue) == [14]
+
+
+@on_three_brokers
+async def test_forward_reset_holds_after_the_older_coordinator_has_left(world, monkeypatch):
+    async with Queue(world.nodes[1].address, "t") as queue, Admin(queue.bootstrap) as admin:
+
+        async def remove(broker_id):
+            await kill(world, broker_id)
+            await admin.unregister_broker(broker_id)
+
+        await remove(2)
+        await remove(3)
+        await queue.create(NewTopic("t", assignments={0: [1]}))
+        await restart(world, 1)
+        await queue.put(10)
+        world.nodes[2].start()
+        await until(lambda: world.nodes[2].is_serving)
+        with monkeypatch.context() as patch:
+            reset_queue_without_leader_epoch(patch)
+            await queue.initialize(9, state_epoch=2)
+        await remove(2)
+        assert await available(queue) == [9]
+
+
+async def crash_alone(world, kept_bytes=None):
+    """Restart the only node, whose log keeps `kept_bytes`."""
+    (node,) = world.nodes
+    node.crash(power=False)
+    ((path, _),), mount = node.segments("t-0"), node.disk.mount()
+    mount.replace_atomically_now(path, mount.read_bytes(path)[:kept_bytes])
+    await world.start()
+
+
+@pytest.mark.parametrize(("acks", "first"), [((0, 9), 3), ((0, 2), 3), ((5, 9), 0)])
+@on_one_broker
+async def test_only_broker_notices_the_cut_in_a_regrown_log(world, acks, first):
+    async with Queue(world.bootstrap, "t") as queue:
+        await queue.create()
+        await queue.put(3)
+        await asyncio.sleep(3)  # A new log is flushed after its first batch.
+        ((_, size),) = world.nodes[0].segments("t-0")
+        await queue.put(7)
+        worker = await queue.worker()
+        await worker.take()
+        assert await worker.acknowledge((*acks, ACCEPT)) == ErrorCode.NONE
+        await crash_alone(world, size)
+        await queue.put(20)
+        assert await available(queue) == [*range(first, 23)]
+
+
+@pytest.mark.parametrize("when", ["before an upgrade", "before the summary", "before the read"])
+@on_one_broker
+async def test_forward_reset_holds_on_the_only_broker(world, monkeypatch, caplog, when):
+    def reset_and_read(persister, key, *rest):
+        persister.initialize(key, 2, 9, lambda _: read(persister, key, *rest))
+
+    async with Queue(world.bootstrap, "t") as queue:
+        await queue.create()
+        await queue.put(3)
+        await crash_alone(world)
+        await queue.put(7)
+        if when == "before an upgrade":
+            with monkeypatch.context() as patch:
+                reset_queue_without_leader_epoch(patch)
+                await queue.initialize(9, state_epoch=2)
+            await crash_alone(world)
+        elif when == "before the summary":
+            await queue.initialize(9, state_epoch=2)
+        else:
+            read = Persister.read
+            monkeypatch.setattr(Persister, "read", reset_and_read)
+        assert await available(queue) == [9]
+    assert ERROR not in caplog.text

@@ -4,14 +4,10 @@ Only records below the high watermark are delivered, so such a state means that 
 records, or that an operator has set an offset that does not exist. New records would get offsets
 that count as finished. The high watermark proves nothing, because a new leader's can lag.
 
-Delivery resumes at the log's start, because no later offset is provably before the truncation:
-
-- The log may have grown since then, so its end and the stored start offset can both be too late.
-- The leader may have changed again, so the start of the current leader epoch can be too late.
-- The state's leader epoch belongs to the last leader that *read* it, which may have been elected
-  after the truncation. The end of that epoch can therefore be too late as well.
-
-A needless reset thus repeats records, but never skips one.
+The state's leader epoch says to which log its offsets refer, and so locates the truncation. Reading
+the state overwrites that epoch. The leader therefore judges the start offset from the summary, and
+stores its decision before the read. Only the read reveals a batch beyond the end. Delivery then
+resumes at the log's start, which is still right if the leader crashes before it has stored that.
 """
 
 from __future__ import annotations
@@ -21,7 +17,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from minikafka.server.coordinators.share.state import UNKNOWN
 
 if TYPE_CHECKING:
-    from minikafka.protocol.messages.read_share_group_state import PartitionResult
+    from minikafka.protocol.messages import read_share_group_state as read
+    from minikafka.protocol.messages import read_share_group_state_summary as summary
+    from minikafka.server.replication.partition import Partition
 
 
 class Rewind(NamedTuple):
@@ -31,13 +29,52 @@ class Rewind(NamedTuple):
     start_offset: int
 
 
-def stored_end_offset(stored: PartitionResult) -> int:
+class CheckedSummary(NamedTuple):
+    """Identifies a state whose summary the leader has seen. It must end by `end_offset`."""
+
+    state_epoch: int
+    start_offset: int
+    end_offset: int
+
+
+def allowed_end_offset(
+    replica: Partition, stored_leader_epoch: int, election_alone: tuple[int, int] | None
+) -> int:
+    """Return the offset up to which a stored state can refer to this log's records.
+
+    Nobody can have finished a record from after the election if the state is from before it. This
+    reveals a truncation even if the log has regrown. However, the coordinators of Kafka and of
+    minikafka 0.10 and earlier store an operator's offset without the leader epoch, so that a
+    forward reset looks the same. Only a broker that is alone knows that it has no such coordinator.
+    """
+    if election_alone is not None:
+        leader_epoch, log_end_offset = election_alone
+        if stored_leader_epoch < leader_epoch:
+            return log_end_offset
+    return replica.log.log_end_offset
+
+
+def resume_offset(replica: Partition, stored_leader_epoch: int) -> int:
+    """Return where delivery resumes if the stored start offset is beyond the end.
+
+    Up to the end of the state's leader epoch, this log equals the one that the group has read. The
+    present epoch has no end yet, and without the epoch, any record may be new to the group.
+    """
+    log = replica.log
+    _, end_offset = log.end_offset_for_epoch(stored_leader_epoch)
+    is_in_log = log.leader_epochs.at(end_offset - 1) == stored_leader_epoch
+    if is_in_log and stored_leader_epoch < replica.leader_epoch:
+        return max(end_offset, log.log_start_offset)
+    return log.log_start_offset
+
+
+def stored_end_offset(stored: read.PartitionResult) -> int:
     """Return the offset that follows all records of which the stored state knows."""
     return max([stored.start_offset, *(each.last_offset + 1 for each in stored.state_batches)])
 
 
-def rewind(stored: PartitionResult, log_start_offset: int) -> Rewind:
-    """Return the request that drops all stored batches and goes back to the log's start.
+def rewind(stored: read.PartitionResult | summary.PartitionResult, offset: int) -> Rewind:
+    """Return the request that drops all stored batches and goes back to `offset`.
 
     The state epoch normally stays, because the group coordinator assigns it, and an operator's
     alteration must fence this request. However, the share coordinator ignores a request that has
@@ -45,6 +82,6 @@ def rewind(stored: PartitionResult, log_start_offset: int) -> Rewind:
     alteration still has a higher one, because the group's epoch rises whenever a member joins or
     leaves, and with each attempt to alter its offsets.
     """
-    if stored.start_offset == UNKNOWN or stored.start_offset > log_start_offset:
-        return Rewind(stored.state_epoch, log_start_offset)
+    if stored.start_offset == UNKNOWN or stored.start_offset > offset:
+        return Rewind(stored.state_epoch, offset)
     return Rewind(stored.state_epoch + 1, stored.start_offset)

@@ -1,8 +1,9 @@
 """The share coordinator for one partition of `__share_group_state`.
 
 Two epochs fence stale writers. A new partition leader raises the *leader epoch* when it reads the
-state. The group coordinator sets the *state epoch* each time it initializes the state. A leader may
-also raise it after a truncation (`broker_services/share/truncation.py`).
+state, and so does an explicit start offset. The group coordinator sets the *state epoch* each time
+it initializes the state. A leader may also raise it after a truncation
+(`broker_services/share/truncation.py`).
 """
 
 from __future__ import annotations
@@ -212,8 +213,14 @@ class ShareCoordinatorShard:
             # This duplicate may come from a former group coordinator. Applying it would erase
             # acknowledgements, or reset the share partition to the end of the log.
             return
+        leader_epoch = before.leader_epoch
+        if data.start_offset != UNKNOWN:
+            # With an earlier epoch, the leader would take a forward reset for a truncation.
+            partition = self._image.topics_by_id[key.topic_id].partitions[key.partition]
+            leader_epoch = max(leader_epoch, partition.leader_epoch)
         state = replace(
             before,
+            leader_epoch=leader_epoch,
             state_epoch=data.state_epoch,
             start_offset=data.start_offset,
             delivery_complete_count=UNKNOWN if data.start_offset == UNKNOWN else 0,
