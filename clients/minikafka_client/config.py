@@ -25,6 +25,7 @@ class ConnectionOptions(SecurityOptions, total=False):
         connect_timeout_ms: The time limit for opening a connection, and for all steps of `start`
             together, which get up to four times as long for distant brokers. Defaults to 10,000.
         close_timeout_ms: The time limit for finishing pending work in `close`. Defaults to 5,000.
+            A producer can extend the default (docs/reference/api/producer.md#closing).
         retry_backoff_ms: The delay before the first retry of a request. It doubles with each
             further retry. Defaults to 100.
         retry_backoff_max_ms: The upper limit of the retry delay. Defaults to 1,000.

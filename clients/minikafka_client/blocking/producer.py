@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future
+from contextlib import nullcontext
 from functools import partial
 from typing import Any, Generic, Literal, Unpack
 
@@ -24,6 +25,7 @@ from minikafka_client.options import accepts_aliases
 from minikafka_client.options.calls import warns_of_seconds
 from minikafka_client.producer import Producer as AsyncProducer
 from minikafka_client.producer import RecordMetadata
+from minikafka_client.producer.closing import is_failure
 from minikafka_client.producer.incomplete_batches import FailureHook
 from minikafka_client.producer.partitioner import Partitioner, PartitionerName
 from minikafka_client.producer.record import HeadersLike, SentBatch
@@ -88,12 +90,17 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
 
         super().__init__(create, None if transactional_id is None else "transactional producer")
 
+    def __exit__(self, _kind: object = None, error: object = None, /, *_: object) -> None:
+        self._close(self._latest.client._config.close_timeout_ms if is_failure(error) else None)
+
     @warns_of_seconds
     def close(self, timeout_ms: float | None = None) -> None:
         """Deliver the pending records and disconnect. The rest are passed to `on_failure`.
 
         Args:
-            timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`.
+            timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`. A producer
+                that has used `post` normally extends that default while brokers acknowledge its
+                records (docs/reference/api/producer.md#closing).
         """
         self._close(timeout_ms)
 
@@ -125,7 +132,9 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
             TransactionError: The producer is transactional and has no usable open transaction.
             Closed: The producer is closed.
         """
-        self._driver.put(topic, key, value, headers, partition, timestamp_ms)
+        outbox = self._driver
+        outbox.client._has_posted = True
+        outbox.put(topic, key, value, headers, partition, timestamp_ms)
 
     def send(
         self,
@@ -194,13 +203,14 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         return list(outbox.call(send_in_same_transaction))
 
     @warns_of_seconds
-    def flush(self, timeout_ms: float | None = None) -> None:
+    def flush(self, timeout_ms: float | None = None, *, check: bool = False) -> None:
         """Wait until all records are acknowledged or have failed.
 
         See `minikafka_client.Producer.flush` for the details and the errors.
         """
         outbox = self._driver
-        then_report(outbox, partial(outbox.call, partial(outbox.client.flush, timeout_ms)))
+        with outbox.client._checking_records() if check else nullcontext():
+            then_report(outbox, partial(outbox.call, partial(outbox.client.flush, timeout_ms)))
 
     ready = forward(AsyncProducer.ready)
     partitions = forward(AsyncProducer.partitions)

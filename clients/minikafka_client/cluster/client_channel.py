@@ -41,6 +41,7 @@ class Traffic:
         self.incoming_bytes = metrics.counter("incoming-byte-total")
         self.throttle_time_ms = metrics.counter("throttle-time-total")
         self.latency = metrics.latency("request-latency")
+        self.throttle_ended_at = 0.0
 
 
 _KEEPALIVE: Final = {"TCP_KEEPIDLE": 60, "TCP_KEEPALIVE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
@@ -98,8 +99,9 @@ class Throttle:
     throttled.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, traffic: Traffic) -> None:
         self.until = 0.0
+        self._traffic = traffic
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._ended = asyncio.Event()
@@ -126,6 +128,8 @@ class Throttle:
         """
         if self._timer is not None:
             self._timer.cancel()
+        if self.until:
+            self._traffic.throttle_ended_at = self._loop.time()
         self.until = 0.0
         self._ended.set()
 
@@ -149,7 +153,7 @@ class ClientChannel(SaslChannel):
     def __init__(self, address: tuple[str, int], client_id: str | None, traffic: Traffic) -> None:
         super().__init__(address, client_id)
         self.on_stall: Callable[[ClientChannel], None] | None = None
-        self.throttle = Throttle()
+        self.throttle = Throttle(traffic)
         self.progress = Progress()
         self.handshake_s = 0.0
         """How long it took to open the connection, which is two or three round trips."""

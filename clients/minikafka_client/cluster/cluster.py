@@ -68,6 +68,7 @@ class Cluster:
         )
         self.spawn_restartable = lifetime.spawn_restartable
         self.refresh_from = self._updater.refresh_from
+        self.last_throttled_at = self._connections.last_throttled_at
         self.scope = lifetime.scope
         self.nodes = metadata.nodes
         self.topics = metadata.topics

@@ -112,6 +112,11 @@ class Connections:
         """Whether a request is in flight that only one particular broker can answer."""
         return not all(each.awaits_only_lookups for each in self._channels.values())
 
+    def last_throttled_at(self) -> float:
+        """Return the latest event loop time, up to now, at which a quota paused a connection."""
+        is_paused = any(each.throttle.until for each in self._channels.values())
+        return self._loop.time() if is_paused else self._dialer.traffic.throttle_ended_at
+
     def throttles(self) -> list[str]:
         """Return a message for each broker that is currently throttling this client."""
         now = self._loop.time()

@@ -54,7 +54,7 @@ class Dialer:
         self._authenticator = config.security.authenticator()
         self._probed: set[Address] = set()
         self._last_ips: dict[Address, str] = {}
-        self._traffic = Traffic(metrics)
+        self.traffic = Traffic(metrics)
         self._created = metrics.counter("connection-creation-total")
         self._failed = metrics.counter("connection-error-total")
         self._rejected = metrics.counter("failed-authentication-total")
@@ -127,7 +127,7 @@ class Dialer:
         A restarting broker also hangs up, so nothing is remembered for the next connection.
         """
         now, tls = asyncio.get_running_loop().time, self._config.security.tls
-        new_channel = partial(ClientChannel, address, self._config.client_id, self._traffic)
+        new_channel = partial(ClientChannel, address, self._config.client_id, self.traffic)
         deadline = now() + timeout_s
 
         async def attempt(**limit: int) -> ClientChannel:

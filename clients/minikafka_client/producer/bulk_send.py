@@ -82,6 +82,8 @@ async def send_many(
         try:
             return await call.run(keys, values, pipeline.deadline(timeout_ms))
         except ClientError as error:
+            if call.unqueued_count and isinstance(error, BrokerError | Timeout):
+                pipeline.incomplete.note_failed(call.unqueued_count, error)
             if own is not None and call.has_queued:
                 pipeline.require_transactions().fail(error, own)
             elif call.transaction is not None and isinstance(error, BrokerError | Timeout):
@@ -103,6 +105,7 @@ class BulkSend:
     ) -> None:
         self.transaction = own or pipeline.check_accepting(CALLER.get())
         check_loop(pipeline.loop)
+        self.unqueued_count = 0
         self._pipeline = pipeline
         self._own = own
         self._topic = topic
@@ -130,6 +133,7 @@ class BulkSend:
         keys = None if keys is None else self._snapshot(keys, "key")
         if keys is not None and len(keys) != len(values):
             raise ConfigError(f"send_many got {len(keys)} keys for {len(values)} values")
+        self.unqueued_count = len(values)
         try:
             async with asyncio.timeout_at(deadline):
                 await self._append_all(keys or [None] * len(values), values, deadline)
@@ -206,6 +210,7 @@ class BulkSend:
             count += 1
             if not incomplete.has_free_space:
                 break
+        self.unqueued_count -= count
         return count
 
     def _collect_completed(self) -> None:

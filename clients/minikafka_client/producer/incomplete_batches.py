@@ -89,6 +89,8 @@ class IncompleteBatches:
 
     def __init__(self, cluster: Cluster, buffer_bytes: int, reporter: FailureReporter) -> None:
         self.size_bytes = 0
+        self.acknowledged_at = 0.0
+        """The event loop time at which a broker last confirmed records."""
         self.failure_listener: Callable[[ClientError], None] | None = None
         """A callback that is called whenever records fail, so that an open transaction learns that
         it cannot commit.
@@ -102,6 +104,8 @@ class IncompleteBatches:
         self._space_freed = asyncio.Event()
         self._expiry: asyncio.TimerHandle | None = None
         self._expiry_due = 0.0
+        self._first_failure: ClientError | None = None
+        self._failed_count = 0  # Unlike the metric, this does not outlive a restart.
         self._failed_records = cluster.metrics.counter("record-error-total")
         cluster.metrics.gauge("buffer-used-bytes", lambda: self.size_bytes)
 
@@ -135,13 +139,32 @@ class IncompleteBatches:
         if self.size_bytes <= self._buffer_bytes // 2:
             self._space_freed.set()
         if failure is None:
+            if not result.forwarded:
+                self.acknowledged_at = self._loop.time()
             result.finish(None)
             return
+        self.note_failed(result.record_count, failure)
         self._failed_records.value += result.record_count
         self._reporter.report(result, failure)
         result.finish(failure)
         if fails_transaction and self.failure_listener is not None:
             self.failure_listener(failure)
+
+    def note_failed(self, record_count: int, failure: ClientError) -> None:
+        self._first_failure = self._first_failure or failure
+        self._failed_count += record_count
+
+    def check_none_failed(self) -> None:
+        """Raise ClientError if a record has ever failed. Any thread may call this method.
+
+        The failures are never forgotten, because one caller could otherwise take another's error.
+        """
+        if self._failed_count:
+            raise ClientError(
+                f"{self._failed_count} record(s) failed since this producer started, so every "
+                "flush(check=True) fails until you replace the producer; the first error: "
+                f"{self._first_failure}"
+            ) from self._first_failure
 
     def forward(self, result: ProduceResult, deliveries: Sequence[Delivery]) -> None:
         """Stop tracking a batch or a group of records, because the records have moved into other

@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Generic, Literal, Self, Unpack
 
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.lifetime import AsyncContext
 from minikafka_client.config import ClientConfig, ConnectionOptions
-from minikafka_client.errors import Closed
+from minikafka_client.errors import Closed, ConfigError, Timeout
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
 from minikafka_client.producer.bulk_send import send_many
 from minikafka_client.producer.callers import CALLER, sets_caller
+from minikafka_client.producer.closing import (
+    CloseLimit,
+    caller_can_wait,
+    chooses_limit_at_call,
+    is_failure,
+)
 from minikafka_client.producer.config import ACKS_ALL, ProducerConfig
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.incomplete_batches import FailureHook
@@ -127,6 +134,10 @@ class Producer(AsyncContext, Generic[K, V]):
         self._metrics = Metrics()
         self._starting = asyncio.Lock()
         self._pipeline: Pipeline | None = None
+        self._has_posted = False
+        self._may_extend_close = (
+            on_failure is None and transactional_id is None and "close_timeout_ms" not in options
+        )
 
     # --- lifecycle
 
@@ -134,8 +145,12 @@ class Producer(AsyncContext, Generic[K, V]):
         await self.start()
         return self
 
-    async def __aexit__(self, *_: object) -> None:
-        await self.close()
+    async def __aexit__(self, _kind: object = None, error: object = None, /, *_: object) -> None:
+        # An exit stack can pass an exception that is not being handled, which `close` cannot see.
+        if is_failure(error) and self._fixed_close_limit_ms() is None:
+            await self.close(self._config.close_timeout_ms)
+        else:
+            await self.close()
 
     async def start(self) -> None:
         """Connect and obtain a producer id. Do nothing if the producer is already running.
@@ -158,6 +173,7 @@ class Producer(AsyncContext, Generic[K, V]):
         self._pipeline = Pipeline(cluster, self._producer_config, self._serializer)
         return self._pipeline
 
+    @chooses_limit_at_call
     async def close(self, timeout_ms: float | None = None) -> None:
         """Deliver the pending records and disconnect. An open transaction is aborted.
 
@@ -165,11 +181,27 @@ class Producer(AsyncContext, Generic[K, V]):
         This method does not raise for them. It logs a warning if it aborts records.
 
         Args:
-            timeout_ms: How long to keep delivering. Defaults to `close_timeout_ms`.
+            timeout_ms: How long to keep delivering. Defaults to `close_timeout_ms`. A producer
+                that has used `post` normally extends that default while brokers acknowledge its
+                records (docs/reference/api/producer.md#closing).
         """
-        if self._pipeline is not None:
-            limit_ms = self._config.close_timeout_ms if timeout_ms is None else timeout_ms
-            await self._pipeline.close(self._pipeline.deadline(limit_ms))
+        if (pipeline := self._pipeline) is None:
+            return
+        if timeout_ms is None:
+            limit = CloseLimit(
+                self._config.close_timeout_ms / 1000,
+                lambda: pipeline.progress_at if self._may_extend_close else None,
+            )
+        else:
+            limit = CloseLimit(timeout_ms / 1000)
+        await pipeline.close(limit)
+
+    def _fixed_close_limit_ms(self, timeout_ms: float | None = None) -> float | None:
+        """Return the time limit of the caller's `close`, or None if progress extends it."""
+        if timeout_ms is not None:
+            return timeout_ms
+        extends = self._has_posted and self._may_extend_close and caller_can_wait()
+        return None if extends else self._config.close_timeout_ms
 
     def _open(self) -> Pipeline:
         if self._pipeline is None:
@@ -232,7 +264,7 @@ class Producer(AsyncContext, Generic[K, V]):
     ) -> None:
         """Queue a record like `send`, but return nothing.
 
-        Use `flush` to wait for delivery, and `on_failure` to learn of failures.
+        Use `flush` to wait for delivery, and its `check` or `on_failure` to learn of failures.
 
         Args:
             topic: The name of the topic.
@@ -246,6 +278,7 @@ class Producer(AsyncContext, Generic[K, V]):
         Raises:
             Exception: The same exceptions as `send`, such as BufferFull.
         """
+        self._has_posted = True
         self.send(
             topic, value, key=key, headers=headers, partition=partition, timestamp_ms=timestamp_ms
         )
@@ -304,20 +337,46 @@ class Producer(AsyncContext, Generic[K, V]):
         """
         await self._open().ready(timeout_ms)
 
-    async def flush(self, timeout_ms: float | None = None) -> None:
+    async def flush(self, timeout_ms: float | None = None, *, check: bool = False) -> None:
         """Wait until every record sent so far is acknowledged or has failed.
 
-        This method does not raise for failed records. They are passed to `on_failure` or logged.
+        Failed records are passed to `on_failure` or logged. Only `check` makes them raise here.
 
         Args:
             timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
+            check: Whether to raise if any record has failed since the producer started in this
+                process, even one that was awaited or passed to a hook. Every later check then
+                raises too, so use this where the error ends the program or replaces the producer.
 
         Raises:
+            ClientError: `check` found failed records. The error gives their number, is not
+                retriable, and has the first failure as its `__cause__`. It replaces a Timeout.
+            ConfigError: `check` was passed to a transactional producer, whose commit checks.
             Timeout: The call did not finish within `timeout_ms`.
             Closed: The producer is closed or has not been started.
         """
-        pipeline = self._open()
-        await pipeline.flush(pipeline.deadline(timeout_ms))
+        with self._checking_records() if check else nullcontext():
+            pipeline = self._open()
+            await pipeline.flush(pipeline.deadline(timeout_ms))
+
+    @contextmanager
+    def _checking_records(self) -> Iterator[None]:
+        """Apply `check=True` to the flush in the block. Any thread may use this."""
+        if self._producer_config.transactional_id is not None:
+            raise ConfigError(
+                "a transactional producer does not take flush(check=True), because its commit "
+                "fails if a record has failed: leave out check"
+            )
+        try:
+            yield
+        except Timeout:
+            self._check_none_failed()  # A retriable error must not hide a loss.
+            raise
+        self._check_none_failed()
+
+    def _check_none_failed(self) -> None:
+        if self._pipeline is not None:
+            self._pipeline.incomplete.check_none_failed()
 
     async def partitions(self, topic: str, timeout_ms: float | None = None) -> list[int]:
         """Fetch the partition numbers of a topic, waiting for the topic to exist.

@@ -343,7 +343,9 @@ class Sender:
         """
         ended = asyncio.Event()
 
-        def deliver(*_: object) -> None:
+        def deliver(frame: Buffer | None, *_: object) -> None:
+            if frame is not None:
+                self._incomplete.acknowledged_at = self._loop.time()
             self._in_flight[leader] -= 1
             ended.set()
             self.drain()
