@@ -22,7 +22,9 @@ from minikafka_client.fetched import TopicPartition, describe
 LATEST: Final = -1
 """In place of a timestamp, selects the end offset of a partition."""
 EARLIEST: Final = -2
-"""In place of a timestamp, selects the first offset of a partition."""
+"""In place of a timestamp, selects the first offset of a partition. `assign`,
+`alter_group_offsets` and `alter_share_group_offsets` also take it in place of an offset.
+"""
 MAX_TIMESTAMP: Final = -3
 """In place of a timestamp, selects the record with the largest timestamp."""
 _AT_MOST: Final = 8

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TypeVar
 
 from minikafka.protocol.errors import ErrorCode
@@ -12,6 +12,7 @@ from minikafka_client.cluster.versions import Request
 from minikafka_client.errors import BrokerError, Closed
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.group_coordinator import GroupCoordinator
+from minikafka_client.offsets import EARLIEST, list_offsets
 
 R = TypeVar("R", bound=Message)
 T = TypeVar("T")
@@ -102,6 +103,16 @@ class AdminCalls:
             return answer
 
         return await self._cluster.retry(attempt, deadline)
+
+    async def _resolve_earliest(
+        self, offsets: Mapping[TopicPartition, int], deadline: float
+    ) -> Mapping[TopicPartition, int]:
+        """Return `offsets` with each `EARLIEST` replaced by its partition's log start offset."""
+        asked = {TopicPartition(*each): at for each, at in offsets.items() if at == EARLIEST}
+        if not asked:
+            return offsets
+        found = await list_offsets(self._cluster, asked, deadline)
+        return {**offsets, **{each: start.offset for each, start in found.items()}}
 
     def _deadline(self, timeout_ms: float | None) -> float:
         if self._closed:

@@ -338,7 +338,9 @@ class GroupAdmin(AdminCalls):
 
         Args:
             group_id: The id of the group.
-            offsets: The offset of the next record to consume, by partition.
+            offsets: The offset of the next record to consume, by partition. `EARLIEST` means the
+                start of the log. Any other negative number, including `LATEST`, leaves the group
+                without an offset, so that its consumers apply `start`.
             timeout_ms: The time limit for the call, including retries. Defaults to
                 `api_timeout_ms`.
 
@@ -349,7 +351,7 @@ class GroupAdmin(AdminCalls):
         """
         deadline = self._deadline(timeout_ms)
         coordinator = GroupCoordinator(self._cluster, group_id)
-        await coordinator.commit(offsets, {}, deadline)
+        await coordinator.commit(await self._resolve_earliest(offsets, deadline), {}, deadline)
 
     @accepts_old_keyword("places", "partitions")
     async def delete_group_offsets(

@@ -187,7 +187,7 @@ class ShareGroupAdmin(AdminCalls):
 
         Args:
             group_id: The id of the group.
-            offsets: The new start offset, by partition.
+            offsets: The new start offset, by partition. `EARLIEST` means the start of the log.
             timeout_ms: The time limit for the call, including retries. Defaults to
                 `api_timeout_ms`.
 
@@ -195,6 +195,8 @@ class ShareGroupAdmin(AdminCalls):
             BrokerError: The request was rejected, for example with `NON_EMPTY_GROUP`.
             Timeout: The call did not finish within `timeout_ms`.
         """
+        deadline = self._deadline(timeout_ms)
+        offsets = await self._resolve_earliest(offsets, deadline)
         topics = [
             AlterShareGroupOffsetsRequestTopic(
                 topic_name=name,
@@ -212,7 +214,7 @@ class ShareGroupAdmin(AdminCalls):
             AlterShareGroupOffsetsRequest(group_id=group_id, topics=topics),
             AlterShareGroupOffsetsResponse,
             lambda answer: answer.error_code,
-            timeout_ms,
+            1000 * self._remaining(deadline),
         )
         for topic in answer.responses:
             for each in topic.partitions:

@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches
+from functools import cache
 from typing import Any
 
 from minikafka_client.errors import ConfigError, UnknownOption
@@ -13,6 +14,7 @@ from minikafka_client.options.aliases import (
     OF_CONSUMERS,
     OF_PRODUCERS,
     OF_SHARE_CONSUMERS,
+    OTHER_DEFAULTS,
     REFUSED,
     REGISTRY_PREFIXES,
     RENAMED,
@@ -52,7 +54,25 @@ def translate_call(
             "no bootstrap server was given: pass 'host:port' as the first argument, or set "
             "bootstrap.servers"
         )
+    is_dotted = not {"bootstrap.servers", "metadata.broker.list"}.isdisjoint([*shared, *options])
+    default = OTHER_DEFAULTS.get(role)
+    if is_dotted and default and sdk_name(default.option) not in translated:
+        _warn_of_default(role)
     return arguments, translated
+
+
+@cache  # A process may create a client for each request, but needs the warning only once.
+def _warn_of_default(role: str) -> None:
+    option, ours, theirs, effect = OTHER_DEFAULTS[role]
+    logger.warning(
+        "the %s's config omits %s, so %s: set it to %r to keep this behavior, or to %r for "
+        "confluent-kafka's default",
+        role,
+        option,
+        effect,
+        ours,
+        theirs,
+    )
 
 
 def translate(role: str, native: Collection[str], options: Mapping[str, Any]) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from typing import Final
 
 from minikafka_client.admin.configs import ConfigAdmin
@@ -11,6 +12,8 @@ from minikafka_client.admin.types import ResourceType
 from minikafka_client.cluster import Cluster
 from minikafka_client.errors import AuthorizationError, BrokerError, is_transient
 from minikafka_client.share.settings import ShareSettings
+
+logger = logging.getLogger(__name__)
 
 DELIVERY_LIMIT: Final = "share.delivery.count.limit"
 _RESET: Final = "share.auto.offset.reset"
@@ -51,9 +54,10 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
         """Set the group's `share.auto.offset.reset` config to the value of the consumer's `start`
         option.
         """
-        backoff = self._cluster.backoff()
+        backoff, replaced = self._cluster.backoff(), None
         try:
-            while (await self.read([_RESET], deadline)).get(_RESET) != self._start:
+            while (stored := (await self.read([_RESET], deadline)).get(_RESET)) != self._start:
+                replaced = stored
                 try:
                     await self.alter_configs(
                         ResourceType.GROUP,
@@ -66,13 +70,22 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
                         raise
                     await self._cluster.pause(backoff, deadline, error)
                 else:
-                    return
+                    break
         except AuthorizationError as error:
             error.add_note(
                 f"The start option reads and sets the group's {_RESET}. Grant the client "
                 "permission to do that, or omit the option."
             )
             raise
+        if replaced is not None and self._start == "latest":  # The default is `latest` too.
+            logger.warning(
+                "this consumer's start or auto.offset.reset has changed %s of the group %s from %s "
+                "to latest, so the group skips the existing records of partitions that it has not "
+                "read yet: if that is not intended, omit the option and restore the setting",
+                _RESET,
+                self._group,
+                replaced,
+            )
 
     async def wait_for_start(self, node_id: int) -> None:
         """Wait until a broker reports that the group's `share.auto.offset.reset` equals the
