@@ -29,9 +29,11 @@ if TYPE_CHECKING:
     from minikafka.testing.ipc.shared_files import Event
     from minikafka.testing.ipc.specs import Member, PartitionInfo
     from minikafka.testing.processes.launcher import Launcher
+    from minikafka.testing.processes.layout import KAFKA_DEFAULTS
     from minikafka.testing.state import Snapshot
 
 __all__ = [
+    "KAFKA_DEFAULTS",
     "BlockingAdmin",
     "BlockingConsumer",
     "BlockingProducer",
@@ -51,6 +53,7 @@ __all__ = [
 ]
 
 _MODULES = {
+    "KAFKA_DEFAULTS": "processes.layout",
     "BlockingAdmin": "client_types",
     "BlockingConsumer": "client_types",
     "BlockingProducer": "client_types",

@@ -13,6 +13,10 @@ class NotReadyError(ClusterError):
     """
 
 
+class StuckError(NotReadyError):
+    """The condition of a wait is not met, for a reason that more time is unlikely to remove."""
+
+
 class NotStartedError(ClusterError, AttributeError):
     """The test cluster has not been started, so it lacks an attribute that the caller needs."""
 

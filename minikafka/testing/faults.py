@@ -295,7 +295,9 @@ class Faults:
         """Make the brokers answer client requests with an error instead of processing them.
 
         If the fault selects a topic or partition, the rest of the same request is processed
-        normally.
+        normally. A refused write stores nothing, even with REQUEST_TIMED_OUT or
+        NOT_ENOUGH_REPLICAS_AFTER_APPEND. To test a retry that can make a duplicate, use
+        `drop_response`.
 
         Args:
             api: The name of the API, such as "OffsetCommit" or "OFFSET_COMMIT", or its numeric key.

@@ -61,7 +61,7 @@ class Agent:
         self._listener = ClientListeners()
         self._clock = MovableClock()
         self._disk = FaultyDisk(spec.node_id, fsync=spec.fsync)
-        self._request_faults = RequestFaults(spec.node_id)
+        self._request_faults = RequestFaults(spec.node_id, events.notes)
         self._parts: dict[str, object] = {
             "agent": self,
             "network": network,

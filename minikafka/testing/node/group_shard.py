@@ -73,6 +73,16 @@ class GroupShard(ShardWriter):
             for m in classic.members.values()
         ]
 
+    def subscription(self, group: str) -> tuple[list[str], bool]:
+        """Return the topics that a classic or consumer group subscribes to, and whether the
+        coordinator assigns them by itself once they exist.
+        """
+        if (modern := self._state.modern_groups.get(group)) is not None:
+            is_consumer = modern.kind.name == "consumer"
+            return sorted(modern.all_subscribed_topics() if is_consumer else ()), True
+        classic = self._state.groups.get(group)
+        return sorted((classic.subscribed_topics() if classic else None) or ()), False
+
     def queue_topics(self, group: str) -> list[str] | None:
         """Return the topics that a share group has read or subscribes to, or None for other group
         types.

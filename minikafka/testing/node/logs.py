@@ -43,14 +43,21 @@ class Logs:
         """Return the offset of a partition's first committed record at or after `offset`, or None
         if there is no such record.
 
-        An offset beyond the end of the log dates from before a reset of the test cluster, so the
-        search then starts at the beginning.
+        An offset beyond the end of the log is wrong or dates from before a reset of the test
+        cluster, so the search then starts at the beginning.
         """
         partition = self._leader(topic, index)
-        # The offset refers to the log as it was before a reset.
         if offset > partition.log.log_end_offset:
             offset = 0
         return next((record.offset for record in _records(partition, offset, True)), None)
+
+    def end_offset(self, topic: str, index: int) -> int:
+        return self._leader(topic, index).log.log_end_offset
+
+    def awaits_marker(self, topic: str, index: int) -> bool:
+        """Return whether a transaction hides records of a partition from `read_committed`."""
+        partition = self._leader(topic, index)
+        return partition.log.last_stable_offset(partition.high_watermark) < partition.high_watermark
 
     def has_written(self, topic: str) -> bool:
         """Return whether a replica of the topic on this node has ever contained a record."""

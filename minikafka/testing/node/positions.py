@@ -14,6 +14,7 @@ from typing import Any
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.unpatched import monotonic_s
 from minikafka.server.network.client_connection import ClientConnection
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.testing.ipc.shared_files import increment
@@ -30,6 +31,7 @@ class _Reader:
     def __init__(self, client_id: str) -> None:
         self.client_id = client_id
         self.offsets: dict[PartitionKey, int] = {}
+        self.first_fetch_s: dict[PartitionKey, float] = {}
         self.looked_up: set[PartitionKey] = set()
 
 
@@ -47,13 +49,16 @@ class Positions:
         """Return (client id, partition, offset) for each consumer's latest Fetch of each partition
         that this node leads.
         """
+        return [(each.client_id, key, each.offsets[key]) for each, key in self._reading()]
+
+    def first_fetches(self) -> list[tuple[str, PartitionKey, float]]:
+        """Return (client id, partition, time of the first Fetch) for the entries of `current`."""
+        return [(each.client_id, key, each.first_fetch_s[key]) for each, key in self._reading()]
+
+    def _reading(self) -> list[tuple[_Reader, PartitionKey]]:
         self._forget_closed()
-        return [
-            (reader.client_id, topic_partition, offset)
-            for reader in self._readers.values()
-            for topic_partition, offset in reader.offsets.items()
-            if self._leads(topic_partition)
-        ]
+        readers = self._readers.values()
+        return [(each, key) for each in readers for key in each.offsets if self._leads(key)]
 
     def rewind(self, rewinds: Iterable[Any], replaced: Collection[str]) -> None:
         """Register the consumers that must be moved back to an earlier offset because the test
@@ -108,6 +113,7 @@ class Positions:
                 if self._is_stale(reader, topic_partition, entry.fetch_offset):
                     stale[topic_partition] = entry
                     continue
+                reader.first_fetch_s[topic_partition] = monotonic_s()
                 self._starts.begin(call, topic_partition, entry.fetch_offset)
             reader.offsets[topic_partition] = entry.fetch_offset
         if stale:

@@ -9,8 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
-from minikafka.testing.ipc.shared_files import ProducedBatch, count_of, increment, keep_batch
-from minikafka.testing.ipc.specs import RequestFault
+from minikafka.testing.ipc.shared_files import (
+    ClientNotes,
+    ProducedBatch,
+    count_of,
+    increment,
+    keep_batch,
+)
+from minikafka.testing.ipc.specs import FIXTURE_CLIENTS, RequestFault
 from minikafka.testing.node.call import Call
 
 if TYPE_CHECKING:
@@ -23,7 +29,8 @@ class RequestFaults:
     `services` is set once the broker has created its services.
     """
 
-    def __init__(self, node: int) -> None:
+    def __init__(self, node: int, notes: ClientNotes) -> None:
+        self._notes = notes
         self.services: BrokerServices | None = None
         self._node = node
         self._faults: dict[RequestFault, dict[Call, Callable[[], None]]] = {}
@@ -65,6 +72,8 @@ class RequestFaults:
         After one fault has rejected the whole request, other faults that inject errors neither
         count nor affect the request.
         """
+        if is_users := call.client_id not in FIXTURE_CLIENTS:
+            self._note_request(call)
         candidates = self.candidates(call)
         if candidates and call.key == ApiKey.FETCH:
             call.leave_fetch_session()
@@ -79,6 +88,8 @@ class RequestFaults:
             ):
                 continue
             applied.append(fault)
+            if is_users:
+                self._notes.put(("hit", fault.counter), True)
             if is_error:
                 self._refuse(fault, call)
             elif fault.action != "observe":
@@ -88,6 +99,12 @@ class RequestFaults:
                 entries = _selected(fault, call).items()
                 sent = {key: bytes(entry.records or b"") for key, entry in entries}
                 call.observers.append(partial(_keep_batches, fault, call, sent, applied))
+
+    def _note_request(self, call: Call) -> None:
+        """Note that the user's code sends requests at which a fault may have been aimed."""
+        faults = (each for each in self._faults if each.api_key == call.key)
+        for topic in {None, *(each.topic for each in faults if self._matches(each, call))}:
+            self._notes.put(("sent", int(call.key), topic), True)
 
     def _matches(self, fault: RequestFault, call: Call) -> bool:
         if fault.topic is None and fault.partition is None:

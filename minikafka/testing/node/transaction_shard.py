@@ -36,6 +36,11 @@ class TransactionShard(ShardWriter):
         """Return whether any transaction is waiting for its markers to be written."""
         return any(each.is_ending for each in self._transactions.values())
 
+    def ending(self) -> list[tuple[str, str, int]]:
+        """Return (transactional id, topic, index) for the partitions of ending transactions."""
+        found = self._transactions.items()
+        return [(name, *key) for name, each in found if each.is_ending for key in each.partitions]
+
     def times_out_within(self, name: str, duration_ms: int) -> bool:
         """Return whether the transactional id `name` has an open transaction that times out within
         `duration_ms`.

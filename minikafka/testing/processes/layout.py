@@ -34,6 +34,31 @@ _DEFAULTS: Final = {
     "share.coordinator.state.topic.segment.bytes": str(1 << 20),
 }
 
+KAFKA_DEFAULTS: Final[dict[str, object]] = {
+    "auto.leader.rebalance.enable": True,
+    "broker.heartbeat.interval.ms": 2000,
+    "broker.session.timeout.ms": 9000,
+    "group.consumer.assignment.interval.ms": 1000,
+    "group.consumer.heartbeat.interval.ms": 5000,
+    "group.consumer.min.heartbeat.interval.ms": 5000,
+    "group.initial.rebalance.delay.ms": 3000,
+    "group.min.session.timeout.ms": 6000,
+    "group.share.assignment.interval.ms": 1000,
+    "group.share.heartbeat.interval.ms": 5000,
+    "group.share.min.heartbeat.interval.ms": 5000,
+    "group.share.min.record.lock.duration.ms": 15000,
+    "group.streams.assignment.interval.ms": 1000,
+    "group.streams.heartbeat.interval.ms": 5000,
+    "group.streams.initial.rebalance.delay.ms": 3000,
+    "group.streams.min.heartbeat.interval.ms": 5000,
+    "log.segment.delete.delay.ms": 60000,
+    "minikafka.early.fencing.enable": False,
+    "replica.fetch.backoff.ms": 1000,
+    "replica.lag.time.max.ms": 30000,
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": 10000,
+}
+"""Kafka's own limits and delays, as the `config` of a `Cluster` or of the `kafka` marker."""
+
 
 class Ports(NamedTuple):
     """The ports on which a node accepts clients (by listener name), other brokers and controller
