@@ -52,8 +52,6 @@ async def print_api_versions(options: Options) -> int:
     )
     try:
         await _find_brokers(cluster)
-        if cluster.controller_id == -1:
-            raise ToolError("No broker is active, because all are starting, stopping or fenced")
         for node_id, host, port, rack in sorted(cluster.nodes.values()):
             try:
                 text = _table(

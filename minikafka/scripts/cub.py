@@ -44,18 +44,16 @@ async def _wait_for_brokers(options: Namespace) -> int:
     arguments = client_arguments(options.config)
     cluster = Cluster(ClientConfig.of(options.bootstrap_broker_list, arguments))
     deadline = cluster.deadline(options.timeout)
-    found = 0
     try:
         while True:
             await cluster.refresh([], cluster.remaining(deadline))
-            # Without a controller id, all listed brokers are fenced.
-            found = 0 if cluster.controller_id == -1 else len(cluster.nodes)
-            if found >= options.expected_brokers:
+            if len(cluster.nodes) >= options.expected_brokers:
                 return OK
             await asyncio.sleep(_RETRY_S)
     except Timeout as error:
         raise ToolError(
-            f"Expected {options.expected_brokers} brokers but found only {found}: {error}"
+            f"Expected {options.expected_brokers} brokers but found only {len(cluster.nodes)}: "
+            f"{error}"
         ) from error
     finally:
         await cluster.close()

@@ -10,7 +10,12 @@ from harness.waiting import eventually
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.messages.metadata import MetadataResponse
+from minikafka.protocol.messages.api_versions import ApiVersionsRequest
+from minikafka.protocol.messages.describe_cluster import (
+    DescribeClusterBroker,
+    DescribeClusterResponse,
+)
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka_client import Admin, Timeout
 from minikafka_client.cluster import Cluster, TopicChange
 from minikafka_client.config import ClientConfig
@@ -54,6 +59,24 @@ async def test_client_rebootstraps_when_a_broker_lists_no_cluster(
 ) -> None:
     scripted.nodes[0].answers[ApiKey.METADATA] = lambda _: MetadataResponse(error_code=code)
     assert (await cluster.topic(TOPIC, cluster.deadline(30))).partitions
+
+
+@pytest.mark.parametrize("missing_api", [None, ApiKey.DESCRIBE_CLUSTER])
+async def test_client_uses_active_brokers_without_a_controller(
+    scripted: ScriptedCluster, missing_api: ApiKey | None
+) -> None:
+    node = scripted.nodes[0]
+    versions = scripted.answer(node, ApiVersionsRequest())
+    versions.api_keys = [each for each in versions.api_keys if each.api_key != missing_api]
+    brokers = scripted.answer(node, MetadataRequest()).brokers
+    active = [DescribeClusterBroker(broker_id=each.node_id) for each in brokers]
+    node.answers = {
+        ApiKey.API_VERSIONS: lambda _: versions,
+        ApiKey.METADATA: lambda _: MetadataResponse(brokers=brokers, controller_id=-1),
+        ApiKey.DESCRIBE_CLUSTER: lambda _: DescribeClusterResponse(brokers=active),
+    }
+    async with Admin(scripted.bootstrap[0]) as admin:
+        assert len((await admin.describe_cluster()).nodes) == 2
 
 
 async def test_leader_epoch_of_a_deleted_topic_is_dropped(
