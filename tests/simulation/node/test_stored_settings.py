@@ -435,6 +435,20 @@ def test_client_listener_does_not_fall_back_with_less_protection(inter_broker, c
     assert ("NEW://b1:7001 stays closed" in caplog.text) == (inter_broker != "NEW")
 
 
+def test_taken_port_of_the_file_prevents_the_start_despite_a_weaker_stored_protocol():
+    async def scenario(nodes):
+        (node,) = nodes
+        await alter(node, {MAP: PROTOCOLS})
+        kill(node, settings=WITH_NEW | SECURED | sasl_plain_settings("NEW", (), ("bert", "bert")))
+        occupy(node, 7001)
+        node.start()
+        await eventually(lambda: node.is_serving or node.down.is_set())
+        assert not node.is_serving
+        assert "7001" in str(node.refusals or node.failure)
+
+    run(scenario, "1")
+
+
 def test_change_that_would_revive_a_weaker_dropped_map_is_refused():
     async def scenario(nodes):
         (node,) = nodes
