@@ -1,4 +1,4 @@
-"""The consumer's rules, for `minikafka consume`. This module is not part of the public API.
+"""The consumers' rules, for `minikafka consume`. This module is not part of the public API.
 
 The command looks up its own bounds, because it continues without unavailable partitions. It also
 chooses the offsets to commit, because a record is finished only once it has been written.
@@ -9,6 +9,9 @@ from typing import Final
 from minikafka_client.consumer.consumer import Consumer
 from minikafka_client.consumer.settings import Until as Until
 from minikafka_client.fetched import TopicPartition
+from minikafka_client.share.consumer import ShareConsumer
+from minikafka_client.share.unread import LOWEST_DELIVERY_LIMIT as LOWEST_DELIVERY_LIMIT
+from minikafka_client.share.unread import describe_last_deliveries as describe_last_deliveries
 
 _RENEWAL_TIMEOUT_MS: Final = 5_000
 
@@ -18,8 +21,13 @@ def has_reached_end(consumer: Consumer, topic_partition: TopicPartition) -> bool
     return consumer._open.subscriptions.get(topic_partition).is_exhausted
 
 
-async def renew_offsets(consumer: Consumer, *, is_closing: bool) -> None:
-    """Keep unchanged offsets from expiring. Call this after each commit interval and at the end."""
+async def renew_offsets(consumer: Consumer, *, at_once: bool) -> None:
+    """Keep unchanged offsets from expiring. Call this after each commit interval, or `at_once`."""
     committer = consumer._open.committer
-    if is_closing or committer.count_interval():
+    if at_once or committer.count_interval():
         await committer.renew(consumer._deadline(_RENEWAL_TIMEOUT_MS))
+
+
+def has_joined(consumer: ShareConsumer[bytes, bytes]) -> bool:
+    """Return whether a share group has ever admitted the consumer, with or without partitions."""
+    return consumer._open.worker.membership.has_joined

@@ -56,7 +56,7 @@ class JoinWatch:
             self._has_warned = True
             logger.warning(
                 "group %s: a read timed out before the group had assigned partitions to this "
-                "consumer, so its topics may have unread records; use a longer timeout_ms",
+                "consumer, so its topics may have unread records; use a longer timeout",
                 self._group,
             )
 

@@ -63,6 +63,8 @@ class ShareMembership:
     ) -> None:
         self.member_id = str(random_uuid(cluster.random))
         self.assignment: list[tuple[UUID, int]] = []
+        self.has_joined = False
+        """Whether the coordinator has ever answered a heartbeat successfully."""
         self._cluster = cluster
         self._settings = settings
         self._topics = sorted(settings.topics)
@@ -146,7 +148,7 @@ class ShareMembership:
             self._epoch = _JOIN_EPOCH
             return _FIRST_INTERVAL_S
         self._coordinator.check(answer.error_code, answer.error_message)
-        self._epoch, self._is_known = answer.member_epoch, True
+        self._epoch, self._is_known, self.has_joined = answer.member_epoch, True, True
         if answer.assignment is not None:
             topics = answer.assignment.topic_partitions
             self.assignment = [

@@ -19,23 +19,28 @@ LOWEST_DELIVERY_LIMIT: Final = 2
 
 def warn_of_last_deliveries(records: Iterable[ShareRecord]) -> None:
     """Log the offsets of those unread records whose delivery may have been their last."""
-    at_risk = (each for each in records if each.delivery_count >= LOWEST_DELIVERY_LIMIT)
+    if at_risk := describe_last_deliveries(records, LOWEST_DELIVERY_LIMIT):
+        logger.warning(
+            "unread records are released, and the broker archives those that have reached the "
+            "group's share.delivery.count.limit: %s. To avoid this, read all acquired records "
+            "after stop(drain=True), or lower max_records",
+            at_risk,
+        )
+
+
+def describe_last_deliveries(records: Iterable[ShareRecord], limit: int) -> str:
+    """Format the offsets of the records that have reached `limit`, or return an empty string."""
+    at_risk = (each for each in records if each.delivery_count >= limit)
     ranges: list[tuple[tuple[str, int, int], int, int]] = []
     for record in sorted(at_risk, key=lambda each: each[:3]):
         kind, first = (record.topic, record.partition, record.delivery_count), record.offset
         if ranges and ranges[-1][0] == kind and ranges[-1][2] == record.offset - 1:
             first = ranges.pop()[1]
         ranges.append((kind, first, record.offset))
-    if ranges:
-        logger.warning(
-            "unread records are released, and the broker archives those that have reached the "
-            "group's share.delivery.count.limit: %s. To avoid this, read all acquired records "
-            "after stop(drain=True), or lower max_records",
-            ", ".join(
-                f"{topic}-{partition} at {_offsets(first, last)} (delivery {count})"
-                for (topic, partition, count), first, last in ranges
-            ),
-        )
+    return ", ".join(
+        f"{topic}-{partition} at {_offsets(first, last)} (delivery {count})"
+        for (topic, partition, count), first, last in ranges
+    )
 
 
 def _offsets(first: int, last: int) -> str:

@@ -67,4 +67,8 @@ def cleaning_up() -> Iterator[None]:
 async def is_interrupted() -> bool:
     """Return whether a signal has arrived, or arrives in a moment. Call this in `cleaning_up`."""
     await asyncio.sleep(_MOMENT_S)
+    return is_signalled()
+
+
+def is_signalled() -> bool:
     return (interrupts := _CURRENT.get()) is not None and interrupts.signal is not None

@@ -21,6 +21,7 @@ STORED = "minikafka consume {0} -o stored -X group.id={0} -X auto.offset.reset=e
 SHARE = "minikafka consume {0} --share {0} -o beginning"
 SCRIPT = "minikafka.scripts kafka-console-consumer --topic {0} --group {0} --from-beginning"
 WAYS = [GROUP, *(pytest.param(each, marks=pytest.mark.slow) for each in (STORED, SHARE, SCRIPT))]
+UNREAD = b"committed records are still in the pipe"
 VALUES = [b"%d\n" % number * 200 + b"end" for number in range(400)]
 
 
@@ -36,10 +37,10 @@ def name(cli):
 
 
 @contextmanager
-def started(cli, line):
+def started(cli, line, stderr=subprocess.PIPE):
     words = [sys.executable, "-m", *line.split(), "--bootstrap-server", cli.bootstrap]
     pipe = subprocess.PIPE
-    with subprocess.Popen(words, bufsize=0, stdout=pipe, stderr=pipe, cwd=PROJECT) as process:
+    with subprocess.Popen(words, bufsize=0, stdout=pipe, stderr=stderr, cwd=PROJECT) as process:
         try:
             yield process
         finally:
@@ -69,6 +70,7 @@ def test_signal_keeps_the_whole_records_that_a_paused_reader_has(cli, name, way)
         process.terminate()
         assert process.wait() == 143
         output += process.stdout.read()
+        assert UNREAD in process.stderr.read()
     assert 0 < (count := committed(cli, name)) < len(VALUES)
     assert output == output_of(VALUES[:count])
 
@@ -81,7 +83,28 @@ def test_part_of_a_batch_is_not_kept_if_the_reader_exits_too(cli, name, way):
         process.terminate()
         process.stdout.close()
         assert process.wait() in (141, 143)
+        assert UNREAD not in process.stderr.read()
     assert committed(cli, name) == 0
+
+
+@pytest.mark.parametrize("read_count", [1, 2])
+@pytest.mark.parametrize("way", WAYS)
+def test_signal_warns_of_a_backlog_that_fits_into_the_pipe(cli, name, way, read_count):
+    write_batch(cli, name, [b"a", b"b"])
+    with started(cli, way.format(name)) as process:
+        process.stdout.read(2 * read_count)
+        process.terminate()
+        assert (process.wait(), UNREAD in process.stderr.read()) == (143, read_count == 1)
+    assert committed(cli, name) == 2
+
+
+@pytest.mark.slow
+def test_signal_ends_a_command_whose_stderr_is_the_full_pipe(cli, name):
+    write_batch(cli, name, [b"x" * 4095] * 100)
+    with started(cli, GROUP.format(name), subprocess.STDOUT) as process:
+        process.stdout.read(1)
+        process.terminate()
+        assert process.wait() == 143
 
 
 @pytest.mark.slow

@@ -14,7 +14,15 @@ from minikafka.cli.connecting.interrupts import Interrupts
 from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal import record_writer
 from minikafka.scripts import console_consumer
-from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer, TopicPartition
+from minikafka_client import (
+    Admin,
+    ClientError,
+    Consumer,
+    NewTopic,
+    Producer,
+    ResourceType,
+    TopicPartition,
+)
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -65,10 +73,20 @@ def consume(world, line):
     words = [*line.split(), "--bootstrap-server", world.bootstrap]
     if line.startswith(SCRIPT):
         return console_consumer._run(console_consumer.SYNTAX.parse(words))
-    options = arguments.parser().parse_args(["t", *words])
-    if options.share:
-        return share_group.ShareConsumption(options).run()
-    return command._Consumption(options).run()
+    return new_run(world, line).run()
+
+
+def new_run(world, line):
+    options = arguments.parser().parse_args(["t", *line.split(), "-b", world.bootstrap])
+    return (share_group.ShareConsumption if options.share else command._Consumption)(options)
+
+
+async def stop_after(world, line, limit_s):
+    """Stop a run as `--timeout` does, and return what it has left unmet."""
+    with pytest.raises(TimeoutError):
+        async with asyncio.timeout(limit_s):
+            await (run := new_run(world, line)).run()
+    return run.unmet
 
 
 async def fill(world, partitions=1, numbers=ALL):
@@ -460,3 +478,85 @@ async def test_time_limit_holds_without_a_coordinator(world, reader, way, ending
     await asyncio.wait([task])
     assert task.cancelled()
     assert loop.time() - began < 27
+
+
+@pytest.mark.parametrize("ending", ["end", "slow end", "time limit"])
+@simulated(1, {"offsets.retention.minutes": "1", "offsets.retention.check.interval.ms": "1000"})
+async def test_member_renews_offsets_that_would_expire_during_another_read(world, reader, ending):
+    await fill(world, 2, [0])
+    await consume(world, REPEATED[0])
+    await asyncio.sleep(40)
+    await send(world, [2])
+    if ending == "time limit":
+        await stop_after(world, "-g g", 8)
+    else:
+        task = await start_blocked(world, reader, REPEATED[0])
+        await asyncio.sleep(50 if ending == "slow end" else 0)
+        reader.is_paused = False
+        await task
+    async with Admin(world.bootstrap) as admin, Consumer(world.bootstrap, "other", group="g"):
+        await asyncio.sleep(30)
+        assert ("t", 1) in await admin.list_group_offsets("g")
+
+
+@pytest.mark.parametrize("is_alive", [False, True])
+@on_one_broker
+async def test_time_limit_needs_a_joined_group_but_no_partitions(world, reader, is_alive):
+    await fill(world, numbers=[0])
+    async with Consumer(world.bootstrap, "t", group="g", group_instance_id="static") as other:
+        await until(lambda: other.assignment)
+        if not is_alive:
+            await other.close()
+        unmet = await stop_after(world, "-g g -o beginning", 15)
+    assert (unmet, reader.numbers) == (None if is_alive else command.NOT_JOINED, [])
+
+
+@pytest.mark.parametrize("line", ["-g g", "--share g"])
+@on_one_broker
+async def test_member_that_awaits_its_topic_has_joined(world, reader, line):
+    assert await stop_after(world, line, 15) is None
+
+
+@pytest.mark.parametrize("line", ["-g g", "--share g"])
+@simulated(1, {"offsets.topic.replication.factor": "3"})
+async def test_time_limit_fails_if_the_group_has_no_coordinator(world, reader, line):
+    await fill(world, numbers=[0])
+    assert await stop_after(world, line, 5) == command.NOT_JOINED
+
+
+@pytest.mark.parametrize(
+    ("line", "numbers", "count"),
+    [
+        *((line, [0, 1], 1) for line in REPEATED),
+        (REPEATED[0], [], 0),
+        *((f"-e -g g -o {start}", [0], 0) for start in ("beginning", "end")),
+    ],
+)
+@on_one_broker
+async def test_skipping_a_new_topic_warns_once(world, reader, capfd, line, numbers, count):
+    await fill(world, 2, numbers)
+    assert (await consume(world, line), await consume(world, line)) == (0, 0)
+    assert capfd.readouterr().err.count("skipping the existing records of t where") == count
+
+
+@pytest.mark.parametrize("ends", [False, True])
+@on_one_broker
+async def test_added_partition_is_read_or_mentioned(world, reader, capfd, ends):
+    await fill(world, 2, [0, 1])
+    async with Admin(world.bootstrap) as admin:
+        await admin.alter_group_offsets("g", {FIRST: 1})
+    await (consume(world, "-e -g g") if ends else stop_after(world, "-g g", 10))
+    assert (reader.numbers, "skipping" in capfd.readouterr().err) == ([1] * ends, not ends)
+
+
+@on_one_broker
+async def test_only_the_last_delivery_of_an_unprinted_job_warns(world, reader, capfd):
+    await fill(world, numbers=[0])
+    async with Admin(world.bootstrap) as admin:
+        await admin.alter_configs(ResourceType.GROUP, "g", {"share.delivery.count.limit": "3"})
+    reader.is_paused = True
+    for is_last in (False, False, True):
+        await stop_after(world, SHARE, 10)
+        assert ("not printed: t-0 at offset 0" in capfd.readouterr().err) == is_last
+    reader.is_paused = False
+    assert (await consume(world, SHARE), reader.numbers) == (0, [])

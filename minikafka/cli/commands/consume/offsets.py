@@ -15,6 +15,7 @@ Logs = Mapping[TopicPartition, range]
 
 CUT_RECORD: Final = "the reader took all of the last record, so the output ends within it"
 """Takes the place of the `goal` of a read whose time limit has cut a record."""
+NOT_JOINED: Final = "the read could begin, because the group was never joined"
 BEGINNING: Final = "beginning"
 END: Final = "end"
 STORED: Final = "stored"
