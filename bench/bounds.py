@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
     ("orders-plain", "cpu_us"): 1.1,
-    ("orders-lz4", "cpu_us"): 0.95,
+    ("orders-lz4", "cpu_us"): 1.25,
     ("services", "cpu_us"): 0.95,
     ("flushed-orders", "cpu_us"): 1.4,
     ("confluent-orders", "cpu_us"): 1.0,
@@ -18,7 +18,8 @@ RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
     ("idle-consumers", "cores"): 0.65,
     ("orders-rf3", "cpu_us"): 1.5,
     ("bulk-franz-go", "cpu_us"): 2.2,
-    ("bulk-lz4", "cpu_us"): 0.65,
+    ("bulk-lz4", "cpu_us"): 3.2,
+    ("trusted-bulk-lz4", "cpu_us"): 0.65,
     ("bulk-librdkafka", "cpu_us"): 2.15,
     ("perf-test", "cpu_us"): 1.25,
     ("perf-test-100b", "cpu_us"): 1.25,

@@ -44,9 +44,12 @@ class ClusterComparison(Comparison[RunningCluster]):
         for scenario in scenarios:
             if scenario.fresh:
                 self._on_fresh_brokers([scenario])
-        reusing = [scenario for scenario in scenarios if not scenario.fresh]
+        reusing = [scenario for scenario in scenarios if not (scenario.fresh or scenario.alone)]
         for count in sorted({scenario.node_count for scenario in reusing}):
             self._on_reused_brokers([each for each in reusing if each.node_count == count])
+        for scenario in scenarios:
+            if scenario.alone:
+                self._on_reused_brokers([scenario])
 
     @contextmanager
     def _running(

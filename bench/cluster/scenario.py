@@ -18,10 +18,12 @@ _numbers = count(1)
 class ClusterScenario(BaseScenario[RunningCluster]):
     """A benchmark scenario that runs on a cluster of `node_count` nodes.
 
-    If `fresh` is true, each round receives new nodes that are formatted but not started.
+    If `fresh` is true, each round receives new nodes that are formatted but not started. If `alone`
+    is true, no other scenario shares the nodes, because `settings` would change its result.
     """
 
     node_count: int = 3
+    alone: bool = False
 
 
 class Roles:

@@ -6,6 +6,14 @@ from bench.everyday.load import Load
 _ORDERS = FranzGo(4, 3, records_per_s=10_000)
 _SERVICES = FranzGo(120, 80, records_per_s=2_000, time_first_records=True)
 _BULK = FranzGo(1, 0, records=1_200_000)
+_BULK_LZ4 = FranzGo(1, 0, records=1_200_000, lz4=True)
+
+
+class Trusted(Load):
+    """A load whose compressed records minikafka does not check. Apache Kafka ignores the key."""
+
+    settings = (("minikafka.trust.compressed.batches", "true"),)
+    alone = True
 
 
 def _trickle(name: str, library: str) -> Load:
@@ -28,7 +36,8 @@ def all_loads() -> list[Load]:
         Load("idle-consumers", PythonClients("confluent_kafka", 0, 200, groups=200)),
         Load("orders-rf3", FranzGo(4, 3, records_per_s=5_000), node_count=3, warm_up_at_most_s=40),
         Load("bulk-franz-go", _BULK),
-        Load("bulk-lz4", FranzGo(1, 0, records=1_200_000, lz4=True)),
+        Load("bulk-lz4", _BULK_LZ4),
+        Trusted("trusted-bulk-lz4", _BULK_LZ4, warm_up_at_most_s=10),
         Load("bulk-librdkafka", Librdkafka(records=750_000)),
         Load("perf-test", PerfTest(records=200_000, record_bytes=1024)),
         Load("perf-test-100b", PerfTest(records=1_000_000, record_bytes=100)),
