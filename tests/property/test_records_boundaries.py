@@ -62,7 +62,7 @@ def compare(data: bytes, count: int) -> None:
 
 
 def offsets_in_order(data: bytes, count: int) -> bool:
-    walk_records(data, count, survey := Survey())
+    walk_records(data, count, survey := Survey(has_limits=False))
     return survey.is_in_order
 
 

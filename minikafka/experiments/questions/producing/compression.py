@@ -101,9 +101,9 @@ def explain(codecs: Table) -> Answer:
             raises throughput only if the network or the disk is the bottleneck, which is rare on a
             single machine.
 
-            minikafka validates each record of an uncompressed batch, but normally only the checksum
-            and header of a compressed batch. Apache Kafka validates the records of both, so expect
-            compressed batches to cost more broker CPU on Apache Kafka.""",
+            Do not compress to save the broker's CPU. Like Apache Kafka, minikafka decompresses each
+            batch to check its records, which costs least with lz4 and snappy, and most with
+            gzip.""",
         charts=[
             Bars("Compression ratio by kind of data", at_producer, "data", "ratio", "codec"),
             Bars("Producer CPU for JSON", json, "codec", "client_cpu"),
@@ -135,7 +135,7 @@ def explain(codecs: Table) -> Answer:
                 "The broker uses more CPU if it compresses the batches than if the producer does. "
                 "It used {} times as much",
                 ratio(late.broker_cpu, zstd.broker_cpu),
-                at_least=2,
+                at_least=1.1,
             ),
         ],
     )
