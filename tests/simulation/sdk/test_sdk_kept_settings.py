@@ -45,6 +45,17 @@ async def test_assign_takes_only_earliest_as_the_start(world):
             assert await consumer.position(FIRST) == position
 
 
+@simulated(1)
+async def test_another_negative_offset_repeats_an_earlier_reset(world):
+    await fill(world)
+    async with Consumer(world.bootstrap) as consumer:
+        consumer.assign([FIRST])
+        consumer.seek_to_start()
+        for offset, position in (7, 7), (LATEST, 3), (-1001, 3):
+            consumer.assign({FIRST: offset})
+            assert await consumer.position(FIRST) == position
+
+
 @simulated(1, QUEUES)
 async def test_groups_are_rewound_to_the_start(world):
     await fill(world)
