@@ -1,7 +1,7 @@
 """A test's clients are the SDK's blocking clients, and the same objects work in async code."""
 
 import asyncio
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 
 import pytest
 from testing.foreign_clients import PATIENCE_S
@@ -36,6 +36,20 @@ def test_code_for_the_blocking_clients_accepts_them(one, producer):
     ):
         assert isinstance(admin, blocking.Admin)
         assert isinstance(worker, blocking.ShareConsumer)
+
+
+@pytest.mark.slow
+def test_a_failing_test_does_not_wait_for_its_upload(one):
+    one.create_topic("t")
+    with (
+        one.faults.delay_response("Produce", 1),
+        connect(Producer, one.bootstrap, batch_bytes=1, max_in_flight=1) as producer,
+    ):
+        for _ in range(15):
+            producer.post("t", b"slow")
+        with pytest.raises(KeyError), closing(producer):
+            raise KeyError
+        assert producer.metrics()["record-error-total"] > 0
 
 
 def test_a_bounded_read_can_be_given_back_and_ends(one, producer):
