@@ -245,6 +245,16 @@ def test_consumer_commits_what_it_has_printed(scripts: Path, address: str) -> No
     assert (running.returncode, committed(address, "stopped")) == (130, ["2"])
 
 
+def test_an_anchored_pattern_does_not_warn(address: str) -> None:
+    at = f"--bootstrap-server {address}"
+    for topic in "anchor", "anchored":
+        script(f"kafka-console-producer {at} --topic {topic}", topic.encode())
+    done = script(
+        f"kafka-console-consumer {at} --include ^anchor --from-beginning --max-messages 1"
+    )
+    assert (done.out, done.err) == ("anchor\n", "Processed a total of 1 messages\n")
+
+
 def test_tombstones_and_unreadable_records(address: str) -> None:
     where = f"--bootstrap-server {address} --topic numbers"
     script(f"kafka-console-producer {where} --property null.marker=-", b"-\nbad\n\0\0\0\7\n")
