@@ -245,14 +245,15 @@ def test_consumer_commits_what_it_has_printed(scripts: Path, address: str) -> No
     assert (running.returncode, committed(address, "stopped")) == (130, ["2"])
 
 
-def test_an_anchored_pattern_does_not_warn(address: str) -> None:
+def test_an_anchored_pattern_does_not_warn(scripts: Path, address: str) -> None:
     at = f"--bootstrap-server {address}"
     for topic in "anchor", "anchored":
         script(f"kafka-console-producer {at} --topic {topic}", topic.encode())
-    done = script(
-        f"kafka-console-consumer {at} --include ^anchor --from-beginning --max-messages 1"
+    words = f"{at} --include ^anchor --from-beginning --max-messages 1".split()
+    done = subprocess.run(
+        [scripts / "kafka-console-consumer", *words], capture_output=True, env=ENVIRONMENT
     )
-    assert (done.out, done.err) == ("anchor\n", "Processed a total of 1 messages\n")
+    assert (done.stdout, done.stderr) == (b"anchor\n", b"Processed a total of 1 messages\n")
 
 
 def test_tombstones_and_unreadable_records(address: str) -> None:
