@@ -4,53 +4,35 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
-from typing import IO, Final
-
-from minikafka.runtime.interpreter import python_command
+from typing import Any, Final
 
 HAS_PROCESS_GROUPS: Final = sys.platform != "win32"
 
-_GUARD: Final = """\
-import os, sys, time
-while os.getppid() == int(sys.argv[1]): time.sleep(0.1)
-os.killpg(int(sys.argv[2]), 9)"""
+_GUARD: Final = 'read group && { read _; kill -s KILL -- "-$group"; }'
+"""A script that reads a group's id from a pipe, and kills the group when the pipe closes."""
 
 
 class ProcessGroup:
     """A command and the processes that it starts, such as a shell script and its JVM.
 
-    A guard in a session of its own kills the group if this process dies. The constructor raises
-    OSError if the command cannot be started.
+    A guard in a session of its own kills the group if this process dies. The constructor passes
+    `options` to `Popen`, and raises OSError if the command cannot be started.
     """
 
-    def __init__(
-        self,
-        command: Sequence[str],
-        env: Mapping[str, str],
-        cwd: str | os.PathLike[str] | None,
-        output: IO[bytes],
-    ) -> None:
-        def start(words: Sequence[str]) -> subprocess.Popen[bytes]:
-            return subprocess.Popen(
-                words,
-                env=env,
-                cwd=cwd,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-                start_new_session=True,
-            )
-
-        self._leader = start(command)
+    def __init__(self, command: Sequence[str], **options: Any) -> None:
+        start = partial(subprocess.Popen, start_new_session=True, **options)
+        self._guard = start(_GUARD, shell=True, stdin=subprocess.PIPE)
         try:
-            pids = str(os.getpid()), str(self._leader.pid)
-            self._guard = start(python_command("-ISc", _GUARD, *pids))
+            self._leader = start(command, stdin=subprocess.DEVNULL)
         except BaseException:
-            self._signal("SIGKILL")
+            self._guard.communicate()
             raise
+        assert self._guard.stdin is not None, "the guard reads a pipe"
+        os.write(self._guard.stdin.fileno(), b"%d\n" % self._leader.pid)
 
     def status(self) -> int | None:
         """Return the exit status of the command's first process, or None while it runs."""
@@ -79,7 +61,7 @@ class ProcessGroup:
         """Send SIGKILL to every process of the group, and dismiss the guard."""
         self._signal("SIGKILL")
         self._guard.kill()
-        self._guard.wait()
+        self._guard.communicate()
         self._leader.wait()
 
     def _signal(self, name: str | None) -> bool:

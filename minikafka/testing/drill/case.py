@@ -1,7 +1,5 @@
 """The steps from which incidents are made: sending records, and waiting for the service."""
 
-from __future__ import annotations
-
 import math
 import tempfile
 from collections.abc import Callable, Sequence
@@ -176,7 +174,7 @@ class Case:
             tally, error = self.tally(), self.observer.results_error
             is_late = self._idle_s() > self._timeout_s
             if error is not None:
-                is_due = not tally.evidence.lag
+                is_due = tally.evidence.has_committed_all
                 if self.age_s - readable_s > _UNREADABLE_S and (is_due or is_late):
                     raise CannotJudgeError(f"cannot read the results: {error!r}") from error
                 continue

@@ -1,7 +1,5 @@
 """Runs the cases of a drill, and turns what happens in each into a verdict."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from typing import Final
 
@@ -21,6 +19,12 @@ from minikafka.testing.drill.verdicts import (
 
 _INPUT_PARTITIONS: Final = 2
 _OUTPUT_PARTITIONS: Final = 3
+
+
+def require_incidents(plan: Plan) -> None:
+    """Raise ValueError if the plan names an unknown incident."""
+    for name in sorted({*plan.include, *plan.skip} - INCIDENTS.keys()):
+        raise ValueError(f"there is no incident {name!r}; choose from {', '.join(INCIDENTS)}")
 
 
 def skip_case(plan: Plan, name: str, earlier: list[Verdict]) -> Verdict | None:
@@ -76,7 +80,7 @@ def _play(case: Case, name: str, incident: Incident) -> Verdict:
     targets = incident.targets
     rounds = [[each] for each in getattr(case.plan, targets)] if targets else [[]]
     misses, dead = [], set()
-    for arguments in rounds if name != "calm" else ():
+    for arguments in rounds:
         try:
             incident.strike(case, *arguments)
         except NotReachedError as miss:

@@ -99,7 +99,7 @@ def revocation(case: Case) -> None:
         case.send()
         case.wait(lambda: False, _MOMENT_S)
     case.note("the service learns that it has lost its partitions")
-    case.follow(case.observer.members)
+    case.wait(case.observer.members, case.outage_s)
 
 
 def rebalance(case: Case) -> None:
@@ -108,7 +108,6 @@ def rebalance(case: Case) -> None:
         case.send(1)
         if case.wait(case.observer.members, _MOMENT_S):
             return
-    case.follow(case.observer.members)
 
 
 def crash_in_outage(case: Case, output: str) -> None:
@@ -126,7 +125,15 @@ def crash_in_outage(case: Case, output: str) -> None:
 
 def dependency_down(case: Case, outage: Callable[[], AbstractContextManager[object]]) -> None:
     with outage():
-        case.note("an outage begins")
+        case.note("a short outage begins")
+        case.send()
+        case.wait(case.observer.has_committed_all, case.outage_s / 2)
+    case.note("the outage ends")
+    # A service that has skipped its failed records commits past them now.
+    case.send(1)
+    case.wait(case.observer.has_committed_all, 2 * case.outage_s)
+    with outage():
+        case.note("a longer outage begins")
         _crash_after_outage(case)
     case.note("the outage ends")
     if not ((tally := case.tally()).missing or tally.dead):
@@ -146,8 +153,10 @@ def refused_write(case: Case, output: str) -> None:
     code, topics = "TOPIC_AUTHORIZATION_FAILED", filter(None, (output, case.plan.dead_letter_topic))
     with _together(case.faults.error("Produce", code, topic=each) for each in topics) as refusals:
         _reach_write(case, output, refusals, f"is refused with {code}")
-        case.service.ends_within(case.outage_s, unless=lambda: not case.observer.lag())
+        case.service.ends_within(case.outage_s, unless=case.observer.has_committed_all)
     case.note("writes are allowed again")
+    case.send(1)
+    case.service.ends_within(case.outage_s, unless=case.observer.has_committed_all)
     # Many clients treat this error as fatal, so an operator would restart the service.
     case.service.ask_to_stop()
     case.service.await_stop()
@@ -194,7 +203,7 @@ def _reach_write(case: Case, output: str, faults: list[Fault], effect: str) -> F
 
 def _crash_after_outage(case: Case) -> None:
     case.send()
-    case.wait(lambda: not case.observer.lag(), case.outage_s)
+    case.wait(case.observer.has_committed_all, case.outage_s)
     case.service.kill()
 
 
@@ -230,7 +239,9 @@ class Incident(NamedTuple):
 
 _NO_VALUE: Final = "The handler assumes that every record has a value."
 _EARLY: Final = "Auto commit, or a concurrent handler, commits a record that is not finished."
-_IGNORED: Final = "The service ignores an error or a timeout of its work, and commits the record."
+_IGNORED: Final = (
+    "The service ignores an error or a timeout of its work, and commits past the record."
+)
 _REVOKED: Final = {
     "repeated": "The service still handles buffered records of partitions that it has lost.",
     "lost": "The service commits records that it discarded in the rebalance.",
@@ -262,10 +273,3 @@ OPTIONAL: Final = (
 )
 """These run only if they are included. New incidents belong here, so an upgrade fails no test."""
 INCIDENTS: Final = {each.strike.__name__: each for each in (*_STANDARD, *OPTIONAL)}
-
-
-def require_incidents(names: Iterable[str]) -> None:
-    """Raise ValueError for a name that no incident has."""
-    for name in names:
-        if name not in INCIDENTS:
-            raise ValueError(f"there is no incident {name!r}; choose from {', '.join(INCIDENTS)}")

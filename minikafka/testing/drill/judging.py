@@ -1,7 +1,5 @@
 """Compares what a service has done with what it was sent. It knows nothing of the incidents."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -12,21 +10,13 @@ from minikafka.testing.drill.verdicts import Finding, named
 
 
 class Evidence(NamedTuple):
-    """What can be seen of a service's work at one moment.
+    """A service's work at one moment. The offsets are those of its input, by partition."""
 
-    Attributes:
-        lag: What the group has yet to commit, or "" if it has committed every record.
-        committed: The committed offsets of the input, by partition.
-        ends: The end offsets of the input, by partition.
-        results: What the user's function has returned.
-        dead_letters: The key and the value of each dead letter.
-    """
-
-    lag: str
+    has_committed_all: bool
     committed: Mapping[int, int]
     ends: Mapping[int, int]
     results: Sequence[object]
-    dead_letters: Collection[tuple[bytes | None, bytes | None]]
+    dead_letters: Collection[tuple[bytes | None, bytes | None]]  # The keys and the values.
 
 
 class Tally:
@@ -55,7 +45,7 @@ class Tally:
     @property
     def is_complete(self) -> bool:
         """Whether every record is handled and committed."""
-        return not (self.missing or self.evidence.lag)
+        return self.evidence.has_committed_all and not self.missing
 
     def achievements(self) -> set[object]:
         """Return what counts as progress when it is new. Repeating work does not count."""
@@ -83,16 +73,17 @@ class Tally:
 
     def shortfall(self, waited_s: float) -> Finding:
         """Explain incomplete work, once the service has made no progress for `waited_s`."""
-        if lag := self.evidence.lag:
-            state = f"no result for {named(self.missing)}" if self.missing else "all results"
-            text = f"no progress for {waited_s:g} s, with {state}; {lag}"
-            found = Finding("stuck", text, tuple(self.missing))
-        else:
-            found = _about("lost", "the group committed {} without a result", self.missing)
-        if self.evidence.results and not self.counts:
-            hint = f"results such as {self.evidence.results[-1]!r:.80} are not the records' numbers"
-            return found._replace(text=f"{found.text}; {hint}")
-        return found
+        seen, kind = self.evidence, "lost"
+        text = f"the group committed {named(self.missing)} without a result"
+        if not seen.has_committed_all:
+            kind, text = "stuck", f"no progress for {waited_s:g} s"
+            text += f", and no result for {named(self.missing)}" if self.missing else ""
+            ends = dict(sorted(seen.ends.items()))
+            offsets = [seen.committed.get(partition) for partition in ends]
+            text += f"; the group's offsets are {offsets}, and the input ends at {[*ends.values()]}"
+        if seen.results and not self.counts:
+            text += f"; results such as {seen.results[-1]!r:.80} are not the records' numbers"
+        return Finding(kind, text, tuple(self.missing))
 
     def _overtaking(self) -> tuple[int, int] | None:
         latest: dict[object, int] = {}

@@ -1,7 +1,5 @@
 """Numbers the records of a case, chooses their partitions, and remembers what became due."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

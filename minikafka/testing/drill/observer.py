@@ -1,7 +1,5 @@
 """Collects the evidence about a service, through sockets that no injected fault affects."""
 
-from __future__ import annotations
-
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.drill.judging import Evidence
 from minikafka.testing.drill.plan import Plan
@@ -38,15 +36,14 @@ class Observer:
 
     def is_reading(self) -> bool:
         """Return whether the service has a position in every partition of its input."""
+        try:
+            members = self._inspector.require_stable(self._plan.group, len(self.members())).members
+        except NotReadyError:
+            members = []
         fetched = {index for client, index in self._fetches() if client not in self._other_readers}
         self._uses_fetch |= bool(fetched)
-        if self._uses_fetch:
-            return len(fetched) == self.partition_count()
-        try:
-            group = self._inspector.require_stable(self._plan.group, len(self.members()))
-        except NotReadyError:
-            return False
-        return any(t == self._plan.topic for each in group.members for t, _ in each.partitions)
+        assigned = {i for each in members for t, i in each.partitions if t == self._plan.topic}
+        return len(fetched if self._uses_fetch else assigned) == self.partition_count()
 
     def partition_count(self) -> int:
         return len(self._kafka.topics()[self._plan.topic])
@@ -58,29 +55,29 @@ class Observer:
         offsets = self._kafka.group(self._plan.group).committed
         return {index: at for (topic, index), at in offsets.items() if topic == self._plan.topic}
 
-    def lag(self) -> str:
-        """Say what the group has yet to commit, or return "" if it has committed every record."""
+    def has_committed_all(self) -> bool:
         try:
             self._inspector.require_consumed(self._plan.group, self._plan.topic)
-        except NotReadyError as error:
-            return str(error)
-        return ""
+        except NotReadyError:
+            return False
+        return True
 
     def evidence(self) -> Evidence:
         """Read the offsets and then the results, so that committed work is among the results."""
-        lag, committed, dead = self.lag(), self.committed(), self._plan.dead_letter_topic
+        has_committed_all, committed = self.has_committed_all(), self.committed()
         ends: dict[int, int] = {}
         for logs in self._nodes.call_all("logs.states").values():
             for (topic, index), state in logs.items():
                 if topic == self._plan.topic:
                     ends[index] = max(ends.get(index, 0), LogState(*state).end_offset)
+        dead = self._plan.dead_letter_topic
         letters = {(each.key, each.value) for each in self._kafka.records(dead)} if dead else ()
-        return Evidence(lag, committed, ends, self._results(), letters)
+        return Evidence(has_committed_all, committed, ends, self._results(), letters)
 
     def _results(self) -> list[object]:
         try:
             found = self._plan.results()
-            results: list[object] = list(found.split() if isinstance(found, str | bytes) else found)
+            results: list[object] = list(found.splitlines() if isinstance(found, str) else found)
         except Exception as error:  # noqa: BLE001  # A table may be locked, or not exist yet.
             self.results_error = error
             return []

@@ -1,13 +1,10 @@
 """The arguments of a drill."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import KW_ONLY, dataclass
 
-from minikafka.testing.drill.incidents import require_incidents
 from minikafka.testing.timing import Duration, seconds
 
 
@@ -53,7 +50,6 @@ class Plan:
             raise ValueError(f"the input {self.topic} cannot be an output or the dead-letter topic")
         if not seconds(self.timeout):
             raise ValueError("the timeout must be greater than 0")
-        require_incidents([*self.include, *self.skip])
 
     @property
     def can_hinder_work(self) -> bool:

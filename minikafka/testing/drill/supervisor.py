@@ -1,7 +1,5 @@
 """Starts, restarts and stops the user's service, as systemd or Kubernetes would."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -98,7 +96,7 @@ class Supervisor:
             raise CannotJudgeError(
                 f"{what_happened}, and nothing connected to the drill's brokers, so it may have "
                 f"used another cluster. Let it read {_ADDRESS_VARIABLES[0]}, or pass it "
-                "{bootstrap} in its command or in another variable"
+                "{bootstrap} in its command or a variable. It must not be a container or a daemon"
             )
 
     def expel(self) -> bool:
@@ -162,14 +160,14 @@ class Supervisor:
         return [printable(line[:_LINE_LENGTH]) for line in lines[-_OUTPUT_LINES:]]
 
     def _start(self) -> None:
-        kafka, plan = self._kafka, self._plan
+        kafka, plan, output = self._kafka, self._plan, self._output
         self.require_gone()
         # The sessions and transactions of a dead process would time out in about a minute.
         self.expel()
         RUNNING[kafka].nodes.call_all("transactions.abort_all", False)
         command, env = [filled(kafka, each) for each in plan.command], environment(kafka, plan.env)
         try:
-            self._group = ProcessGroup(command, env, plan.cwd, self._output)
+            self._group = ProcessGroup(command, env=env, cwd=plan.cwd, stdout=output, stderr=output)
         except OSError as error:
             raise CannotJudgeError(f"cannot start the service: {error}") from None
         self._note("the service starts")

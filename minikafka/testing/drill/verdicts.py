@@ -1,7 +1,5 @@
 """The outcome of a case, and the words in which both front ends report it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from itertools import groupby
@@ -19,6 +17,7 @@ _SETUP_CAUSES: Final = (
     "fixture or --reset.",
 )
 _CAUSES: Final = {
+    "lost": ("The service drops records, such as those of its first poll or of a buffer.",),
     "stuck": (
         "The service hangs, keeps crashing, or needs more time than the timeout.",
         "The service does not commit the offset of its last record plus one.",
@@ -97,10 +96,7 @@ def likely_causes(kind: str, specific: str, *, is_calm: bool) -> list[str]:
     """List the causes of a kind of finding. `specific` has those that the incident suggests."""
     if kind == "error":
         return []
-    general = _CAUSES.get(kind, ())
-    if is_calm:
-        return [*_SETUP_CAUSES, *general]
-    return [*specific.splitlines(), *general] or ["The service commits unfinished records."]
+    return [*(_SETUP_CAUSES if is_calm else specific.splitlines()), *_CAUSES.get(kind, ())]
 
 
 def summary(verdicts: Sequence[Verdict], *, can_hinder_work: bool) -> list[str]:

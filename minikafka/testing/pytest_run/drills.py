@@ -1,7 +1,5 @@
 """Runs the cases of a drill as pytest tests, and adds their verdicts to pytest's summary."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator
 from typing import Any, Final
 
@@ -9,7 +7,7 @@ import pytest
 
 from minikafka.testing.awaitable import running_library
 from minikafka.testing.cluster import Cluster
-from minikafka.testing.drill.engine import run_case, skip_case
+from minikafka.testing.drill.engine import require_incidents, run_case, skip_case
 from minikafka.testing.drill.plan import Plan
 from minikafka.testing.drill.verdicts import Verdict, summary
 
@@ -37,11 +35,8 @@ def drill_for_test(
     """Run the requesting test's incident, and fail or skip the test as the verdict says."""
     if running_library():
         pytest.fail("kafka_drill blocks, so call it from a test that is not async", pytrace=False)
-    plan, incident, plugins = (
-        Plan(*arguments, **options),
-        request.param,
-        request.config.pluginmanager,
-    )
+    require_incidents(plan := Plan(*arguments, **options))
+    incident, plugins = request.param, request.config.pluginmanager
     if not plugins.has_plugin(_PLUGIN):
         plugins.register(_Drills(), _PLUGIN)
     drills: Any = plugins.get_plugin(_PLUGIN)

@@ -1,7 +1,5 @@
 """Implements `minikafka drill`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys
@@ -13,8 +11,8 @@ from minikafka.cli.terminal.output import print_json, print_message, print_table
 from minikafka.runtime.children.process_group import HAS_PROCESS_GROUPS
 from minikafka.runtime.printable import printable
 from minikafka.testing.cluster import Cluster
-from minikafka.testing.drill.engine import run_case, skip_case
-from minikafka.testing.drill.incidents import INCIDENTS, require_incidents
+from minikafka.testing.drill.engine import require_incidents, run_case, skip_case
+from minikafka.testing.drill.incidents import INCIDENTS
 from minikafka.testing.drill.plan import Plan
 from minikafka.testing.drill.supervisor import environment, filled
 from minikafka.testing.drill.verdicts import NEEDS_POSIX, Verdict, summary
@@ -28,8 +26,7 @@ def run(options: Namespace) -> int:
         raise ToolError(NEEDS_POSIX)
     try:
         kafka, only = Cluster(3), _names(options.only)
-        require_incidents(only)
-        plan = _plan(kafka, options)
+        require_incidents(plan := _plan(kafka, options))
         with kafka:
             names = [name for name in INCIDENTS if name in only or not only]
             verdicts = _run_cases(kafka, plan, names, options)
@@ -59,7 +56,7 @@ def _plan(kafka: Cluster, options: Namespace) -> Plan:
 
     def results() -> Iterable[object]:
         if topic is None:
-            return _shell(kafka, plan, "--results-command", options.results_command).split()
+            return _shell(kafka, plan, "--results-command", options.results_command)
         return [_field(each.value, options.field) for each in kafka.records(topic) if each.value]
 
     plan = Plan(

@@ -1,0 +1,156 @@
+"""The drill's engine and front ends on real processes. `make drills` tries every incident."""
+
+import json
+import os
+import shlex
+import signal
+import sys
+from contextlib import nullcontext
+
+import pytest
+from harness.waiting import wait_until
+from testing.drills import BUGS, SERVICE, drill
+from testing.projects import Project
+
+from minikafka.cli.commands.drill.arguments import parser
+from minikafka.cli.compatibility import normalize_arguments
+from minikafka.cli.main import main
+from minikafka.testing.drill import supervisor
+from minikafka.testing.drill.incidents import INCIDENTS
+
+pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="needs process groups")
+
+WORDS = ["drill", "orders", "--group", "billing", "--record", '{"order": {"id": {n}}}']
+RESULTS = ["--results-topic", "invoices", "--field", "order.id"]
+TWO_DRILLS = f"""
+import pytest
+
+@pytest.mark.parametrize("command", [["sh", "-c", "echo >>starts"], {SERVICE}], ids=["bad", "good"])
+def test_it(kafka_drill, kafka, command):
+    results = lambda: [each.value for each in kafka.records("invoices")]
+    kafka_drill(command, "orders", group="billing", record=int, results=results, skip=["rebalance"])
+"""
+
+
+def test_each_incident_has_a_service_that_fails_it():
+    assert {incident for incident, _, _ in BUGS} == INCIDENTS.keys()
+
+
+def test_a_crash_reaches_a_service_behind_a_script(three, tmp_path):
+    script = ["sh", "-c", f"echo hello; {shlex.join(SERVICE)} commits_when_idle; exit"]
+    verdict = drill(three, tmp_path, "crash_before_commit", command=script, once=True)
+    values = [int(each.value) for each in three.records("invoices")]
+    assert (verdict.kind, verdict.stops_drill) == ("repeated", False)
+    assert values.count(verdict.records[0]) == 2
+    report = "\n".join(verdict.report())
+    for part in (
+        str(verdict.records[0]),
+        "is killed",
+        "hello",
+        "idempotent",
+        "#crash_before_commit",
+    ):
+        assert part in report
+
+
+@pytest.mark.slow
+def test_a_loss_names_the_records(three, tmp_path):
+    verdict = drill(three, tmp_path, "refused_write", "dead_letters", timeout=15)
+    sent, billed = ({int(r.value) for r in three.records(each)} for each in ("orders", "invoices"))
+    assert (verdict.kind, set(verdict.records)) == ("lost", sent - billed)
+
+
+@pytest.mark.slow
+def test_dead_letters_are_a_remark(three, tmp_path):
+    verdict = drill(three, tmp_path, "dependency_down", "dead_letters")
+    assert verdict.verdict == "passed"
+    assert "dead letters of records" in verdict.remarks[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("incident", ["stop_in_outage", "dependency_down"])
+def test_an_incident_that_misses_is_skipped(three, tmp_path, incident):
+    three.create_topic("invoices")
+    verdict = drill(three, tmp_path, incident, outputs=["unused"], outages=[nullcontext])
+    assert (verdict.verdict, verdict.kind) == ("skipped", "unreached")
+
+
+def test_only_the_addresses_are_replaced(three, tmp_path):
+    script = 'echo "$KAFKA_BOOTSTRAP_SERVERS $MINIKAFKA_BOOTSTRAP_SERVER $OWN {bootstrap} {n}"'
+    env = {"KAFKA_BOOTSTRAP_SERVERS": "other", "OWN": "{host}:{port}{x}"}
+    verdict = drill(three, tmp_path, "calm", command=["sh", "-c", script], env=env)
+    all_three, first = three.bootstrap, three.addresses[1]
+    assert verdict.output == [f"{all_three} {all_three} {first}{{x}} {all_three} {{n}}"]
+
+
+def test_a_service_that_never_connects_stops_the_drill(three, tmp_path):
+    verdict = drill(three, tmp_path, "retry", command=["sleep", "600"], timeout="100ms")
+    assert verdict.stops_drill
+    assert "may have used another cluster" in verdict.reason
+
+
+@pytest.mark.slow
+def test_a_service_that_survives_the_kill_stops_the_drill(three, tmp_path, monkeypatch):
+    monkeypatch.setattr(supervisor, "_DISCONNECT_S", 1)
+    escape = "import subprocess, sys; subprocess.run(sys.argv[1:], start_new_session=True)"
+    command = [sys.executable, "-c", escape, "sh", "-c", 'echo $$ >> pid; exec "$@"', "-", *SERVICE]
+    try:
+        verdict = drill(three, tmp_path, "crash_after_commit", command=command)
+    finally:
+        os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
+    assert verdict.stops_drill
+    assert "still connected" in verdict.reason
+
+
+@pytest.mark.slow
+def test_the_service_ends_when_the_drill_is_killed(tmp_path):
+    project, script = Project(tmp_path), "trap '' TERM; sleep 600 & touch started; wait"
+    with project.start("minikafka", *WORDS, *RESULTS, "--", "sh", "-c", script) as process:
+        try:
+            wait_until((tmp_path / "started").exists)
+        finally:
+            os.killpg(process.pid, signal.SIGKILL)
+    wait_until(lambda: not project.leftovers(), what=lambda: str(project.leftovers()))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("workers", [[], ["-pxdist.plugin", "-n1"]], ids=["plain", "xdist"])
+def test_a_wrong_set_up_skips_only_its_own_drill(tmp_path, workers):
+    project, chosen = Project(tmp_path), "calm or tombstone or retry or rebalance or transactions"
+    command = project.pytest(project.write("test_two.py", TWO_DRILLS), "-k", chosen, *workers)
+    output = project.run(*command, code=1)
+    assert (tmp_path / "starts").read_text() == "\n"
+    assert "test_it[bad]: 0 passed, 1 failed, 4 skipped\n" in output
+    assert "test_it[good]: 2 passed, 0 failed, 3 skipped; 1 incident did not reach" in output
+    assert "Pass `outages`" in output
+
+
+@pytest.mark.slow
+def test_the_command_reports_each_verdict(tmp_path, capsys):
+    options = ["--only", "refused_write,transactions", "--reset", f"echo >> {tmp_path}/resets"]
+    assert main([*WORDS, *RESULTS, *options, "--json", "--", *SERVICE, "uncommitted"]) == 1
+    passed, failed = json.loads(capsys.readouterr().out)
+    assert passed["remarks"] == ["the service exited with status 1, and was restarted"]
+    assert (passed["verdict"], failed["verdict"], failed["kind"]) == ("passed", "failed", "aborted")
+    assert (tmp_path / "resets").read_text() == "\n\n"
+
+
+@pytest.mark.parametrize(
+    ("words", "status", "message"),
+    [
+        ([*WORDS, "--results-command", "true", "--only", "retry"], 1, "no incident ran"),
+        ([*WORDS, *RESULTS, "--skip", "retries"], 2, "there is no incident 'retries'"),
+        ([*WORDS, *RESULTS[:2]], 2, "need each other"),
+        ([*WORDS, *RESULTS, "--output", "orders"], 2, "cannot be an output"),
+        (["-b", "127.0.0.1:1", *WORDS, *RESULTS], 2, "unrecognized arguments: -b"),
+    ],
+)
+def test_the_command_rejects_a_useless_drill(capsys, words, status, message):
+    assert main([*words, "--", "true"]) == status
+    assert message in capsys.readouterr().err
+
+
+def test_the_command_of_the_service_is_not_rewritten():
+    command = ["npm", "start", "--", "--since", "-2h", "--json"]
+    words = normalize_arguments("drill", [*WORDS[2:], *RESULTS, "orders", "--", *command])
+    assert parser().parse_args(words).command == command
