@@ -53,7 +53,7 @@ def test_the_error_names_the_option(kafka, kind, option):
         async with kind(kafka.bootstrap, "t", **group, **QUICK, **option) as consumer:
             await anext(aiter(consumer))
 
-    with pytest.raises(CorruptData, match=f"t-0 at offset 0: .* {name} "):
+    with pytest.raises(CorruptData, match=f"t-0 at offset 0: .* {name} .* seek to 3 to skip"):
         asyncio.run(read())
 
 
