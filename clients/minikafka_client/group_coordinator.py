@@ -65,6 +65,12 @@ class OffsetAndEpoch(NamedTuple):
     leader_epoch: int = -1
 
 
+class _StoredOffset(OffsetAndEpoch):
+    """A fetched offset. Renewing it must keep the state that another client has stored with it."""
+
+    metadata = ""
+
+
 Failures = dict[TopicPartition, ClientError]
 
 
@@ -203,15 +209,15 @@ class GroupCoordinator(Coordinator):
         topic of the same name.
         """
         topics: dict[str, OffsetCommitRequestTopic] = {}
-        for (name, index), (offset, epoch) in offsets.items():
+        for (name, index), at in offsets.items():
             if name not in topics:
                 topic_id = topic_ids.get(name) or ZERO_UUID
                 topics[name] = OffsetCommitRequestTopic(name=name, topic_id=topic_id)
             partition = OffsetCommitRequestPartition(
                 partition_index=index,
-                committed_offset=offset,
-                committed_leader_epoch=epoch,
-                committed_metadata="",
+                committed_offset=at.offset,
+                committed_leader_epoch=at.leader_epoch,
+                committed_metadata=at.metadata if isinstance(at, _StoredOffset) else "",
             )
             topics[name].partitions.append(partition)
         request = OffsetCommitRequest(
@@ -249,7 +255,7 @@ class GroupCoordinator(Coordinator):
         answer = await self.ask(request, OffsetFetchResponse, deadline, _NAMES_AT_MOST)
         group = answer.groups[0] if answer.groups else answer
         self.check(group.error_code)
-        offsets = {}
+        offsets: dict[TopicPartition, OffsetAndEpoch] = {}
         failures: Failures = {}
         for topic in group.topics:
             for each in topic.partitions:
@@ -257,9 +263,9 @@ class GroupCoordinator(Coordinator):
                 if each.error_code:
                     failures[topic_partition] = self._failure(each.error_code, topic_partition)
                 elif each.committed_offset >= 0:
-                    offsets[topic_partition] = OffsetAndEpoch(
-                        each.committed_offset, each.committed_leader_epoch
-                    )
+                    stored = _StoredOffset(each.committed_offset, each.committed_leader_epoch)
+                    stored.metadata = each.metadata or ""
+                    offsets[topic_partition] = stored
                     self._cluster.note_leader_epoch(*topic_partition, each.committed_leader_epoch)
         return offsets, failures
 

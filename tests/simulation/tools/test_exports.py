@@ -13,6 +13,7 @@ from minikafka.cli.commands.consume import arguments, command, share_group
 from minikafka.cli.connecting.interrupts import Interrupts
 from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal import record_writer
+from minikafka.protocol.messages import offset_commit, offset_fetch
 from minikafka.scripts import console_consumer
 from minikafka_client import (
     Admin,
@@ -23,6 +24,7 @@ from minikafka_client import (
     ResourceType,
     TopicPartition,
 )
+from minikafka_client.group_coordinator import GroupCoordinator
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -499,6 +501,25 @@ async def test_member_renews_offsets_that_would_expire_during_another_read(world
         assert ("t", 1) in await admin.list_group_offsets("g")
 
 
+@pytest.mark.parametrize("line", REPEATED)
+@on_one_broker
+async def test_renewal_keeps_the_metadata_of_another_client(world, reader, line):
+    await fill(world, numbers=[0])
+    partition = offset_commit.OffsetCommitRequestPartition(
+        committed_offset=1, committed_metadata="checkpoint"
+    )
+    topic = offset_commit.OffsetCommitRequestTopic(name="t", partitions=[partition])
+    commit = offset_commit.OffsetCommitRequest(group_id="g", topics=[topic])
+    fetch = offset_fetch.OffsetFetchRequest(group_id="g", topics=None)
+    async with Consumer(world.bootstrap, group="g") as other:
+        await other.committed([FIRST])  # This waits for the coordinator.
+        ask = GroupCoordinator(cluster := other._open.cluster, "g").ask
+        await ask(commit, offset_commit.OffsetCommitResponse, cluster.deadline(), 7)
+        await consume(world, line)
+        answer = await ask(fetch, offset_fetch.OffsetFetchResponse, cluster.deadline(), 7)
+    assert answer.topics[0].partitions[0].metadata == "checkpoint"
+
+
 @pytest.mark.parametrize("is_alive", [False, True])
 @on_one_broker
 async def test_time_limit_needs_a_joined_group_but_no_partitions(world, reader, is_alive):
@@ -537,6 +558,17 @@ async def test_skipping_a_new_topic_warns_once(world, reader, capfd, line, numbe
     await fill(world, 2, numbers)
     assert (await consume(world, line), await consume(world, line)) == (0, 0)
     assert capfd.readouterr().err.count("skipping the existing records of t where") == count
+
+
+@on_one_broker
+async def test_stored_offsets_read_a_new_topic_with_the_advised_setting(world, reader, capfd):
+    await fill(world, numbers=[0])
+    await consume(world, "-e -o stored -X group.id=first")
+    advice = "-X auto.offset.reset=earliest"
+    assert advice in capfd.readouterr().err
+    for _ in range(2):
+        await consume(world, f"-e -o stored -X group.id=second {advice}")
+    assert (reader.numbers, capfd.readouterr().err) == ([0], "")
 
 
 @pytest.mark.parametrize("ends", [False, True])
