@@ -24,7 +24,7 @@ BUGS = [
     ("refused_write", "dead_letters", "lost"),
     ("leader_lost", "acks_one", "lost"),
     ("new_partition", "latest", "lost"),
-    ("transactions", "uncommitted", "aborted"),
+    ("transactions", "uncommitted", "read_aborted"),
 ]
 """An incident, the service's argument, and the kind of the failure."""
 

@@ -15,7 +15,7 @@ from testing.projects import Project
 from minikafka.cli.commands.drill.arguments import parser
 from minikafka.cli.compatibility import normalize_arguments
 from minikafka.cli.main import main
-from minikafka.testing.drill import supervisor
+from minikafka.testing.drill import case, supervisor
 from minikafka.testing.drill.incidents import INCIDENTS
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="needs process groups")
@@ -83,6 +83,14 @@ def test_only_the_addresses_are_replaced(three, tmp_path):
     assert verdict.output == [f"{all_three} {all_three} {first}{{x}} {all_three} {{n}}"]
 
 
+def test_unreadable_results_are_not_a_loss(three, tmp_path, monkeypatch):
+    monkeypatch.setattr(case, "_UNREADABLE_S", 0)
+    verdict = drill(three, tmp_path, "calm", results=lambda: {}["id"])
+    assert verdict.kind == "error"
+    assert f"KeyError: 'id' ({__file__}:" in verdict.reason
+    assert "the groups ['billing']" in verdict.remarks[0]
+
+
 def test_a_service_that_never_connects_stops_the_drill(three, tmp_path):
     verdict = drill(three, tmp_path, "retry", command=["sleep", "600"], timeout="100ms")
     assert verdict.stops_drill
@@ -131,7 +139,11 @@ def test_the_command_reports_each_verdict(tmp_path, capsys):
     assert main([*WORDS, *RESULTS, *options, "--json", "--", *SERVICE, "uncommitted"]) == 1
     passed, failed = json.loads(capsys.readouterr().out)
     assert passed["remarks"] == ["the service exited with status 1, and was restarted"]
-    assert (passed["verdict"], failed["verdict"], failed["kind"]) == ("passed", "failed", "aborted")
+    assert (passed["verdict"], failed["verdict"], failed["kind"]) == (
+        "passed",
+        "failed",
+        "read_aborted",
+    )
     assert (tmp_path / "resets").read_text() == "\n\n"
 
 

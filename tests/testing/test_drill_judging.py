@@ -45,7 +45,7 @@ def test_results_of_the_wrong_form_are_shown():
 def test_a_dead_letter_needs_the_unchanged_value():
     found = tally([10], dead=[(None, b"11"), (b"a", b"failed: 12")])
     assert (found.dead, found.missing) == ({11}, [12])
-    assert (kinds(found), kinds(found, is_calm=True)) == ([], ["rejected"])
+    assert (kinds(found), kinds(found, is_calm=True)) == ([], ["dead_lettered"])
 
 
 def test_one_dead_letter_does_not_excuse_all_equal_values():
@@ -61,7 +61,7 @@ def test_a_tombstone_excuses_only_the_earlier_records_of_its_key():
 def test_an_aborted_record_must_have_no_result():
     inputs = [INPUTS[0]._replace(is_aborted=True)]
     assert tally([], inputs=inputs).is_complete
-    assert kinds(tally([10], inputs=inputs)) == ["aborted"]
+    assert kinds(tally([10], inputs=inputs)) == ["read_aborted"]
 
 
 def test_a_commit_beyond_the_end_is_a_failure():

@@ -173,10 +173,10 @@ class Case:
             self.wait(lambda: WAIT_CLOCK.now_s() >= self._tally_due_s, math.inf)
             tally, error = self.tally(), self.observer.results_error
             is_late = self._idle_s() > self._timeout_s
-            if error is not None:
+            if error:
                 is_due = tally.evidence.has_committed_all
                 if self.age_s - readable_s > _UNREADABLE_S and (is_due or is_late):
-                    raise CannotJudgeError(f"cannot read the results: {error!r}") from error
+                    raise CannotJudgeError(f"cannot read the results: {error}")
                 continue
             readable_s = self.age_s
             for each in tally.violations(

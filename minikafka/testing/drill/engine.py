@@ -35,7 +35,7 @@ def skip_case(plan: Plan, name: str, earlier: list[Verdict]) -> Verdict | None:
     if incident in OPTIONAL and name not in plan.include:
         return Verdict(name, "skipped", "excluded", "it runs only if you include it")
     if stopped := [each.incident for each in earlier if each.stops_drill]:
-        return Verdict(name, "skipped", "stopped", f"the set-up failed in the case {stopped[0]}")
+        return Verdict(name, "skipped", "not_run", f"the set-up failed in the case {stopped[0]}")
     if incident.targets and not getattr(plan, incident.targets):
         return Verdict(name, "skipped", "unreached", f"the drill was given no {incident.targets}")
     return None
@@ -103,6 +103,7 @@ def _failure(case: Case, name: str, finding: Finding) -> Verdict:
         kind,
         f"before any incident, {finding.text}" if is_calm and kind != "error" else finding.text,
         finding.records,
+        remarks=[case.observer.overview()] if is_calm else [],
         output=case.service.last_output(),
         causes=likely_causes(kind, INCIDENTS[name].causes.get(kind, ""), is_calm=is_calm),
         remedy=f"{REFERENCE}#{'calm' if stops_drill else name}",

@@ -124,8 +124,9 @@ def crash_in_outage(case: Case, output: str) -> None:
 
 
 def dependency_down(case: Case, outage: Callable[[], AbstractContextManager[object]]) -> None:
+    name = getattr(outage, "__name__", f"outages[{[*case.plan.outages].index(outage)}]")
     with outage():
-        case.note("a short outage begins")
+        case.note(f"a short outage begins: {name}")
         case.send()
         case.wait(case.observer.has_committed_all, case.outage_s / 2)
     case.note("the outage ends")
@@ -133,11 +134,11 @@ def dependency_down(case: Case, outage: Callable[[], AbstractContextManager[obje
     case.send(1)
     case.wait(case.observer.has_committed_all, 2 * case.outage_s)
     with outage():
-        case.note("a longer outage begins")
+        case.note(f"a longer outage begins: {name}")
         _crash_after_outage(case)
     case.note("the outage ends")
     if not ((tally := case.tally()).missing or tally.dead):
-        raise NotReachedError("the service handled every record during an outage")
+        raise NotReachedError(f"the service handled every record during {name}")
 
 
 def stop_in_outage(case: Case, output: str) -> None:
@@ -266,7 +267,7 @@ OPTIONAL: Final = (
     Incident(
         transactions,
         {
-            "aborted": "The consumer's isolation.level is not read_committed.",
+            "read_aborted": "The consumer's isolation.level is not read_committed.",
             "stuck": "The service expects offsets without gaps.",
         },
     ),

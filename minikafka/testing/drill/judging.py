@@ -62,9 +62,11 @@ class Tally:
                 yield Finding("overcommitted", f"{text}, which ends at {end}")
                 break
         if is_calm and self.dead:
-            yield _about("rejected", "the service made dead letters of {}", self.dead)
+            yield _about("dead_lettered", "the service made dead letters of {}", self.dead)
         if aborted := [n for n in self.counts if self._inputs[n].is_aborted]:
-            yield _about("aborted", "the service handled {} of an aborted transaction", aborted)
+            yield _about(
+                "read_aborted", "the service handled {} of an aborted transaction", aborted
+            )
         if once and (repeated := [n for n, count in self.counts.items() if count > 1]):
             yield _about("repeated", "{} had more than one result", repeated)
         if ordered and (pair := self._overtaking()):

@@ -1,5 +1,7 @@
 """Collects the evidence about a service, through sockets that no injected fault affects."""
 
+from traceback import extract_tb
+
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.drill.judging import Evidence
 from minikafka.testing.drill.plan import Plan
@@ -13,7 +15,7 @@ from minikafka.testing.running import RUNNING
 class Observer:
     """Watches one case. Create it before the service starts.
 
-    `results_error` is the exception of the latest call of the user's `results`, if it raised one.
+    `results_error` describes the exception of the latest call of the user's `results`, if any.
     """
 
     def __init__(self, kafka: Cluster, plan: Plan) -> None:
@@ -22,7 +24,7 @@ class Observer:
         self._inspector = Inspector(self._nodes)
         self._other_readers = {client for client, _ in self._fetches()}
         self._uses_fetch = False  # The members of a share group do not.
-        self.results_error: Exception | None = None
+        self.results_error = ""
         kafka.event_log.notes.clear()
 
     def has_connected(self) -> bool:
@@ -44,6 +46,11 @@ class Observer:
         self._uses_fetch |= bool(fetched)
         assigned = {i for each in members for t, i in each.partitions if t == self._plan.topic}
         return len(fetched if self._uses_fetch else assigned) == self.partition_count()
+
+    def overview(self) -> str:
+        """List the topics and the groups, which reveals a mistyped name."""
+        groups = sorted(set().union(*self._nodes.call_all("groups.ids").values()))
+        return f"the cluster has the topics {[*self._kafka.topics()]} and the groups {groups}"
 
     def partition_count(self) -> int:
         return len(self._kafka.topics()[self._plan.topic])
@@ -79,11 +86,12 @@ class Observer:
             found = self._plan.results()
             results: list[object] = list(found.splitlines() if isinstance(found, str) else found)
         except Exception as error:  # noqa: BLE001  # A table may be locked, or not exist yet.
-            self.results_error = error
+            at = extract_tb(error.__traceback__)[:2][-1]  # This is the user's own function.
+            self.results_error = f"{type(error).__name__}: {error} ({at.filename}:{at.lineno})"
             return []
         if self._plan.ordered and isinstance(found, set | frozenset):
             raise CannotJudgeError("`ordered` needs a list of results, because a set has no order")
-        self.results_error = None
+        self.results_error = ""
         return results
 
     def _fetches(self) -> list[tuple[str, int]]:

@@ -83,13 +83,13 @@ class Verdict(NamedTuple):
             timeline[half:-half] = ["  ..."]
         lines = [f"{self.incident}: {self.kind}: {self.reason}"]
         for title, section in (
-            ("Timeline", timeline),
             ("Remarks", self.remarks),
+            ("Timeline", timeline),
             ("End of the service's output", self.output or ["(none)"]),
             ("Likely causes", self.causes),
         ):
             lines += [f"{title}:", *(f"  {line}" for line in section)] if section else []
-        return [*lines, f"Remedy: {self.remedy}"]
+        return [*lines, f"Remedy: {self.remedy} in minikafka's manual"]
 
 
 def likely_causes(kind: str, specific: str, *, is_calm: bool) -> list[str]:
@@ -105,7 +105,7 @@ def summary(verdicts: Sequence[Verdict], *, can_hinder_work: bool) -> list[str]:
     lines = [f"{counts['passed']} passed, {counts['failed']} failed, {counts['skipped']} skipped"]
     if unreached := sum(each.kind == "unreached" for each in verdicts):
         lines[0] += f"; {counted(unreached, 'incident')} did not reach the service"
-    if not can_hinder_work:
+    if not (can_hinder_work or any(each.stops_drill for each in verdicts)):
         lines.append(
             "Without outputs, nothing made the service's work fail. Pass `outages` to the fixture "
             f"kafka_drill to interrupt its database: {REFERENCE}#dependency_down"

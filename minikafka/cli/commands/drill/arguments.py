@@ -35,7 +35,7 @@ class _Parser(ArgumentParser):
 
 
 def parser() -> ArgumentParser:
-    found = _Parser("minikafka drill")
+    found = _Parser("minikafka drill", "%(prog)s TOPIC -g GROUP [options] -- COMMAND ...")
     add = found.add_argument
     add("topic", metavar="TOPIC", help="the topic that the service reads")
     add("command", nargs="+", metavar="COMMAND", help="the service's command, after --")
@@ -57,7 +57,7 @@ def parser() -> ArgumentParser:
     for option, metavar, text in (
         ("--output", "TOPIC", "a topic that the service writes, which gets write faults"),
         ("--env", "NAME=VALUE", "set an environment variable for the commands"),
-        ("--only", "INCIDENT", f"run only this one of {', '.join(INCIDENTS)}"),
+        ("--only", "INCIDENT", f"run only these, separated by commas: {', '.join(INCIDENTS)}"),
         ("--include", "INCIDENT", "also run this optional incident, such as transactions"),
         ("--skip", "INCIDENT", "leave this incident out"),
     ):

@@ -4,7 +4,7 @@ import json
 import subprocess
 import sys
 from argparse import Namespace
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.output import print_json, print_message, print_table
@@ -24,22 +24,19 @@ from minikafka_client import ClientError
 def run(options: Namespace) -> int:
     if not HAS_PROCESS_GROUPS:
         raise ToolError(NEEDS_POSIX)
+    verdicts: list[Verdict] = []
     try:
-        kafka, only = Cluster(3), _names(options.only)
+        kafka = Cluster(3)
         require_incidents(plan := _plan(kafka, options))
         with kafka:
-            names = [name for name in INCIDENTS if name in only or not only]
-            verdicts = _run_cases(kafka, plan, names, options)
+            _run_cases(kafka, plan, options, verdicts)
     except ValueError as error:
         raise UsageError(str(error)) from error
     except (ClusterError, ClientError) as error:
         raise ToolError(str(error)) from error
-    if options.json:
-        print_json([*map(_document, verdicts)])
-    else:
-        print_table(("incident", "verdict", "details"), map(_row, verdicts))
-    for line in summary(verdicts, can_hinder_work=plan.can_hinder_work):
-        print(line, file=sys.stderr if options.json else sys.stdout)
+    finally:
+        if verdicts:  # Ctrl-C does not discard the cases that have ended.
+            _print_verdicts(verdicts, plan, as_json=options.json)
     if not (outcomes := {each.verdict for each in verdicts} - {"skipped"}):
         raise ToolError("no incident ran")
     return FAILED if "failed" in outcomes else OK
@@ -78,10 +75,8 @@ def _plan(kafka: Cluster, options: Namespace) -> Plan:
     return plan
 
 
-def _run_cases(
-    kafka: Cluster, plan: Plan, names: Sequence[str], options: Namespace
-) -> list[Verdict]:
-    verdicts: list[Verdict] = []
+def _run_cases(kafka: Cluster, plan: Plan, options: Namespace, verdicts: list[Verdict]) -> None:
+    names = [name for name in INCIDENTS if name in _names(options.only) or not options.only]
     for position, name in enumerate(names, 1):
         if (verdict := skip_case(plan, name, verdicts)) is None:
             print_message(f"[{position}/{len(names)}] {name}")
@@ -89,10 +84,10 @@ def _run_cases(
             if options.reset:
                 _shell(kafka, plan, "--reset", options.reset)
             verdict = run_case(kafka, plan, name)
+            print_message(f"  {verdict.verdict} after {verdict.seconds} s")
         if verdict.verdict == "failed" and not options.json:
             print(*map(printable, verdict.report()), "", sep="\n")
         verdicts.append(verdict)
-    return verdicts
 
 
 def _names(arguments: Iterable[str]) -> list[str]:
@@ -132,10 +127,14 @@ def _field(value: bytes, name: str) -> object:
     return found
 
 
-def _document(verdict: Verdict) -> dict[str, object]:
-    fields = verdict._asdict()
-    fields["stopsDrill"] = fields.pop("stops_drill")
-    return fields
+def _print_verdicts(verdicts: list[Verdict], plan: Plan, *, as_json: bool) -> None:
+    if as_json:
+        keys = [key for key in Verdict._fields if key != "stops_drill"]
+        print_json([{key: getattr(each, key) for key in keys} for each in verdicts])
+    else:
+        print_table(("incident", "verdict", "details"), map(_row, verdicts))
+    for line in summary(verdicts, can_hinder_work=plan.can_hinder_work):
+        print(line, file=sys.stderr if as_json else sys.stdout)
 
 
 def _row(verdict: Verdict) -> tuple[str, str, str]:
