@@ -50,6 +50,27 @@ def test_fetch_of_another_group_with_the_same_client_id_does_not_count(one, clie
             assert next(iter(second)).value == b"new"
 
 
+def test_rejoined_member_is_ready_beside_a_paused_one_with_its_client_id(one, clients):
+    def pause(consumer, partitions):
+        consumer.assign(partitions)
+        consumer.pause(partitions)
+
+    def poll_until(consumer, is_assigned):
+        while bool(consumer.assignment()) != is_assigned:
+            consumer.poll(0.01)
+
+    clients.writer().send(one.create_topic("t"))
+    paused, consumer = clients.consumer(group_id="paused"), clients.consumer()
+    paused.subscribe(["t"], on_assign=pause)
+    poll_until(paused, is_assigned=True)
+    for _ in range(2):
+        consumer.subscribe(["t"])
+        next_message(consumer)
+        assert len(one.wait_for_group("g", timeout="200ms").members) == 1
+        consumer.unsubscribe()
+        poll_until(consumer, is_assigned=False)
+
+
 @pytest.mark.parametrize("check", ["records", "wait_until_consumed"])
 def test_committed_transaction_counts_before_its_marker_arrives(three, clients, check):
     three.create_topic("t", partitions=1)
