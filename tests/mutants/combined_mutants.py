@@ -13,6 +13,7 @@ from mutants.log_mutants import roll_without_flushing_trim
 from mutants.mutant import Mutant, Plant
 
 from minikafka.operations import reassignments
+from minikafka.records import validation
 from minikafka.server.api.groups import membership
 from minikafka.server.broker_services.share import truncation
 from minikafka.server.controller_core.nodes.unreachable import UnreachableBrokers
@@ -61,6 +62,7 @@ from minikafka.sim.combined.catalog import PARTS
 from minikafka.sim.combined.failed_restart import STAYS_ELIGIBLE
 from minikafka.sim.combined.gateway import NOBODY_FENCED
 from minikafka.sim.combined.idle import WHILE_IDLE
+from minikafka.sim.combined.invalid_batches import REFUSED
 from minikafka.sim.combined.lasting_faults import WRITABLE
 from minikafka.sim.combined.ledger import ACKNOWLEDGED, NONE_SKIPPED, ONCE, ONLY_COMMITTED
 from minikafka.sim.combined.lost_jobs import RESUMES
@@ -424,7 +426,24 @@ def reset_queue_without_leader_epoch(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ShareCoordinatorShard, "initialize", keep_epoch)
 
 
+def trust_compressed_batches(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(validation, "_check_compressed", lambda _, header, *rest: header.max_timestamp)
+
+
+def ignore_record_lengths_on_compacted_topics(patch: pytest.MonkeyPatch) -> None:
+    check, rules = validation._check_decompressed, validation.ProduceRules(compacted=False)
+
+    def check_leniently(data: bytes, header: Any, _: Any, *rest: Any) -> int:
+        return check(data, header, rules, *rest)
+
+    patch.setattr(validation, "_check_decompressed", check_leniently)
+
+
 MUTANTS: dict[str, Mutant] = {
+    "compressed batch not checked": mutant(trust_compressed_batches, "compression", REFUSED),
+    "compacted topic takes wrong record lengths": mutant(
+        ignore_record_lengths_on_compacted_topics, "compression, compaction", REFUSED
+    ),
     "lost jobs repeat their queue": mutant(resume_queue_at_log_start, "lost jobs, sharer", RESUMES),
     "regrown queue skips jobs": mutant(
         compare_queue_with_present_end, "lost jobs, sharer", RESUMES
