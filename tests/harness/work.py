@@ -1,9 +1,11 @@
-"""Counts work in function calls, so that tests of costs do not depend on the machine's speed."""
+"""Counts work in calls or lines, so that tests of costs do not depend on the machine's speed."""
 
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from types import FrameType
+from typing import Any
 
 from minikafka.runtime.slices import slices_of
 
@@ -34,6 +36,28 @@ def _counting(counts: list[int]) -> Iterator[None]:
         yield
     finally:
         sys.setprofile(before)
+
+
+@contextmanager
+def counting_lines(path_part: str) -> Iterator[list[int]]:
+    """Count the executed lines of the files whose path contains `path_part`, in a list's only item.
+
+    A count of calls would miss a scan in a comprehension.
+    """
+    counts = [0]
+
+    def trace(frame: FrameType, event: str, argument: object) -> Any:
+        if path_part not in frame.f_code.co_filename:
+            return None
+        counts[0] += 1
+        return trace
+
+    before = sys.gettrace()
+    sys.settrace(trace)
+    try:
+        yield counts
+    finally:
+        sys.settrace(before)
 
 
 def calls_of(work: Callable[[], object]) -> int:

@@ -1,32 +1,21 @@
-"""A consumer's periodic work grows no faster than the number of its topics and partitions."""
+"""A client's work grows no faster than the number of its topics and partitions."""
 
 import asyncio
-import sys
 
 import pytest
+from harness.waiting import eventually
+from harness.work import counting_lines
 from simulation.sdk_world import simulated
 
-from minikafka_client import Admin, Consumer, NewTopic, Producer
+from minikafka_client import Admin, Consumer, NewTopic, Producer, Service
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
 
 async def lines_within(seconds):
-    """Count the SDK's executed lines. A count of calls would miss a scan in a comprehension."""
-    count = 0
-
-    def trace(frame, event, argument):
-        nonlocal count
-        count += 1
-        return trace if "minikafka_client" in frame.f_code.co_filename else None
-
-    before = sys.gettrace()
-    sys.settrace(trace)
-    try:
+    with counting_lines("minikafka_client") as counts:
         await asyncio.sleep(seconds)
-    finally:
-        sys.settrace(before)
-    return count
+    return counts[0]
 
 
 async def lines_of_checks(world, topic_count, partition_count):
@@ -66,3 +55,62 @@ async def test_a_topic_with_an_idle_partition_does_not_starve_another_topic(worl
     ) as consumer:
         topics = "".join([record.topic async for record in consumer.records(5000)])
     assert topics == "ab" * 20
+
+
+async def create(world, names, partition_count):
+    async with Admin(world.bootstrap) as admin:
+        await asyncio.gather(*(admin.create_topic(NewTopic(n, partition_count)) for n in names))
+
+
+@simulated(1)
+async def test_the_first_sends_to_many_topics_are_linear(world):
+    async def lines(count):
+        await create(world, names := [f"t{count}-{number}" for number in range(count)], 1)
+        async with Producer(world.bootstrap) as producer:
+            with counting_lines("metadata.py") as counts:
+                for name in names:
+                    await producer.send(name, b"")
+        return counts[0]
+
+    assert await lines(100) < 12 * await lines(10)
+
+
+@simulated(1)
+async def test_finding_the_end_of_many_partitions_is_linear(world):
+    async def lines(count):
+        await create(world, [name := f"t{count}"], count)
+        async with Producer(world.bootstrap) as producer:
+            await asyncio.gather(*(producer.send(name, b"", partition=at) for at in range(count)))
+        async with Consumer(world.bootstrap, name, start="earliest", until="end") as consumer:
+            with counting_lines("partition_state.py") as counts:
+                assert len([each async for each in consumer]) == count
+        return counts[0]
+
+    assert await lines(150) < 12 * await lines(15)
+
+
+@simulated(1)
+async def test_an_idle_service_does_not_copy_its_assignment_for_each_partition(world, monkeypatch):
+    def counted(consumer):
+        copied.extend(partitions := assignment(consumer))
+        return partitions
+
+    async def steps(count):
+        await create(world, [name := f"t{count}"], count)
+        assigned = []
+        service = Service(print, world.bootstrap, name, group=name, on_assigned=assigned.extend)
+        running = asyncio.create_task(service.run())
+        await eventually(lambda: assigned)
+        await asyncio.sleep(3)
+        copied.clear()
+        line_count = await lines_within(2)
+        counts = line_count, len(copied)
+        service.stop()
+        await running
+        return counts
+
+    # A copy takes one line, however long it is.
+    copied, assignment = [], Consumer.assignment.fget
+    monkeypatch.setattr(Consumer, "assignment", property(counted))
+    for few, many in zip(await steps(5), await steps(50), strict=True):
+        assert many <= 12 * few
