@@ -9,7 +9,7 @@ import asyncio
 import json
 import logging
 import socket
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor  # noqa: TID251  # The parsers would block the loop.
 from functools import partial
 from ssl import SSLContext
@@ -29,6 +29,7 @@ from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.formats.schema import shortened
 from minikafka.registry.store.store import Store
 from minikafka.registry.store.topic import StoreOptions
+from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.http.web_server import WebServer
 from minikafka.runtime.tasks import Scope
 
@@ -40,6 +41,7 @@ _MEDIA_TYPES: Final = (
     "application/vnd.schemaregistry+json",
     "application/json",
 )
+_PARSER_TURN_S: Final = 0.02
 _UNTYPED: Final = "application/octet-stream"
 _HEADERS: Final = {"X-Content-Type-Options": "nosniff"}
 _CHALLENGE: Final = {"WWW-Authenticate": 'Basic realm="minikafka", charset="UTF-8"'}
@@ -156,9 +158,9 @@ class RegistryServer:
             try:
                 return await attempt()
             except AnalysisNeededError as needed:
-                analysis = needed.analysis
-            result = await loop.run_in_executor(self._parser_thread, analysis.run, self._parser)
-            analyses.add(analysis, result)
+                work = analyses.compute(needed, self._parser)
+            while await loop.run_in_executor(self._parser_thread, _take_turn, work):
+                pass  # The next turn waits behind those of other requests.
 
     async def _report_conflicts(self) -> NoReturn:
         """Log each id to which the records of the topic have given several schemas."""
@@ -216,3 +218,9 @@ def _response(request: web.Request, result: object, status: int = 200) -> web.Re
 def _summary(request: web.Request) -> str:
     peer = java_address(request.remote or "?")
     return shortened(f"{request.method} {request.raw_path} from {peer}")
+
+
+def _take_turn(work: Iterator[None]) -> bool:
+    """Run one request's analyses for a short time, and return whether any may be left."""
+    ends_at = real_time_s() + _PARSER_TURN_S
+    return any(real_time_s() > ends_at for _ in work)

@@ -3,13 +3,14 @@ comparing.
 
 A request handler must see one consistent state, so it cannot await such an operation. Instead, it
 looks up the result in an `Analyses` object. If the result is not there yet, the server computes it
-in a thread and runs the handler again.
+in a thread and runs the handler again. Each version of a subject's history is a separate analysis,
+so that other requests can use that thread in between.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
@@ -77,11 +78,14 @@ class AnalysisNeededError(Exception):
     """Raised when a request handler needs the result of `analysis`, which has not been computed
     yet.
 
-    The server computes the result and then runs the handler again.
+    The server computes the result and those of `later`, and then runs the handler again. With
+    `until_found`, the handler needs nothing after the first result that is not empty.
     """
 
-    def __init__(self, analysis: Analysis[object]) -> None:
-        self.analysis = analysis
+    def __init__(
+        self, analysis: Analysis[object], *later: Analysis[object], until_found: bool = False
+    ) -> None:
+        self.analysis, self.later, self.until_found = analysis, later, until_found
 
 
 class Analyses:
@@ -101,6 +105,29 @@ class Analyses:
             raise AnalysisNeededError(analysis)
         result: T = self._results[analysis]
         return result
+
+    def results(self, series: Sequence[Analysis[T]], *, until_found: bool = False) -> list[T]:
+        """Return the cached results of a series, or raise one AnalysisNeededError for the rest.
+
+        With `until_found`, the list ends with the first result that is not empty.
+        """
+        results: list[T] = []
+        for analysis in series:
+            if analysis not in self._results:
+                raise AnalysisNeededError(*series[len(results) :], until_found=until_found)
+            results.append(self._results[analysis])
+            if until_found and results[-1]:
+                break
+        return results
+
+    def compute(self, needed: AnalysisNeededError, parser: Parser) -> Iterator[None]:
+        """Compute and cache the results that a handler needs, and yield between them."""
+        for analysis in (needed.analysis, *needed.later):
+            if analysis not in self._results:
+                self.add(analysis, analysis.run(parser))
+            if needed.until_found and self._results[analysis]:
+                return
+            yield
 
     def add(self, analysis: Analysis[T], result: T) -> None:
         self._results[analysis] = result
@@ -129,21 +156,18 @@ class Print:
 
 @dataclass(frozen=True)
 class Reprint:
-    """An analysis that formats several schemas the way this registry would store them.
+    """An analysis that formats a schema the way this registry would store it.
 
-    The result has one text for each schema, or None in place of an invalid schema.
+    The result is None for an invalid schema.
     """
 
-    sources: tuple[Source, ...]
+    source: Source
 
-    def run(self, parser: Parser) -> list[str | None]:
-        texts: list[str | None] = []
-        for source in self.sources:
-            try:
-                texts.append(parser.parse(source).text)
-            except RegistryError:
-                texts.append(None)
-        return texts
+    def run(self, parser: Parser) -> str | None:
+        try:
+            return parser.parse(self.source).text
+        except RegistryError:
+            return None
 
 
 @dataclass(frozen=True)
@@ -182,28 +206,24 @@ class Format:
 
 @dataclass(frozen=True)
 class Compare:
-    """An analysis that checks a new schema against earlier versions at a compatibility level.
+    """An analysis that checks a new schema against an earlier version at a compatibility level.
 
-    `earlier` holds pairs of a version number and its schema. The result lists the reasons why the
-    first incompatible version in `earlier` fails the check. It is empty if all versions are
-    compatible.
+    The result lists the reasons why the check fails. It is empty if the schemas are compatible.
     """
 
     level: str
     source: Source
-    earlier: tuple[tuple[int, Source], ...]
+    earlier_version: int
+    earlier: Source
     lenient: bool
 
     def run(self, parser: Parser) -> list[str]:
         new = parser.parse(self.source)
-        for number, source in self.earlier:
-            try:
-                reasons = self._reasons(new, parser.parse(source))
-            except (RegistryError, InvalidSchemaError) as error:
-                reasons = [f"The schemas cannot be compared: {error}"]
-            if reasons:
-                return [f"Version {number}, {self.level}: {each}" for each in reasons]
-        return []
+        try:
+            reasons = self._reasons(new, parser.parse(self.earlier))
+        except (RegistryError, InvalidSchemaError) as error:
+            reasons = [f"The schemas cannot be compared: {error}"]
+        return [f"Version {self.earlier_version}, {self.level}: {each}" for each in reasons]
 
     def _reasons(self, new: ParsedSchema, old: ParsedSchema) -> list[str]:
         return [

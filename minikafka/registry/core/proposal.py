@@ -129,8 +129,8 @@ def _identify(
         if (each.is_foreign or each.is_deleted) and each.content.bare._replace(text=text) == printed
     ]
     if others:
-        sources = tuple(source_of(state, subject, each.content) for each in others)
-        texts = analyses.result(Reprint(sources))
+        series = [Reprint(source_of(state, subject, each.content)) for each in others]
+        texts = analyses.results(series)
         if same := [each for each, other in zip(others, texts, strict=True) if other == text]:
             return same[-1].content.bare, same, flaw
     is_known = not normalize and state.with_schema(context_of(subject), sent)

@@ -167,7 +167,8 @@ def _incompatibilities(
         return []
     sources = tuple((each.version, source_of(state, subject, each.content)) for each in earlier)
     source, lenient = source_of(state, subject, content), config.get(POLICY) == "LENIENT"
-    return analyses.result(Compare(level, source, sources[::-1], lenient))
+    series = [Compare(level, source, number, old, lenient) for number, old in reversed(sources)]
+    return analyses.results(series, until_found=True)[-1]
 
 
 def _id_of(version: Version) -> int:

@@ -39,7 +39,7 @@ def handler_for(
             try:
                 return route.handler(call, state)
             except AnalysisNeededError as needed:
-                call.analyses.add(needed.analysis, needed.analysis.run(parser))
+                list(call.analyses.compute(needed, parser))
 
     return isinstance(route, Command), handle
 
