@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 from harness.brokers.broker import PROJECT
+from harness.work import counting_lines
 
 from minikafka.doctor import Finding, Report
 from minikafka.doctor.for_kafka.risks import TEXTS
@@ -81,6 +82,25 @@ def test_recent_transaction_is_a_fault_only_if_it_blocks_a_group() -> None:
         ["open-transaction"],
         [],
     )
+
+
+def test_a_wide_transaction_is_judged_in_linear_time() -> None:
+    def lines(count: int) -> int:
+        partitions = [TopicPartition("orders", number) for number in range(count)]
+        group = sample("a", 10).group
+        groups = {
+            f"g{each.partition}": [
+                GroupLag(group, [PartitionProgress(each, 10, 100, 90, "a")], "classic")
+            ]
+            for each in partitions
+        }
+        wide = [OpenTransaction(each, 10, "shop", 9000, 60_000) for each in partitions]
+        with counting_lines("doctor") as counts:
+            (finding,) = judge_activity(Activity(8000, groups, {}, wide))
+        assert "g0, g1, g2" in finding.problem
+        return counts[0]
+
+    assert lines(200) < 12 * lines(20)
 
 
 @pytest.mark.parametrize("name", ["__transaction_state-7", "orders-0"])
