@@ -10,8 +10,8 @@ from minikafka.protocol.types import Buffer
 from minikafka.records.batch import (
     CODEC_MASK,
     HEADER_BYTES,
-    LOG_APPEND_TIME,
     LOG_OVERHEAD_BYTES,
+    TIMESTAMP_TYPE_BIT,
     BatchHeader,
     read_header,
 )
@@ -95,7 +95,7 @@ def _checked_header(batch: Buffer) -> BatchHeader:
 
 
 def decode_batch_as(
-    kind: type[R], prefix: _Prefix, batch: memoryview, header: BatchHeader, limits: BatchLimits
+    kind: type[R], prefix: _Prefix, batch: Buffer, header: BatchHeader, limits: BatchLimits
 ) -> tuple[list[R], int]:
     """Decode a batch into named tuples of type `kind`. Also return the size of its body.
 
@@ -108,7 +108,7 @@ def decode_batch_as(
         raise CorruptRecordError(f"malformed record: {error}") from error
 
 
-def expand(batch: memoryview, header: BatchHeader, limits: BatchLimits) -> bytes:
+def expand(batch: Buffer, header: BatchHeader, limits: BatchLimits) -> bytes:
     """Return the uncompressed body of a batch, with the errors of `decode_batch`.
 
     A caller that goes on to parse the records' headers must enforce `limits.headers` itself.
@@ -137,7 +137,7 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
     records: list[R] = []
     new, short, low, high = tuple.__new__, ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
-    append_time = header.max_timestamp if header.timestamp_type == LOG_APPEND_TIME else None
+    append_time = header.max_timestamp if header.attributes & TIMESTAMP_TYPE_BIT else None
     at, spare = 0, max_headers
     topic, partition = prefix or (None, None)
     # The first record with headers is the model. `lead` encodes them up to the last one's value.
@@ -202,7 +202,7 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
                 # As in Kafka's clients, invalid UTF-8 is replaced with U+FFFD.
                 pairs.append((raw.decode("utf-8", "replace"), content))
             headers = tuple(pairs)
-            if lead is None and headers and content is not None:
+            if lead is None and at < len(data) and headers and content is not None:
                 others, name, count = headers[:-1], headers[-1][0], len(headers)
                 lead, size = data[start : at - len(content)], at - start
                 lead_size = len(lead)

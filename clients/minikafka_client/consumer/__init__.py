@@ -1,6 +1,7 @@
 """The consumer and its parts.
 
 partition_state, subscription_state   the position and the buffer of each partition
+batch_run                             small batches that are buffered as one
 leases                                the records that the application is processing
 error_queue                           how background failures reach the application
 topics                                the subscribed topics and their partitions

@@ -6,14 +6,25 @@ are records from the partition's bound on, or from the first one that is too lat
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
 
 from minikafka.protocol.messages.fetch import PartitionData
-from minikafka.records.batch import LOG_APPEND_TIME, BatchHeader, has_valid_crc, walk
+from minikafka.records.batch import (
+    ATTRIBUTES_AT,
+    CONTROL_BIT,
+    LOG_APPEND_TIME,
+    LOG_OVERHEAD_BYTES,
+    BatchHeader,
+    has_valid_crc,
+    walk,
+)
+from minikafka.records.crc import crc32c
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import BatchLimits
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.aborted_transactions import AbortedTransactions
+from minikafka_client.consumer.batch_run import RUN_BYTES, SMALL_BATCH_RECORDS, Members, join
 from minikafka_client.consumer.partition_state import NEVER, PartitionState
 from minikafka_client.consumer.settings import READ_COMMITTED, FetchSettings
 from minikafka_client.errors import ClientError, CorruptData
@@ -30,8 +41,8 @@ def buffer_records(
 ) -> int:
     """Add the fetched batches that the application may read to the partition's buffer.
 
-    Advance the fetch offset, and return the number of records that were added. Buffering stops at a
-    damaged batch, whose error is stored in `state.error`.
+    Advance the fetch offset, and return the number of batches that were added. Buffering stops
+    at a damaged batch, whose error is stored in `state.error`.
     """
     state.end_offset = data.last_stable_offset if read_committed else data.high_watermark
     state.high_watermark = data.high_watermark
@@ -44,36 +55,73 @@ def buffer_records(
     aborted = None
     if read_committed and data.aborted_transactions:
         aborted = AbortedTransactions(data.aborted_transactions)
-    count, bound, state.shares_response = 0, min(state.bound.offset, state.late_offset), True
+    first, bound = state.fetch_offset, min(state.bound.offset, state.late_offset)
+    batch_count, state.shares_response = 0, True
+    for members in _runs(state, view, bound, aborted, check_crcs=check_crcs):
+        batch_count += len(members)
+        batch = join(state.topic_partition, view, members, first, bound, limits)
+        state.batches.append(batch)
+        state.buffered_bytes += batch.size_bytes
+        state.buffered_count += len(batch)
+        first = batch.next_offset
+    return batch_count
+
+
+def _runs(
+    state: PartitionState,
+    view: memoryview,
+    bound: int,
+    aborted: AbortedTransactions | None,
+    *,
+    check_crcs: bool,
+) -> Iterator[Members]:
+    """Advance the fetch offset, and yield the visible batches in the groups that are buffered.
+
+    The loop avoids function calls and properties. It is measured by bench/sdk/services.py.
+    """
+    run: Members = []
+    last_epoch = None
+    run_limit = 0  # A batch can join `run` if it ends by this byte position.
     try:
-        for at, header in walk(view):
+        for member in walk(view):
             if state.fetch_offset >= bound:
                 break
-            raw = view[at : at + header.size_bytes]
-            if check_crcs and not has_valid_crc(raw):
+            at, header = member
+            base_offset, count = header.base_offset, header.record_count
+            stop = at + LOG_OVERHEAD_BYTES + header.batch_length
+            end = base_offset + header.last_offset_delta + 1
+            if check_crcs and crc32c(view[at + ATTRIBUTES_AT : stop]) != header.crc:
                 raise CorruptRecordError(
-                    f"wrong CRC of the batch at offset {header.base_offset}; "
-                    f"seek to {header.next_offset} to skip it"
+                    f"wrong CRC of the batch at offset {base_offset}; seek to {end} to skip it"
                 )
-            hidden = (aborted is not None and aborted.covers(header, raw)) or header.is_control
-            first, end = state.fetch_offset, min(header.next_offset, bound)
-            if end <= first:
+            is_aborted = aborted is not None and aborted.covers(header, view[at:stop])
+            if end <= state.fetch_offset:
+                run_limit = 0
                 continue
-            state.advance(end, header.partition_leader_epoch)
+            if header.partition_leader_epoch == last_epoch and end <= bound:
+                state.fetch_offset = end
+            else:
+                state.advance(min(end, bound), last_epoch := header.partition_leader_epoch)
             # Compaction can leave empty batches, and a gap that contains the bound.
-            if not hidden and header.record_count and header.base_offset < end:
-                batch: FetchedBatch = FetchedBatch(
-                    state.topic_partition, raw, header, first, end, None, limits
-                )
-                state.batches.append(batch)
-                state.buffered_bytes += len(raw)
-                count += len(batch)
+            if header.attributes & CONTROL_BIT or not count or base_offset >= bound:
+                continue
+            if is_aborted:
+                run_limit = 0
+            elif stop <= run_limit and count <= SMALL_BATCH_RECORDS:
+                run.append(member)
+            else:
+                if run:
+                    yield run
+                # The first batch stays alone. It may be fetched again because its schema lookup
+                # has failed, and a run would repeat that lookup before it reports the error.
+                run_limit = at + RUN_BYTES if run and count <= SMALL_BATCH_RECORDS else 0
+                run = [member]
     except CorruptRecordError as error:
         state.error = CorruptData(
             f"{state.topic_partition.topic}-{state.topic_partition.partition}: {error}"
         )
-    state.buffered_count += count
-    return count
+    if run:
+        yield run
 
 
 async def find_late_offset(

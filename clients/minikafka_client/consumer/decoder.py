@@ -35,7 +35,8 @@ class Decoder:
     def open_batch(self, state: PartitionState) -> bool:
         """Decode a partition's next batch. Return False if the reader must wait to be woken.
 
-        If decoding fails, store the error and fetch the batch again instead of skipping it.
+        If decoding fails, store the error and fetch the batch again instead of skipping it. A run
+        is only split, so that the records before the failing batch are delivered first.
         """
         if self.is_in_thread or not self._make_room():
             return False
@@ -43,9 +44,12 @@ class Decoder:
         try:
             decoded = decode_if_small(batch)
         except ClientError as error:
-            state.fail(error)
+            if not state.split_run():
+                state.fail(error)
             return True
         if decoded is None:
+            if state.split_run():
+                return True
             self.is_in_thread = True
             self._spawn(self._open_large(state, batch), "decoder")
             return False
@@ -89,7 +93,8 @@ class Decoder:
         try:
             await deserializer.prepare(state.topic_partition.topic, records)
         except ClientError as error:
-            if records:  # If `records` is empty, a seek has discarded them.
+            # If `records` is empty, a seek has discarded them.
+            if records and not state.split_run():
                 state.fail(error)
         state.is_preparing = False
         self._subscriptions.readable.set()

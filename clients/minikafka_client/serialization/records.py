@@ -133,7 +133,12 @@ class RecordDeserializer:
         _check("key_deserializer", key, Deserializer)
         _check("value_deserializer", value, Deserializer)
         self._key, self._value = key, value
-        self.needs_preparation = isinstance(key, Deserializer) or isinstance(value, Deserializer)
+        # Checking for an abstract class is too slow to do for each record.
+        self._takes_context = {
+            "key": isinstance(key, Deserializer),
+            "value": isinstance(value, Deserializer),
+        }
+        self.needs_preparation = any(self._takes_context.values())
 
     @classmethod
     def of(
@@ -169,8 +174,8 @@ class RecordDeserializer:
         if deserializer is None or data is None:
             return data
         try:
-            if self.needs_preparation and isinstance(deserializer, Deserializer):
-                context = SerializationContext(record.topic, field)
+            if self._takes_context[field]:
+                context = tuple.__new__(SerializationContext, (record.topic, field))
                 if record.headers:
                     data = deserializer.with_headers(data, record.headers, context)
                 return deserializer.deserialize(data, context)

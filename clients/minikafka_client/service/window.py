@@ -132,7 +132,7 @@ class PartitionWindow:
         Records that were already read from the deleted topic are still passed to the handler, but
         their offsets are never committed.
         """
-        if topic_id is None or topic_id == self.topic_id:
+        if topic_id is None or topic_id is self.topic_id or topic_id == self.topic_id:
             return
         if self.topic_id is not None:
             self.finished_offset = self.committed_offset = None
