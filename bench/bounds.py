@@ -39,3 +39,10 @@ RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
     ("start", "idle_rss_mb"): 0.12,
 }
 """The highest acceptable ratio to Apache Kafka, by scenario name and figure key."""
+
+SDK_BOUNDS: Mapping[tuple[str, str], float] = {
+    ("small batches", "asyncio SDK"): 1.3,
+    ("small batches", "blocking SDK"): 1.5,
+    ("rebalance", "500 topics"): 1.3,
+}
+"""The highest acceptable ratio of a row of `bench.sdk` to its baseline."""

@@ -90,13 +90,7 @@ SUITES = (
         "1 min",
         ("directory",),
     ),
-    Suite(
-        "sdk",
-        "bench.sdk",
-        "the SDK, confluent-kafka and aiokafka",
-        "4 min",
-        ("only", "rounds", "reference", "directory"),
-    ),
+    Suite("sdk", "bench.sdk", "the SDK, confluent-kafka and aiokafka", "6 min"),
     Suite("testing", "bench.testing", "the test kit's fixtures", "1 min", ("rounds", "reference")),
 )
 

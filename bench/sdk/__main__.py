@@ -22,6 +22,8 @@ def scenario_names() -> list[str]:
         "blocking",
         "poll",
         "share",
+        "small-batches",
+        "rebalance",
     ]
 
 
@@ -47,8 +49,8 @@ def main(words: Sequence[str]) -> int:
             stack.enter_context(machine_awake())
         print(f"broker: {name}")
         parts = options.only or scenario_names()
-        uvloop.run(compare(bootstrap, name, parts, options.rounds))
-    return 0
+        is_within_bounds = uvloop.run(compare(bootstrap, name, parts, options.rounds))
+    return 1 if options.check and not is_within_bounds else 0
 
 
 if __name__ == "__main__":

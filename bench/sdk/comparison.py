@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import statistics
 import sys
@@ -16,7 +17,8 @@ from typing import NamedTuple
 from uuid import uuid4
 
 from bench import RESULTS
-from bench.sdk import blocking, consume, latency, produce, share
+from bench.bounds import SDK_BOUNDS
+from bench.sdk import blocking, consume, latency, produce, services, share
 from bench.sdk.workload import PARTITION_COUNT, KeyKind, Workload, make_orders, order_json
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.table import text_table
@@ -84,6 +86,12 @@ POLLING_CONSUMERS = {
     f"{BLOCKING}, 1 record": ClientVariant(partial(blocking.poll, max_records=1)),
     f"{ASYNCIO}, 1 record": ClientVariant(partial(consume.poll, max_records=1), 0.25),
 }
+SMALL_BATCH_CONSUMERS = {
+    ASYNCIO: ClientVariant(consume.async_for),
+    BLOCKING: ClientVariant(blocking.read),
+    CONFLUENT: ClientVariant(consume.confluent),
+    "aiokafka": ClientVariant(consume.aiokafka),
+}
 SHARE_CONSUMERS = {
     ASYNCIO: ClientVariant(share.async_for, 0.25),
     BLOCKING: ClientVariant(share.blocking_for, 0.05),
@@ -101,10 +109,20 @@ class Row(NamedTuple):
     ratios: list[float]
     baseline: str
 
+    @property
+    def bound(self) -> float | None:
+        return SDK_BOUNDS.get((self.what, self.client))
+
+    @property
+    def is_within_bound(self) -> bool:
+        return self.bound is None or statistics.median(self.ratios) <= self.bound
+
     def cells(self) -> dict[str, str]:
         ratio = f"{statistics.median(self.ratios):.2f} × {self.baseline}"
         if min(self.ratios) < max(self.ratios):
             ratio += f" ({min(self.ratios):.2f}–{max(self.ratios):.2f})"
+        if self.bound is not None:
+            ratio += f", {'within' if self.is_within_bound else 'EXCEEDS'} the bound {self.bound}"
         us = statistics.median(self.rounds_us)
         return {
             "measurement": self.what,
@@ -115,19 +133,26 @@ class Row(NamedTuple):
 
 
 @asynccontextmanager
-async def temporary_topic(bootstrap: str, partition_count: int) -> AsyncIterator[str]:
-    name = f"bench-sdk-{uuid4().hex[:8]}"
+async def temporary_topics(
+    bootstrap: str, partition_count: int, count: int = 1
+) -> AsyncIterator[list[str]]:
+    names = [f"bench-sdk-{uuid4().hex[:12]}" for _ in range(count)]
     async with Admin(bootstrap) as admin:
-        configs = {"file.delete.delay.ms": "0"}
-        await admin.create_topic(NewTopic(name, partition_count, configs=configs))
+        configs, created = {"file.delete.delay.ms": "0"}, []
         try:
-            yield name
+            for name in names:
+                await admin.create_topic(NewTopic(name, partition_count, configs=configs))
+                created.append(name)
+            yield names
         finally:
             # Ctrl-C also stops a local broker, so do not wait long for its response.
+            timeout_ms = 5_000 + 50 * len(created)
             try:
-                await admin.delete_topic(name, timeout_ms=5_000)
+                await asyncio.gather(
+                    *(admin.delete_topic(each, timeout_ms=timeout_ms) for each in created)
+                )
             except ClientError as error:
-                print(f"The topic {name} was not deleted: {error}", file=sys.stderr)
+                print(f"Not all topics bench-sdk-* were deleted: {error}", file=sys.stderr)
 
 
 async def cpu_rows(
@@ -138,19 +163,21 @@ async def cpu_rows(
     *,
     keys: KeyKind = "repeated",
     baseline: str = CONFLUENT,
+    write: Callable[[Workload], Awaitable[object]] = produce.confluent,
+    record_count: int = RECORD_COUNT,
 ) -> list[Row]:
     """Measure each client's CPU time per record. The order of the clients rotates every round."""
     names = list(variants)
     costs: dict[str, list[float]] = {name: [] for name in names}
     for number in range(rounds):
-        orders = make_orders(RECORD_COUNT, seed=number, keys=keys)
-        async with temporary_topic(bootstrap, PARTITION_COUNT) as topic:
+        orders = make_orders(record_count, seed=number, keys=keys)
+        async with temporary_topics(bootstrap, PARTITION_COUNT) as (topic,):
             # This write warms up the broker and provides the records that the consumers read.
-            await produce.confluent(Workload(bootstrap, topic, orders))
+            await write(Workload(bootstrap, topic, orders))
             first = number % len(names)
             for name in names[first:] + names[:first]:
                 load = Workload(
-                    bootstrap, topic, orders[: int(RECORD_COUNT * variants[name].share)]
+                    bootstrap, topic, orders[: int(record_count * variants[name].share)]
                 )
                 costs[name].append(await variants[name].measure(load))
     return [
@@ -176,7 +203,7 @@ async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
     """Measure the p50 and p99 send latency, over the sends of all rounds together."""
     rows: list[Row] = []
     async with (
-        temporary_topic(bootstrap, 1) as topic,
+        temporary_topics(bootstrap, 1) as (topic,),
         latency.contestants(bootstrap, topic, order_json(Random(0), 300)) as sends,
     ):
         for loop, measure in (("idle", latency.one_at_a_time), ("busy", latency.on_a_busy_loop)):
@@ -190,6 +217,20 @@ async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
     return rows
 
 
+async def rebalance_rows(bootstrap: str, rounds: int) -> list[Row]:
+    """Compare a rebalance's CPU time per partition for 500 topics with that for 50."""
+    costs: dict[int, list[float]] = {50: [], 500: []}
+    async with temporary_topics(bootstrap, services.PARTITIONS_PER_TOPIC, max(costs)) as topics:
+        for _ in range(rounds):
+            for count, us in costs.items():
+                group = f"bench-sdk-{uuid4().hex[:12]}"
+                us.append(await services.rebalance(bootstrap, topics[:count], group))
+    return [
+        Row("rebalance", f"{count} topics", us, list(map(truediv, us, costs[50])), "50 topics")
+        for count, us in costs.items()
+    ]
+
+
 PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
     "produce": partial(cpu_rows, "produce", PRODUCERS),
     "unique-keys": partial(
@@ -201,11 +242,20 @@ PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
     "blocking": blocking_rows,
     "poll": partial(cpu_rows, "poll", POLLING_CONSUMERS),
     "share": partial(cpu_rows, "share group", SHARE_CONSUMERS, baseline=ASYNCIO),
+    "small-batches": partial(
+        cpu_rows,
+        "small batches",
+        SMALL_BATCH_CONSUMERS,
+        baseline="aiokafka",
+        write=services.write_singly,
+        record_count=30_000,
+    ),
+    "rebalance": rebalance_rows,
 }
 
 
-async def compare(bootstrap: str, broker: str, parts: Sequence[str], rounds: int) -> None:
-    """Run the parts, and print a table for each.
+async def compare(bootstrap: str, broker: str, parts: Sequence[str], rounds: int) -> bool:
+    """Run the parts, print a table for each, and return whether all rows are within their bounds.
 
     The finished parts are saved even if a later part fails or is interrupted.
     """
@@ -219,13 +269,13 @@ async def compare(bootstrap: str, broker: str, parts: Sequence[str], rounds: int
     finally:
         if rows:
             print(f"All rounds are saved in {save(rows, broker)}")
+    return all(row.is_within_bound for row in rows)
 
 
 def save(rows: list[Row], broker: str) -> Path:
     RESULTS.mkdir(exist_ok=True)
     path = RESULTS / time.strftime("sdk-%Y%m%d-%H%M%S.json")
-    # Programs that were written for earlier releases read these fields.
-    constant = {"goal": None, "met": True}
-    found = {"broker": broker, "rows": [row._asdict() | constant for row in rows]}
+    saved = [row._asdict() | {"goal": row.bound, "met": row.is_within_bound} for row in rows]
+    found = {"broker": broker, "rows": saved}
     path.write_text(json.dumps(found, indent=1, ensure_ascii=False))
     return path

@@ -75,18 +75,18 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
         {"bootstrap.servers": load.bootstrap} | ({} if defaults else equal)
     )
     producer.produce(topic, b"{}")
-    _flush(producer)
+    flush(producer)
     watch = start_stopwatch()
     for chunk in load.chunks():
         for key, value, sent in chunk:
             producer.produce(topic, value, key=key, headers=[("sent", sent)])
         producer.poll(0)
         if len(producer) > _QUEUED_AT_MOST:
-            _flush(producer)
-    _flush(producer)
+            flush(producer)
+    flush(producer)
     return us_per_record(watch, len(load.orders))
 
 
-def _flush(producer: ConfluentProducer) -> None:
+def flush(producer: ConfluentProducer) -> None:
     if left := producer.flush(30):
         raise TimeoutError(f"confluent-kafka did not deliver {left} records within 30 s")
