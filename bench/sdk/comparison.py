@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import statistics
 import sys
@@ -146,11 +145,9 @@ async def temporary_topics(
             yield names
         finally:
             # Ctrl-C also stops a local broker, so do not wait long for its response.
-            timeout_ms = 5_000 + 50 * len(created)
             try:
-                await asyncio.gather(
-                    *(admin.delete_topic(each, timeout_ms=timeout_ms) for each in created)
-                )
+                for name in created:
+                    await admin.delete_topic(name, timeout_ms=5_000)
             except ClientError as error:
                 print(f"Not all topics bench-sdk-* were deleted: {error}", file=sys.stderr)
 
