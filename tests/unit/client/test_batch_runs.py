@@ -130,3 +130,20 @@ async def test_a_run_that_expands_greatly_is_decoded_batch_by_batch():
     records = [(1, None, bytes(200_000), ())]
     state = state_of([build_batch(records, base_offset=at, codec=1) for at in range(6)])
     assert await drain(state) == [[at] for at in range(6)]
+
+
+def test_giving_back_the_rest_of_each_list_is_linear():
+    """`poll` does this at each unreadable record if the offsets have gaps."""
+
+    def lines(count):
+        state = state_of(singles(2 * count)[::2])
+        with counting_lines("minikafka") as counts:
+            for step in range(count):
+                state.open_batch(decode_if_small(state.batches[0]))
+                first, *rest = state.take_records(count)
+                assert first.offset == 2 * step
+                if rest:
+                    state.put_back(state.current.rest_from(first.offset + 1))
+        return counts[0]
+
+    assert lines(200) < 12 * lines(20)
