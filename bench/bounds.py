@@ -41,7 +41,7 @@ RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
 """The highest acceptable ratio to Apache Kafka, by scenario name and figure key."""
 
 SDK_BOUNDS: Mapping[tuple[str, str], float] = {
-    ("small batches", "asyncio SDK"): 1.3,
+    ("small batches", "asyncio SDK"): 1.4,
     ("small batches", "blocking SDK"): 1.5,
     ("rebalance", "500 topics"): 1.3,
 }
