@@ -6,10 +6,11 @@ import shlex
 import signal
 import sys
 from contextlib import nullcontext
+from functools import partial
 
 import pytest
 from harness.waiting import wait_until
-from testing.drills import BUGS, SERVICE, drill
+from testing.drills import BUGS, SERVICE, drill, outage
 from testing.projects import Project
 
 from minikafka.cli.commands.drill.arguments import parser
@@ -56,15 +57,19 @@ def test_a_crash_reaches_a_service_behind_a_script(three, tmp_path):
 @pytest.mark.slow
 def test_a_loss_names_the_records(three, tmp_path):
     verdict = drill(three, tmp_path, "refused_write", "dead_letters", timeout=15)
-    sent, billed = ({int(r.value) for r in three.records(each)} for each in ("orders", "invoices"))
-    assert (verdict.kind, set(verdict.records)) == ("lost", sent - billed)
+    # The refusal can end between a record's failed invoice and its dead letter.
+    topics = "orders", "invoices", "dead"
+    sent, billed, dead = ({int(r.value) for r in three.records(each)} for each in topics)
+    assert (verdict.kind, set(verdict.records)) == ("lost", sent - billed - dead)
 
 
 @pytest.mark.slow
-def test_dead_letters_are_a_remark(three, tmp_path):
-    verdict = drill(three, tmp_path, "dependency_down", "dead_letters")
+def test_dead_letters_and_an_outage_that_misses_are_remarks(three, tmp_path):
+    outages = [partial(outage, tmp_path), nullcontext]
+    verdict = drill(three, tmp_path, "dependency_down", "dead_letters", outages=outages)
     assert verdict.verdict == "passed"
     assert "dead letters of records" in verdict.remarks[0]
+    assert verdict.remarks[1:] == ["the service handled every record during nullcontext"]
 
 
 @pytest.mark.slow
@@ -81,6 +86,19 @@ def test_only_the_addresses_are_replaced(three, tmp_path):
     verdict = drill(three, tmp_path, "calm", command=["sh", "-c", script], env=env)
     all_three, first = three.bootstrap, three.addresses[1]
     assert verdict.output == [f"{all_three} {all_three} {first}{{x}} {all_three} {{n}}"]
+
+
+def test_the_output_of_a_killed_python_service_is_shown(three, tmp_path, monkeypatch):
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    command = [sys.executable, "-c", "import os; print('last words'); os.kill(os.getpid(), 9)"]
+    assert drill(three, tmp_path, "calm", command=command).output == ["last words"]
+
+
+def test_results_can_be_the_raw_output_of_a_command(three, tmp_path):
+    def results():
+        return b"\n".join(each.value for each in three.records("invoices"))
+
+    assert drill(three, tmp_path, "calm", results=results).verdict == "passed"
 
 
 def test_unreadable_results_are_not_a_loss(three, tmp_path, monkeypatch):

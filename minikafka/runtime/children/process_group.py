@@ -58,11 +58,13 @@ class ProcessGroup:
         self._signal("SIGTERM")
 
     def kill(self) -> None:
-        """Send SIGKILL to every process of the group, and dismiss the guard."""
+        """Send SIGKILL to every process of the group, and dismiss the guard.
+
+        This does not wait, because a process of another user, such as sudo, survives it.
+        """
         self._signal("SIGKILL")
         self._guard.kill()
         self._guard.communicate()
-        self._leader.wait()
 
     def _signal(self, name: str | None) -> bool:
         if sys.platform != "win32":

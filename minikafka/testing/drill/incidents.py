@@ -125,6 +125,7 @@ def crash_in_outage(case: Case, output: str) -> None:
 
 def dependency_down(case: Case, outage: Callable[[], AbstractContextManager[object]]) -> None:
     name = getattr(outage, "__name__", f"outages[{[*case.plan.outages].index(outage)}]")
+    dead_before = case.tally().dead
     with outage():
         case.note(f"a short outage begins: {name}")
         case.send()
@@ -137,7 +138,7 @@ def dependency_down(case: Case, outage: Callable[[], AbstractContextManager[obje
         case.note(f"a longer outage begins: {name}")
         _crash_after_outage(case)
     case.note("the outage ends")
-    if not ((tally := case.tally()).missing or tally.dead):
+    if not ((tally := case.tally()).missing or tally.dead - dead_before):
         raise NotReachedError(f"the service handled every record during {name}")
 
 

@@ -84,7 +84,7 @@ class Observer:
     def _results(self) -> list[object]:
         try:
             found = self._plan.results()
-            results: list[object] = list(found.splitlines() if isinstance(found, str) else found)
+            results = list[object](found.splitlines() if isinstance(found, str | bytes) else found)
         except Exception as error:  # noqa: BLE001  # A table may be locked, or not exist yet.
             at = extract_tb(error.__traceback__)[:2][-1]  # This is the user's own function.
             self.results_error = f"{type(error).__name__}: {error} ({at.filename}:{at.lineno})"

@@ -37,7 +37,8 @@ def filled(kafka: Cluster, template: object) -> str:
 def environment(kafka: Cluster, env: Mapping[str, object] | None) -> dict[str, str]:
     """Return the whole environment of a user's command."""
     given = {name: filled(kafka, value) for name, value in (env or {}).items()}
-    return os.environ | given | dict.fromkeys(_ADDRESS_VARIABLES, kafka.bootstrap)
+    inherited = {"PYTHONUNBUFFERED": "1", **os.environ}  # A kill discards buffered output.
+    return inherited | given | dict.fromkeys(_ADDRESS_VARIABLES, kafka.bootstrap)
 
 
 def poll(condition: Callable[[], object], limit_s: float) -> bool:

@@ -12,14 +12,17 @@ REFERENCE: Final = "docs/reference/drill.md"
 
 _TIMELINE_LINES: Final = 16
 _SETUP_CAUSES: Final = (
-    "The set-up is wrong: the topic, group, record or results do not match the service.",
+    "The set-up is wrong: the brokers, topic, group, record or results do not match the service.",
     "The service kept state from an earlier case, such as offsets in a database. Empty it with a "
     "fixture or --reset.",
 )
 _CAUSES: Final = {
-    "lost": ("The service drops records, such as those of its first poll or of a buffer.",),
+    "lost": (
+        "The service drops records, such as those of its first poll or of a buffer.",
+        "The service makes dead letters, but changes their values, or you did not name the topic.",
+    ),
     "stuck": (
-        "The service hangs, keeps crashing, or needs more time than the timeout.",
+        "The service or its client library hangs, keeps crashing, or needs a longer timeout.",
         "The service does not commit the offset of its last record plus one.",
     ),
     "overcommitted": ("The service adds one to a position that is already the next offset.",),
