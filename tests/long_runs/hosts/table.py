@@ -16,7 +16,6 @@ from urllib.error import URLError
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
-from celery import Celery
 from harness.brokers.broker import free_port
 from harness.documents import table_rows
 from harness.waiting import TIMEOUT_S, wait_until
@@ -88,13 +87,15 @@ def uvicorn(options):
 
 
 def celery(options):
-    url = os.environ["REDIS_URL"]
-    with (
-        running(f"celery --app application.celery worker --concurrency 2 {options}"),
-        Celery(broker=url, backend=url) as client,
-    ):
-        for number in NUMBERS:
-            client.send_task("task", [number]).get(TIMEOUT_S)
+    # A result contacts Redis when it is garbage collected, which would block a later test's thread.
+    client = f"""
+import celery, os
+client = celery.Celery(broker=os.environ["REDIS_URL"], backend=os.environ["REDIS_URL"])
+for number in {NUMBERS}:
+    client.send_task("task", [number]).get({TIMEOUT_S})
+"""
+    with running(f"celery --app application.celery worker --concurrency 2 {options}"):
+        subprocess.run([sys.executable, "-c", client], check=True)
 
 
 def rq(options):
