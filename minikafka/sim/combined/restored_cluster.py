@@ -111,15 +111,20 @@ class RestoredCluster(Part):
         return ""
 
     async def _repair_hopeless_partitions(self) -> None:
-        """Act on the doctor's `no-intact-copy`. An only replica must not need an operator."""
+        """Act on the doctor's `no-intact-copy`.
+
+        An only replica must not need an operator, unless its files are preallocated. Their lost
+        ends are zeros, which the broker cannot tell from corruption.
+        """
         world = self._world
-        while len(world.brokers) > 1:
+        while True:
             for node_id in world.brokers:
                 await asyncio.sleep(0.2)
                 logs = [
                     each.partition.log
                     for each in self._damaged(node_id)
                     if each.partition.is_leader and each.state is RepairState.NO_COPY
+                    if len(world.brokers) > 1 or each.partition.log.settings.preallocate
                 ]
                 if logs:
                     world.findings.reach("all replicas lost their end")

@@ -148,6 +148,7 @@ def test_each_lowered_threshold_names_a_larger_constant_of_the_product() -> None
         ("3", "crowded topics, short slices, writer", "producer waited in a crowd"),
         ("1", "failed move", "directory move failed"),
         ("1", "torn tail", "torn log cut at the start"),
+        ("1", "checkpoints, preallocate, restore all nodes", "all replicas lost their end"),
         ("1+3", "cancel reassignment, two replicas", "reassignment cancelled"),
         ("3", "change voters, dynamic voters", "voter added"),
     ],
