@@ -103,11 +103,15 @@ def revocation(case: Case) -> None:
 
 
 def rebalance(case: Case) -> None:
-    _expel(case)
-    for _ in range(_SENDS_IN_REBALANCE_MAX):
+    # A heartbeat must not make the service rejoin before it has records to commit.
+    with _delaying(case, _HEARTBEATS, _UNTIL_RELEASED):
+        _expel(case)
         case.send(1)
+        case.wait(case.observer.members, _MOMENT_S)
+    for _ in range(_SENDS_IN_REBALANCE_MAX):
         if case.wait(case.observer.members, _MOMENT_S):
             return
+        case.send(1)
 
 
 def crash_in_outage(case: Case, output: str) -> None:
