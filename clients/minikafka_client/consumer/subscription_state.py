@@ -111,7 +111,7 @@ class SubscriptionState:
         log.
         """
         for state in states:
-            state.reset_to = reset_to
+            state.reset_to, state.was_assigned_earliest = reset_to, False
             self.seek(state, UNKNOWN)
 
     def set_paused(self, states: Iterable[PartitionState], paused: bool) -> None:

@@ -49,7 +49,7 @@ async def test_assign_takes_only_earliest_as_the_start(world):
 async def test_another_negative_offset_repeats_an_earlier_reset(world):
     await fill(world)
     async with Consumer(world.bootstrap) as consumer:
-        consumer.assign([FIRST])
+        consumer.assign({FIRST: EARLIEST})
         consumer.seek_to_start()
         for offset, position in (7, 7), (LATEST, 3), (-1001, 3):
             consumer.assign({FIRST: offset})
