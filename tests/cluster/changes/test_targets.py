@@ -103,7 +103,7 @@ HARMLESS = (
     "|storage (info|random-uuid|version-mapping|feature-dependencies)|transactions find-hanging"
     "|console|consume|produce|doctor|dump-log|monitoring|registry|scripts|start-container|up|cub"
     r"|kafka-(broker-api-versions|console-\w+|get-offsets|server-start|run-class|log-dirs|dump-log)"
-    r"|kafka-\w+-perf-test"
+    r"|kafka-\w+-perf-test|drill"
 )
 
 
