@@ -30,6 +30,7 @@ THROUGH_OTHERS = {
     "group.share.record.lock.duration.ms",  # DeliveryConfig
     "group.share.delivery.count.limit",
     "group.share.partition.max.record.locks",
+    "minikafka.trust.compressed.batches",  # TopicSettings.trusts_compressed
     "minikafka.uvloop.enable",
     "minikafka.log.format",
     "minikafka.log.level",
