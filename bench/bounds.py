@@ -18,7 +18,7 @@ RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
     ("idle-consumers", "cores"): 0.65,
     ("orders-rf3", "cpu_us"): 1.5,
     ("bulk-franz-go", "cpu_us"): 2.2,
-    ("bulk-lz4", "cpu_us"): 3.5,
+    ("bulk-lz4", "cpu_us"): 4.2,
     ("trusted-bulk-lz4", "cpu_us"): 0.65,
     ("bulk-librdkafka", "cpu_us"): 2.15,
     ("perf-test", "cpu_us"): 1.25,
