@@ -251,7 +251,8 @@ def _strays(directory: Directory) -> Iterator[Finding]:
             "the metadata was lost or rolled back, they may be the only copy of a topic. They can "
             "also have been moved or deleted while the node was down. A repair also keeps a "
             "damaged log here if its new copy may lack records, and a power failure can leave a "
-            "new log here with its first, unflushed records."
+            "new log here with its first, unflushed records, or the original of a log that had "
+            "just moved to another disk."
         )
         yield Finding(
             "stray-directories",

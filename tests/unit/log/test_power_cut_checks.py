@@ -119,7 +119,7 @@ def test_the_manual_recommends_a_setting_that_covers_the_internal_topics() -> No
         ("brief-a", "the cluster metadata does not assign its partition to this broker", True),
         ("brief-a", "it has no valid topic id, and may have had records", False),
         ("long", "the cluster metadata does not assign its partition to this broker", False),
-        ("long", "its partition's current log is in /disk-1/data", True),
+        ("long", "its partition's current log is in another log directory", True),
     ],
 )
 def test_an_empty_stray_log_is_accepted_only_after_a_deletion_or_a_move(

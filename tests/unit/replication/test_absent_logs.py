@@ -189,7 +189,17 @@ async def test_original_of_a_moved_log_is_kept_with_its_reason(two_disks, assign
     await two_disks.restart(clean=False)
     assert end_of(two_disks, "orders") == 3
     assert any(other.glob("orders-0.*-stray"))
-    assert f"its partition's current log is in {holder}" in caplog.text
+    assert "its partition's current log is in another log directory" in caplog.text
+
+
+async def test_log_of_a_former_topic_is_not_reported_as_moved(two_disks, caplog):
+    two_disks.create("orders", directories=[two_disks.directory_ids[0]])
+    append(two_disks, "orders")
+    await two_disks.close(clean=True)
+    former = shutil.copytree(two_disks.paths[0] / "orders-0", two_disks.paths[1] / "orders-0")
+    (former / "partition.metadata").write_text("version: 0\ntopic_id: Zm9ybWVyLW9yZGVycy1pZA")
+    await two_disks.restart(clean=False)
+    assert "because the cluster metadata does not assign its partition" in caplog.text
 
 
 def test_reserved_directory_ids_are_those_of_kafka() -> None:
