@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from typing import Any, Final, NamedTuple
 
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.records.batch import BatchHeader
 from minikafka.sim.cluster.branch_probes import (
     count_branches,
@@ -149,7 +150,8 @@ class SimCluster:
         """
         await self.until(_SHUTDOWN_TIMEOUT_S, self._describe_stopping)
         await self.until(RECOVERY_TIMEOUT_S, self.describe_unavailable)
-        await self.until(RECOVERY_TIMEOUT_S, self._describe_lagging)
+        quiet_by_s = self.loop.now + RECOVERY_TIMEOUT_S / 2
+        await self.until(RECOVERY_TIMEOUT_S, partial(self._describe_lagging, quiet_by_s, {}))
 
     def connect(self, clients: list[str]) -> None:
         """Let the fault injector cut the network links of the given client machines, and set the
@@ -272,9 +274,14 @@ class SimCluster:
         lacking += [f"{broker} is fenced" for broker in image.brokers.values() if broker.fenced]
         return "; ".join(lacking[:3])
 
-    def _describe_lagging(self) -> str:
+    def _describe_lagging(self, quiet_by_s: float, targets: dict[str, int]) -> str:
         """Describe up to three replicas whose log end offset or high watermark is behind. Return an
         empty string if no replica is behind.
+
+        A follower learns the high watermark from its next response, so it always trails if idle
+        members renew their offsets more often than its fetches time out. From `quiet_by_s` on, a
+        high watermark of that topic must only reach the committed end of that time, which this
+        method notes in `targets`.
         """
         ends: dict[str, dict[int, tuple[int, int]]] = {}
         behind = []
@@ -283,6 +290,9 @@ class SimCluster:
                 safe = self.partitions.log((partition.topic_id, partition.index)).safe_end
                 at = (partition.log.log_end_offset, partition.high_watermark)
                 name = f"{partition.topic}-{partition.index}"
+                is_busy = partition.topic == CONSUMER_OFFSETS_TOPIC and self.loop.now > quiet_by_s
+                if is_busy and targets.setdefault(name, safe) <= at[1] < safe:
+                    at = (at[0], safe)
                 ends.setdefault(name, {})[node_id] = at
                 if at[1] < safe:
                     behind.append(

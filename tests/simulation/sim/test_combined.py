@@ -15,6 +15,7 @@ from minikafka.protocol.messages import produce
 from minikafka.records.builder import build_batch
 from minikafka.runtime.slices import in_slices
 from minikafka.server.log.formats.batches import NoBatchError
+from minikafka.server.replication.partition import Partition
 from minikafka.sim import __main__ as program
 from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.cluster.watcher import partitions_of
@@ -58,6 +59,20 @@ def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
     outcome = run_combined(seed)
     assert outcome.violations == [], f"--workload combined --nodes any --seed {seed}"
     assert outcome.acknowledged > 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_stuck", [False, True])
+def test_followers_may_trail_constant_commits_but_must_advance(is_stuck, monkeypatch) -> None:
+    def follow_until_offset_20(partition, offset, follow=Partition.follow_high_watermark):
+        is_limited = partition.topic == "__consumer_offsets"
+        return follow(partition, min(offset, 20) if is_limited else offset)
+
+    monkeypatch.setattr("minikafka_client.consumer.committer._COMMITS_PER_RENEWAL", 1)
+    if is_stuck:
+        monkeypatch.setattr(Partition, "follow_high_watermark", follow_until_offset_20)
+    violations = run_only(0, "3", "writer, member").violations
+    assert ["(log end, high watermark)" in each for each in violations] == [True] * is_stuck
 
 
 @pytest.mark.slow
