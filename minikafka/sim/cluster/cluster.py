@@ -2,7 +2,8 @@
 
 In every run, a broker must be able to restart after any crash, no exception other than `OSError`
 may be ignored or only logged, and the scenario must finish. Within 20 s of the last fault, all
-partitions must have leaders, full ISRs and equal replicas, and all clients must succeed.
+partitions must have leaders, full ISRs and replicas that have caught up, and all clients must
+succeed.
 """
 
 import asyncio
@@ -144,7 +145,7 @@ class SimCluster:
             self.loop.create_task(self.fault_injector.keep_running(node))
 
     async def recover(self) -> None:
-        """Wait until every partition has a leader, a full ISR and replicas with equal offsets.
+        """Wait until every partition has a leader, a full ISR and replicas that have caught up.
 
         If the cluster does not recover in time, report a violation of the availability guarantee.
         """
@@ -280,27 +281,29 @@ class SimCluster:
 
         A follower learns the high watermark from its next response, so it always trails if idle
         members renew their offsets more often than its fetches time out. From `quiet_by_s` on, a
-        high watermark of that topic must only reach the committed end of that time, which this
-        method notes in `targets`.
+        follower's high watermark of `__consumer_offsets` only has to reach the committed end of
+        that time, which this method notes in `targets`.
         """
         ends: dict[str, dict[int, tuple[int, int]]] = {}
+        must_be_equal: dict[str, set[int]] = {}
         behind = []
         for node_id, node in self.nodes.items():
             for partition in partitions_of(node.broker) if node.broker is not None else ():
                 safe = self.partitions.log((partition.topic_id, partition.index)).safe_end
                 at = (partition.log.log_end_offset, partition.high_watermark)
                 name = f"{partition.topic}-{partition.index}"
-                is_busy = partition.topic == CONSUMER_OFFSETS_TOPIC and self.loop.now > quiet_by_s
-                if is_busy and targets.setdefault(name, safe) <= at[1] < safe:
-                    at = (at[0], safe)
                 ends.setdefault(name, {})[node_id] = at
-                if at[1] < safe:
+                is_busy = partition.topic == CONSUMER_OFFSETS_TOPIC and self.loop.now > quiet_by_s
+                may_trail = is_busy and not partition.is_leader
+                required = targets.setdefault(name, safe) if may_trail else safe
+                if at[1] < required:
                     behind.append(
                         f"{name} on node {node_id} has (log end, high watermark) {at}, but "
-                        f"records up to offset {safe} are committed"
+                        f"records up to offset {required} are committed"
                     )
+                must_be_equal.setdefault(name, set()).update((at[0], max(at[1], safe)))
         for name, found in ends.items():
-            if len({end for at in found.values() for end in at}) > 1:
+            if len(must_be_equal[name]) > 1:
                 behind.append(
                     f"the replicas of {name} differ in (log end, high watermark): {found}"
                 )

@@ -199,7 +199,7 @@ class World(Part):
         return self.ledger.log((self.image.topics[topic].topic_id, index), f"{topic}-{index}")
 
     async def settle(self) -> None:
-        """Wait until all nodes serve, all replicas are equal, and no transaction is open."""
+        """Wait until all nodes serve, all replicas have caught up, and no transaction is open."""
         await self.cluster.until(RECOVERY_TIMEOUT_S, self.cluster.describe_down_nodes)
         await self.cluster.recover()
         await self.cluster.until(RECOVERY_TIMEOUT_S, self.describe_unrecovered)
