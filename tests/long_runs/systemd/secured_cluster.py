@@ -26,7 +26,6 @@ from long_runs.systemd.recipe import (
     UNIT,
     UNTIL_HEALTHY,
     UPGRADE,
-    from_the_clone,
     script,
 )
 
@@ -165,7 +164,7 @@ def test_the_latest_release_is_upgraded_backed_up_and_rebooted_under_load(cluste
     nodes = list(cluster.nodes.values())
     with cluster.under_load() as load:
         for node in nodes:
-            node.run(from_the_clone(BACKUP) + UNTIL_HEALTHY)
+            node.run(BACKUP + UNTIL_HEALTHY)
             assert node.paste(UPGRADE) == 0
             installed = node.run("/opt/minikafka/bin/pip freeze")
             assert f"minikafka@{CHECKOUT}" in installed
