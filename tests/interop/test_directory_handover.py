@@ -55,13 +55,14 @@ SETTINGS = {
 }
 
 TIMING_ERRORS = (
+    # The short initial delay has let retention start before the cleaner was created.
     "cannot be resumed since it is not paused",
+    # The controller has confirmed a replica's new directory after the move was complete.
+    "ReplicaAlterLogDirsThread$PromotionState.withAssignment",
     "controller event queue overloaded",
     "Exceptionally slow controller event",
 )
-"""Kafka logs these on a busy machine, whatever its directories hold. The first means that the short
-initial delay has let retention start before the cleaner was created.
-"""
+"""Kafka logs these on a busy machine, whatever its directories hold."""
 
 # One direction stops cleanly and the other kills, so each software opens both kinds of directory.
 WAYS = [
@@ -453,4 +454,5 @@ def test_kafka_does_its_background_work_in_two_directories(broker: RunningBroker
     end(broker, "stopped")
     entries = re.split(r"\n(?=\[)", broker.output_file.read_text())
     errors = [entry for entry in entries if re.search(r"\] (ERROR|FATAL) ", entry)]
-    assert [error for error in errors if not any(text in error for text in TIMING_ERRORS)] == []
+    unexpected = [error for error in errors if not any(text in error for text in TIMING_ERRORS)]
+    assert not unexpected, "\n".join(unexpected)
