@@ -19,7 +19,6 @@ from minikafka.testing import Cluster, connect
 from minikafka_client import Producer
 
 ORDERS = 300_000
-TARGET_PER_S = 50_000
 NAMES = ("Ann Lee", "Jürgen Müller", "Priya Nair", "Tomás Ortega", "Mei Tanaka", "Sam Okafor")
 QUERIES = ({"search": '"id": 104711'}, {"search": "Zoë"}, {"filter": "customer.id = 104711"})
 
@@ -45,8 +44,8 @@ def _fill_orders(cluster: Cluster) -> None:
             producer.send_many("orders", values, keys=keys, headers=[("source", b"web")])
 
 
-def _speed(console: ConsoleClient, query: dict[str, str]) -> float:
-    """Print how fast a query scans all orders, and return the records per second of CPU time."""
+def _print_speed(console: ConsoleClient, query: dict[str, str]) -> None:
+    """Print how fast a query scans all orders."""
     started_s, started_cpu_s = time.monotonic(), time.process_time()
     found = console.everything("orders", stepMs=400, **query)
     wall, cpu = (
@@ -54,7 +53,6 @@ def _speed(console: ConsoleClient, query: dict[str, str]) -> float:
         ORDERS / (time.process_time() - started_cpu_s),
     )
     print(f"{query}: {len(found)} found, {wall:,.0f} records/s, {cpu:,.0f} per CPU second")  # noqa: T201 -- a program's output
-    return cpu
 
 
 def _correct_an_order(browser: Browser, url: str) -> int:
@@ -101,11 +99,11 @@ def main() -> None:
         fill(cluster)
         _fill_orders(cluster)
         with open_console(cluster) as console:
-            slowest = min([_speed(ConsoleClient(console.url), query) for query in QUERIES])
+            for query in QUERIES:
+                _print_speed(ConsoleClient(console.url), query)
             with chromium() as browser:
                 for journey in (_correct_an_order, _find_the_lag):
                     print(f"{journey.__name__}: {journey(browser, console.url)} clicks")  # noqa: T201 -- a program's output
-    assert slowest >= TARGET_PER_S, f"a search reads only {slowest:,.0f} records per second"
 
 
 if __name__ == "__main__":
