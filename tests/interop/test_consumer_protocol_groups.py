@@ -4,7 +4,7 @@ Members commit what they have read before each disruption, so no record may be r
 """
 
 from collections.abc import Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack
 from typing import Any
 
@@ -155,7 +155,10 @@ def scenarios(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Fu
 
     directory = tmp_path_factory.mktemp("broker")
     with RunningBroker(directory, SETTINGS) as broker, ThreadPoolExecutor(len(CLIENTS)) as executor:
-        yield {name: executor.submit(run_scenario, name) for name in CLIENTS}
+        futures = {name: executor.submit(run_scenario, name) for name in CLIENTS}
+        # pytest removes a variable after each test, which fails a thread that copies os.environ.
+        wait(futures.values())
+        yield futures
 
 
 @pytest.mark.parametrize("name", CLIENTS)

@@ -12,7 +12,7 @@ uncommitted records again, as the Java client does.
 import itertools
 from collections import Counter
 from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import closing
 from pathlib import Path
 
@@ -298,7 +298,7 @@ class Scenario:
 def scenarios(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[dict[Library, Future[None]]]:
-    """Start the scenarios of all selected clients, and yield their futures."""
+    """Run the scenarios of all selected clients, and yield their outcomes."""
     wanted: list[Library] = [
         item.callspec.params["library"]  # type: ignore[misc]  # typed as object
         for item in request.session.items
@@ -315,7 +315,10 @@ def scenarios(
 
     at_once = 4 if target() is Software.MINIKAFKA else 2
     with GroupTool() as tool, ThreadPoolExecutor(at_once) as executor:
-        yield {library: executor.submit(run_scenario, library) for library in wanted}
+        futures = {library: executor.submit(run_scenario, library) for library in wanted}
+        # pytest removes a variable after each test, which fails a thread that copies os.environ.
+        wait(futures.values())
+        yield futures
 
 
 @pytest.mark.parametrize("library", LIBRARIES, ids=lambda library: library.name)
