@@ -156,7 +156,8 @@ def scenarios(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Fu
     directory = tmp_path_factory.mktemp("broker")
     with RunningBroker(directory, SETTINGS) as broker, ThreadPoolExecutor(len(CLIENTS)) as executor:
         futures = {name: executor.submit(run_scenario, name) for name in CLIENTS}
-        # pytest removes a variable after each test, which fails a thread that copies os.environ.
+        # pytest removes PYTEST_CURRENT_TEST after each test. A thread that is copying os.environ
+        # at that moment raises KeyError, so all threads must finish first.
         wait(futures.values())
         yield futures
 

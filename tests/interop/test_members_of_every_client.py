@@ -316,11 +316,13 @@ def scenarios(
     at_once = 4 if target() is Software.MINIKAFKA else 2
     with GroupTool() as tool, ThreadPoolExecutor(at_once) as executor:
         futures = {library: executor.submit(run_scenario, library) for library in wanted}
-        # pytest removes a variable after each test, which fails a thread that copies os.environ.
+        # pytest removes PYTEST_CURRENT_TEST after each test. A thread that is copying os.environ
+        # at that moment raises KeyError, so all threads must finish first.
         wait(futures.values())
         yield futures
 
 
+@pytest.mark.timeout(900)  # The first test's setup runs the scenarios of all clients.
 @pytest.mark.parametrize("library", LIBRARIES, ids=lambda library: library.name)
 def test_group_life_cycle(library: Library, scenarios: dict[Library, Future[None]]) -> None:
     scenarios[library].result()
