@@ -3,8 +3,8 @@
 Members commit what they have read before each disruption, so no record may be read twice.
 """
 
-from collections.abc import Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, wait
+from collections.abc import Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 from typing import Any
 
@@ -146,7 +146,7 @@ class Scenario(ExitStack):
 
 
 @pytest.fixture(scope="module")
-def scenarios(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Future[None]]]:
+def scenarios(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Future[None]]:
     """Run all scenarios concurrently on one broker, because they mostly wait."""
 
     def run_scenario(name: str) -> None:
@@ -154,12 +154,10 @@ def scenarios(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Fu
             scenario.run_scenario()
 
     directory = tmp_path_factory.mktemp("broker")
+    # pytest removes PYTEST_CURRENT_TEST after each test. A thread that is copying os.environ at
+    # that moment raises KeyError, so the executor must finish before the first test does.
     with RunningBroker(directory, SETTINGS) as broker, ThreadPoolExecutor(len(CLIENTS)) as executor:
-        futures = {name: executor.submit(run_scenario, name) for name in CLIENTS}
-        # pytest removes PYTEST_CURRENT_TEST after each test. A thread that is copying os.environ
-        # at that moment raises KeyError, so all threads must finish first.
-        wait(futures.values())
-        yield futures
+        return {name: executor.submit(run_scenario, name) for name in CLIENTS}
 
 
 @pytest.mark.parametrize("name", CLIENTS)

@@ -11,8 +11,7 @@ uncommitted records again, as the Java client does.
 
 import itertools
 from collections import Counter
-from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
@@ -297,8 +296,8 @@ class Scenario:
 @pytest.fixture(scope="module")
 def scenarios(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[dict[Library, Future[None]]]:
-    """Run the scenarios of all selected clients, and yield their outcomes."""
+) -> dict[Library, Future[None]]:
+    """Run the scenarios of all selected clients, and return their outcomes."""
     wanted: list[Library] = [
         item.callspec.params["library"]  # type: ignore[misc]  # typed as object
         for item in request.session.items
@@ -314,12 +313,10 @@ def scenarios(
             scenario.broker.assert_alive()
 
     at_once = 4 if target() is Software.MINIKAFKA else 2
+    # pytest removes PYTEST_CURRENT_TEST after each test. A thread that is copying os.environ at
+    # that moment raises KeyError, so the executor must finish before the first test does.
     with GroupTool() as tool, ThreadPoolExecutor(at_once) as executor:
-        futures = {library: executor.submit(run_scenario, library) for library in wanted}
-        # pytest removes PYTEST_CURRENT_TEST after each test. A thread that is copying os.environ
-        # at that moment raises KeyError, so all threads must finish first.
-        wait(futures.values())
-        yield futures
+        return {library: executor.submit(run_scenario, library) for library in wanted}
 
 
 @pytest.mark.timeout(900)  # The first test's setup runs the scenarios of all clients.
