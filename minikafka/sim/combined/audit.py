@@ -17,6 +17,7 @@ The audit checks these guarantees:
 import asyncio
 import logging
 import re
+from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
 from itertools import islice
@@ -64,6 +65,7 @@ class _Replica:
     def __init__(self, world: World, node_id: int, partition: Partition) -> None:
         self.name = f"{partition.name} on node {node_id}"
         self.partition = partition
+        self._checked_end = 0
         self._world = world
         self._node_id = node_id
         self._log = world.ledger.log((partition.topic_id, partition.index), partition.name)
@@ -144,6 +146,10 @@ class _Replica:
                 return offset
         return 0
 
+    def describe_reading(self) -> str:
+        """Describe where `check_records` is. The text changes whenever it makes progress."""
+        return f"{self.name} cannot be read beyond offset {self._checked_end}"
+
     async def check_records(self, client: ProtocolClient) -> None:
         partition, offset, first_dirty = self.partition, 0, self._first_dirty()
         log, version = partition.log, partition.log.segments.version
@@ -153,6 +159,7 @@ class _Replica:
         while (offset := max(offset, partition.log.log_start_offset)) < partition.high_watermark:
             if partition.retired:
                 return
+            self._checked_end = offset
             try:
                 offset, entries = await self.fetch(client, offset, max_bytes)
             except KafkaError as error:
@@ -210,7 +217,7 @@ class Audit(Part):
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._obstacle = ""
+        self._describe_reading: Callable[[], str] = lambda: ""
 
     def patches(self) -> Patches:
         return [watch_log_messages(self._check_message)]
@@ -245,21 +252,22 @@ class Audit(Part):
     async def _audit(self) -> None:
         world = self._world
         await world.settle()
-        self._obstacle = "the audit has not started"
+        self._describe_reading = lambda: "the audit has not started"
         world.loop.machine(world.unique("audit")).start(self._read_all_replicas)
-        while self._obstacle:  # Each replica has its own time limit, because there can be many.
-            await world.cluster.until(RECOVERY_TIMEOUT_S, partial(self._if_current, self._obstacle))
+        # The limit counts the time without progress, because short reads of a slow disk take long.
+        while obstacle := self._describe_reading():
+            await world.cluster.until(RECOVERY_TIMEOUT_S, partial(self._if_current, obstacle))
 
     def _if_current(self, obstacle: str) -> str:
-        return obstacle if obstacle == self._obstacle else ""
+        return obstacle if obstacle == self._describe_reading() else ""
 
     async def _read_all_replicas(self) -> None:
         with closing(ProtocolClient(self._world.cluster, "audit")) as client:
             for replica in _replicas(self._world):
-                self._obstacle = f"{replica.name} cannot be read to its end"
+                self._describe_reading = replica.describe_reading
                 replica.check_log_start()
                 await replica.check_records(client)
-        self._obstacle = ""
+        self._describe_reading = lambda: ""
 
     def _check_message(self, record: logging.LogRecord) -> None:
         world, message = self._world, record.getMessage()

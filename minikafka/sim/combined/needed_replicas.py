@@ -85,7 +85,7 @@ async def queue_repairs(world: World, random: Random) -> None:
 async def _operator(world: World) -> AsyncIterator[Admin]:
     """Yield a client that outlasts a controller failover. Wait for all repairs before and after.
 
-    The writers pause, because the audit has a time limit for reading the logs.
+    The writers pause, because the audit would take long to read what they write meanwhile.
     """
     await until_healthy(world)
     world.is_idle = True

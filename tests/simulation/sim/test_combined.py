@@ -17,9 +17,9 @@ from minikafka.runtime.slices import in_slices
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.replication.partition import Partition
 from minikafka.sim import __main__ as program
-from minikafka.sim.cluster.cluster import ClusterOutcome
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, ClusterOutcome
 from minikafka.sim.cluster.watcher import partitions_of
-from minikafka.sim.combined import readers, workload
+from minikafka.sim.combined import audit, readers, workload
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import FAULTS, PARTS, THEMES
 from minikafka.sim.combined.ledger import ID_HEADER
@@ -59,6 +59,22 @@ def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
     outcome = run_combined(seed)
     assert outcome.violations == [], f"--workload combined --nodes any --seed {seed}"
     assert outcome.acknowledged > 0
+
+
+@pytest.mark.parametrize("is_stuck", [False, True])
+def test_the_audit_may_read_slowly_but_must_advance(is_stuck, monkeypatch) -> None:
+    async def fetch_slowly(replica, client, offset, max_bytes, fetch=audit._Replica.fetch):
+        if len(slow_reads) < 3:
+            slow_reads.append(offset)
+            await asyncio.sleep(RECOVERY_TIMEOUT_S / 2)
+            return (offset, []) if is_stuck else await fetch(replica, client, offset, 1)
+        return await fetch(replica, client, offset, max_bytes)
+
+    slow_reads = []
+    monkeypatch.setattr(audit._Replica, "fetch", fetch_slowly)
+    violations = run_only(1, "1", "writer").violations
+    assert ["cannot be read beyond offset 0" in each for each in violations] == [True] * is_stuck
+    assert is_stuck or slow_reads == sorted(set(slow_reads)), "all slow reads are of one replica"
 
 
 @pytest.mark.slow
