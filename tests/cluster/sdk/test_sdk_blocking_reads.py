@@ -149,8 +149,13 @@ def test_filling_a_list_does_not_count_towards_the_poll_interval(stage, monkeypa
         assert (stage.committed(), lost) == (3, [])
 
 
-def test_waiting_for_a_slow_member_does_not_count_towards_the_poll_interval(stage):
+def test_waiting_for_a_slow_member_does_not_count_towards_the_poll_interval(stage, monkeypatch):
+    def clock():  # Time passes only while the fast member waits for the next generation.
+        return coordinator.rejoining_s if coordinator else 0
+
     stage.fill(1)
+    coordinator = None
+    monkeypatch.setattr(consumer_driver, "monotonic_s", clock)
     options = {"heartbeat_interval_ms": 20, "rebalance_timeout_ms": 30_000, "auto_commit_ms": None}
     other, lost, is_read = Stage(stage.bootstrap), [], threading.Event()
     other.fill(1)
@@ -160,22 +165,23 @@ def test_waiting_for_a_slow_member_does_not_count_towards_the_poll_interval(stag
             assignors=["cooperative-sticky", "range"], **options,
         ) as slow,
         ThreadPoolExecutor(1) as slow_thread,
-        stage.member(max_poll_interval_ms=1000, on_lost=lost.extend, **options) as fast,
+        stage.member(max_poll_interval_ms=50, on_lost=lost.extend, **options) as fast,
     ):  # fmt: skip
         joined = slow_thread.submit(
             wait_until,
             lambda: not slow.poll(timeout_ms=10) and slow.assignment and is_read.is_set(),
         )
+        coordinator = fast._driver.runtime.committer.coordinator
         fast.poll()
         is_read.set()
         joined.result()
-        coordinator = fast._driver.runtime.committer.coordinator
+        enough_s = coordinator.rejoining_s + 0.5
         fast.subscribe(stage.topic, other.topic)
         wait_until(lambda: coordinator.is_joining)
-        slow_thread.submit(wait_until, lambda: coordinator.rejoining_s > 1.2)
+        slow_thread.submit(wait_until, lambda: coordinator.rejoining_s > enough_s)
         slow_thread.submit(slow.close)
         fast.commit()
-        assert (stage.committed(), lost, coordinator.rejoining_s > 1.2) == (1, [], True)
+        assert (stage.committed(), lost, coordinator.rejoining_s > enough_s) == (1, [], True)
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer", None])

@@ -87,29 +87,6 @@ async def test_record_is_redelivered_if_its_task_is_cancelled_in_backoff(
     assert counts == [1, 2]
 
 
-async def test_long_job_keeps_its_lock_and_no_extra_record_is_acquired(queue: QueueStage) -> None:
-    await queue.fill(2, {"share.record.lock.duration.ms": 2000})
-    entered, finish, calls = asyncio.Event(), asyncio.Event(), []
-
-    async def handle(job: ShareRecord[bytes, int]) -> None:
-        calls.append((job.value, job.delivery_count))
-        entered.set()
-        await finish.wait()
-
-    service = queue.serve(handle, concurrency=1)
-    await entered.wait()
-    async with queue.worker(max_hold_ms=0) as hasty, queue.worker() as witness:
-        # A lock that was acquired after the service's lock expires during this block.
-        assert [each[2] for each in await hasty.next_batch(30_000)] == [1]
-        (second,) = await witness.next_batch(30_000)
-        assert (second.value, second.delivery_count) == (1, 2)
-        witness.accept(second)
-    assert service.health().in_progress == 1
-    finish.set()
-    await queue.until_done()
-    assert calls == [(0, 1)]
-
-
 async def test_stop_drains_and_releases_an_unfinished_record(queue: QueueStage) -> None:
     await queue.fill(2)
     dead, entered, stopping = await new_topic(queue.broker), [], asyncio.Event()

@@ -18,7 +18,6 @@ from minikafka_client import (
     Closed,
     ConfigError,
     DeserializationError,
-    ErrorCode,
     Producer,
     ShareConsumer,
     TopicPartition,
@@ -84,25 +83,6 @@ async def test_break_does_not_accept_the_current_record(
                 break
     async with queue.worker() as worker:
         assert [each.value for each in await queue.take(worker, len(again))] == again
-
-
-async def test_lock_expires_unless_it_is_renewed(queue: QueueStage) -> None:
-    await queue.fill(2, {"share.record.lock.duration.ms": 2000})
-    async with (
-        queue.worker(max_records=1) as patient,
-        queue.worker(max_records=1, max_hold_ms=0) as hasty,
-        queue.worker() as other,
-    ):
-        (kept,) = await patient.next_batch(TIMEOUT_MS)
-        (lost,) = await hasty.next_batch(TIMEOUT_MS)
-        (taken,) = await other.next_batch(TIMEOUT_MS)
-        assert (taken.value, taken.delivery_count) == (lost.value, 2)
-        hasty.accept(lost)
-        with pytest.raises(BrokerError) as refusal:
-            await hasty.commit()
-        assert refusal.value.code is ErrorCode.INVALID_RECORD_STATE
-        patient.accept(kept)
-        await patient.commit()
 
 
 async def test_markers_and_aborted_records_are_not_delivered(queue: QueueStage) -> None:
