@@ -16,6 +16,8 @@ pytest_plugins = [
     "harness.areas",
     "harness.brokers.forking",
     "harness.examples",
+    "harness.failures",
+    "harness.kafka_races",
     "harness.selection",
     "harness.stacks.plugin",
 ]

@@ -13,60 +13,56 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  check:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.11"
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-      - uses: actions/cache@v4
-        with:
-          path: .mypy_cache
-          key: mypy-${{ hashFiles('tests/constraints.txt') }}-${{ github.sha }}
-          restore-keys: mypy-${{ hashFiles('tests/constraints.txt') }}-
-      - run: make check
-
-  test:
+  stage:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
-        with:
-          python-version: ${{ matrix.python }}
-      - run: make test test-rest sdk-pythons
-
-  interop:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
+        stage: [gate, deep, foreign]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
-      - uses: actions/setup-java@v4
-        with:
-          distribution: temurin
-          java-version: 17
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26"
-          cache: false
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      - if: matrix.stage == 'gate'
+        uses: actions/cache@v4
+        with:
+          path: .mypy_cache
+          key: mypy-${{ hashFiles('tests/constraints.txt') }}-${{ github.sha }}
+          restore-keys: mypy-${{ hashFiles('tests/constraints.txt') }}-
+      - if: matrix.stage == 'foreign'
+        uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 17
+      - if: matrix.stage == 'foreign'
+        uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          cache: false
       # The Makefile installs these only when it runs as root. The runner already has Chromium.
-      - run: sudo apt-get update && sudo apt-get install --yes kcat zsh fish
-      - run: make interop browser
+      - if: matrix.stage == 'foreign'
+        run: sudo apt-get update && sudo apt-get install --yes kcat zsh fish
+      - run: .ci/run ${{ matrix.stage }}
+
+  newer-pythons:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.12", "3.13", "3.14", "3.15"]
+        targets: [test test-rest, test-slow sdk-pythons]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: ${{ matrix.python }}
+      - run: make --keep-going ${{ matrix.targets }}
 
   # The jobs for macOS and Windows have not run yet.
   macos:
@@ -81,7 +77,7 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}
-      - run: make test-all
+      - run: make --keep-going test test-rest test-slow
 
   # The Makefile needs a POSIX system, so this job calls pip and pytest directly.
   windows:

@@ -1,5 +1,5 @@
 # These checks are too long for each push, or can start to fail without a change to the code.
-# This workflow has not run yet.
+# They follow the table in tests/README.md#gates. This workflow has not run yet.
 name: Scheduled
 
 on:
@@ -11,8 +11,8 @@ permissions:
   contents: read
 
 jobs:
-  # Each target draws new seeds, and prints how to repeat a failure.
-  fresh-seeds:
+  # All targets but the last draw new seeds. Each prints how to repeat a failure.
+  long-runs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     strategy:
@@ -24,6 +24,7 @@ jobs:
           - seeded-operator
           - sdk-programs
           - sdk-deployments
+          - test-weekly
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5

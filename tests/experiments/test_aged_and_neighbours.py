@@ -46,7 +46,7 @@ class Killing(AgedScenario):
             cluster.wait_in_sync("t", count=1)
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 def test_observer_counts_a_fenced_node(tmp_path):
     figures, _ = run(Killing, tmp_path)
     assert figures["fenced"] == 1

@@ -99,7 +99,7 @@ class LoadRecordingCheckouts(Load):
         self.checkouts.append(cluster.nodes[0].packages.resolve())
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 def test_load_runs_on_both_checkouts_and_appears_in_the_report(tmp_path):
     checkout = tmp_path / "older"
     checkout.mkdir()

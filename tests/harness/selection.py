@@ -1,8 +1,9 @@
-"""A pytest plugin that divides the tests between `make test` and `make test-rest`, and orders them.
+"""A pytest plugin that divides the tests between four targets of the Makefile, and orders them.
 
 `--part=essential` runs the tests that `tests/essential.txt` lists, in its order, and imports no
-other test file. `--part=rest` runs all others, so the two parts run each test once, and a new test
-needs no entry anywhere. Paths on the command line replace the part.
+other test file. Of the other tests, `--part=weekly` runs those with the mark `weekly`,
+`--part=slow` those with the mark `slow`, and `--part=rest` all that remain. The parts thus run each
+test once, and a new test needs no entry anywhere. Paths on the command line replace the part.
 """
 
 from collections.abc import Iterable, Sequence
@@ -13,7 +14,16 @@ import pytest
 
 LIST = "tests/essential.txt"
 """The path is relative to pytest's root directory, as are the ids of tests."""
-OWN_TARGETS = ("browser", "interop", "long_runs", "operating", "test_docs.py", "test_tidy.py")
+OWN_TARGETS = (
+    "browser",
+    "interop",
+    "long_runs",
+    "operating",
+    "test_docs.py",
+    "test_gates.py",
+    "test_packaging.py",
+    "test_tidy.py",
+)
 """These have their own targets, so pytest collects them only if the command line names them."""
 LONGEST_SUITES = ("tests/simulation/", "tests/mutants/", "tests/testing/", "tests/property/")
 
@@ -66,28 +76,16 @@ def _essential(config: pytest.Config, items: Sequence[pytest.Item]) -> dict[pyte
     return dict.fromkeys(chain.from_iterable(chosen.values()))
 
 
-class _EarlyFailures:
-    """Names a failed test at once, because pytest shows the failures only at the end of a run."""
-
-    def __init__(self, terminal: pytest.TerminalReporter) -> None:
-        self._terminal = terminal
-
-    @pytest.hookimpl(trylast=True)
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        if report.failed:
-            self._terminal.line(f"\nFAILED {report.nodeid}", red=True)
+def _part_by_marks(item: pytest.Item) -> str:
+    return next(filter(item.get_closest_marker, ("weekly", "slow")), "rest")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
-        "--part", choices=["essential", "rest"], help=f"run the tests in {LIST}, or all others"
+        "--part",
+        choices=["essential", "rest", "slow", "weekly"],
+        help=f"run the tests in {LIST}, or a part of the others",
     )
-
-
-def pytest_sessionstart(session: pytest.Session) -> None:
-    plugins = session.config.pluginmanager
-    if _part(session.config) and (terminal := plugins.get_plugin("terminalreporter")):
-        plugins.register(_EarlyFailures(terminal))
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -102,11 +100,15 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 @pytest.hookimpl(tryfirst=True)  # Options such as -k would make an entry look stale.
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    for item in items:
+        if item.get_closest_marker("weekly"):
+            item.add_marker(pytest.mark.slow)
     match _part(config):
+        case None:
+            items[:] = _balanced(items)
         case "essential":
             items[:] = _essential(config, items)
-        case "rest":
+        case part:
             essential = _essential(config, items)
-            items[:] = _balanced(item for item in items if item not in essential)
-        case _:
-            items[:] = _balanced(items)
+            others = (item for item in items if item not in essential)
+            items[:] = _balanced(item for item in others if _part_by_marks(item) == part)

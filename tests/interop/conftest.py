@@ -18,13 +18,18 @@ LONGEST = {
     "test_stdlib_lines",
 }
 """These files run first, so that all pytest workers finish at about the same time."""
+SPREAD = {"test_consumer_protocol_groups", "test_members_of_every_client"}
+"""Each test of these files is long and has its own broker, so any worker can take it."""
 
 
+@pytest.hookimpl(tryfirst=True)  # xdist reads its marks in this hook too.
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.path.is_relative_to(HERE):
             item.add_marker(pytest.mark.interop)
             item.add_marker(IGNORE_KAFKA_PYTHON_WARNINGS)
+            if item.path.stem not in SPREAD:
+                item.add_marker(pytest.mark.xdist_group(item.path.stem))
     items.sort(key=lambda item: item.path.parent != HERE or item.path.stem not in LONGEST)
 
 

@@ -4,8 +4,8 @@ Members commit what they have read before each disruption, so no record may be r
 """
 
 from collections.abc import Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -145,21 +145,7 @@ class Scenario(ExitStack):
         assert answer.error_code == ErrorCode.NONE, answer
 
 
-@pytest.fixture(scope="module")
-def scenarios(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Future[None]]:
-    """Run all scenarios concurrently on one broker, because they mostly wait."""
-
-    def run_scenario(name: str) -> None:
-        with Scenario(broker, name) as scenario:
-            scenario.run_scenario()
-
-    directory = tmp_path_factory.mktemp("broker")
-    # pytest removes PYTEST_CURRENT_TEST after each test. A thread that is copying os.environ at
-    # that moment raises KeyError, so the executor must finish before the first test does.
-    with RunningBroker(directory, SETTINGS) as broker, ThreadPoolExecutor(len(CLIENTS)) as executor:
-        return {name: executor.submit(run_scenario, name) for name in CLIENTS}
-
-
 @pytest.mark.parametrize("name", CLIENTS)
-def test_members_join_return_leave_and_die(name: str, scenarios: dict[str, Future[None]]) -> None:
-    scenarios[name].result()
+def test_members_join_return_leave_and_die(name: str, tmp_path: Path) -> None:
+    with RunningBroker(tmp_path, SETTINGS) as broker, Scenario(broker, name) as scenario:
+        scenario.run_scenario()

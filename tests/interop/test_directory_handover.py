@@ -16,6 +16,7 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 from harness.brokers.broker import RunningBroker, Software
+from harness.kafka_races import KafkaLoggedError
 from harness.protocol.peer import Peer, Topic
 from harness.third_party import apache
 from harness.third_party.clients import CODECS
@@ -325,12 +326,24 @@ class TwoDisks:
         self.disks = [broker.log_dir, broker.directory / "second"]
         self.start_ms = int(time.time() * 1000) - 3_600_000
         self.rounds = 0
+        self.outputs = dict.fromkeys(Software, "")
+
+    def stop(self) -> None:
+        """Stop the broker cleanly, and attribute its latest output to its software."""
+        end(self.broker, "stopped")
+        known = sum(map(len, self.outputs.values()))
+        self.outputs[self.broker.software] += self.broker.output_file.read_text()[known:]
+
+    def logged(self, software: Software, levels: str) -> list[str]:
+        """Return the log entries whose level matches the pattern `levels`."""
+        entries = re.split(r"\n(?=\[)", self.outputs[software])
+        return [entry for entry in entries if re.search(rf"\] ({levels}) ", entry)]
 
     def switch_to(self, software: Software, **settings: str) -> None:
         """Stop the broker cleanly, and start `software`. Underscores in `settings` mean dots."""
         broker = self.broker
         if broker.process is not None:
-            end(broker, "stopped")
+            self.stop()
         own = {
             "log.dirs": ",".join(disk.as_posix() for disk in self.disks),
             "log.cleaner.dedupe.buffer.size": str(4 * MIB),
@@ -386,8 +399,6 @@ class TwoDisks:
                 assert expiring.produce(bytes(made)).error_code == 0
 
     def check_indexes(self) -> None:
-        # After a start, Kafka names itself as the leader before its replica has that role. A
-        # consumer retries the resulting errors, but librdkafka's admin client does not.
         assert len(read(self.broker.bootstrap, "events")) == self.BATCH_COUNT
         admin = AdminClient({"bootstrap.servers": self.broker.bootstrap})
         for offset in (1, 511, 513, self.BATCH_COUNT - 1):
@@ -431,7 +442,7 @@ def test_kafka_does_its_background_work_in_two_directories(broker: RunningBroker
     assert {node.folder(topic).parent for topic in node.COMPACTED} == set(node.disks)
     node.overwrite_keys()
     node.fill_events()
-    end(broker, "stopped")
+    node.stop()
     node.add_private_files()
 
     node.switch_to(Software.APACHE, log_retention_ms="60000")
@@ -451,8 +462,10 @@ def test_kafka_does_its_background_work_in_two_directories(broker: RunningBroker
     node.move("table-a")
     node.overwrite_keys()
     node.check_keys()
-    end(broker, "stopped")
-    entries = re.split(r"\n(?=\[)", broker.output_file.read_text())
-    errors = [entry for entry in entries if re.search(r"\] (ERROR|FATAL) ", entry)]
-    unexpected = [error for error in errors if not any(text in error for text in TIMING_ERRORS)]
-    assert not unexpected, "\n".join(unexpected)
+    node.stop()
+    final = node.logged(Software.MINIKAFKA, "ERROR|FATAL") + node.logged(Software.APACHE, "FATAL")
+    assert not final, "\n".join(final)
+    # This check comes last, because the test is repeated only if nothing else has failed.
+    errors = node.logged(Software.APACHE, "ERROR")
+    if unlisted := [error for error in errors if not any(text in error for text in TIMING_ERRORS)]:
+        raise KafkaLoggedError("\n".join(unlisted))

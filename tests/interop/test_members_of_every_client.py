@@ -1,8 +1,7 @@
 """Takes a group of each third-party client through its life cycle, from joining to deletion.
 
-Each scenario has three members, twelve partitions and its own broker. Several run concurrently,
-because they mostly wait. The members' reports are compared with the broker's responses and with the
-output of kafka-consumer-groups.
+Each scenario has three members, twelve partitions and its own broker. The members' reports are
+compared with the broker's responses and with the output of kafka-consumer-groups.
 
 Members commit what they have read before each disruption, so no record may be read twice. The
 exception is a broker restart, after which a client may start a new generation and read its
@@ -11,12 +10,12 @@ uncommitted records again, as the Java client does.
 
 import itertools
 from collections import Counter
-from concurrent.futures import Future, ThreadPoolExecutor
+from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
 import pytest
-from harness.brokers.broker import RunningBroker, Software, target
+from harness.brokers.broker import RunningBroker
 from harness.third_party import group_queries
 from harness.third_party.client_process import wait_for_clients
 from harness.third_party.clients import ConfluentKafka, Keyed
@@ -49,8 +48,7 @@ class Scenario:
         self.client = library
         self.tool = tool
         # The delay lets every member learn about the partitions before the leader assigns them.
-        # Otherwise the leader rejoins, and kafka-python can lose that join if its poll times out
-        # before the SyncGroup response. This also happens against Apache Kafka.
+        # Otherwise the leader rejoins.
         settings = {"group.initial.rebalance.delay.ms": "1000"}
         self.broker = RunningBroker(directory, settings)
         self.lines: list[str] = []
@@ -294,32 +292,13 @@ class Scenario:
 
 
 @pytest.fixture(scope="module")
-def scenarios(
-    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> dict[Library, Future[None]]:
-    """Run the scenarios of all selected clients, and return their outcomes."""
-    wanted: list[Library] = [
-        item.callspec.params["library"]  # type: ignore[misc]  # typed as object
-        for item in request.session.items
-        if isinstance(item, pytest.Function) and item.path == request.path
-    ]
-
-    root = tmp_path_factory.mktemp("stories")  # The factory is not thread-safe.
-
-    def run_scenario(library: Library) -> None:
-        directory = root / library.name
-        with closing(Scenario(library, directory, tool)) as scenario, scenario.broker:
-            scenario.run_scenario()
-            scenario.broker.assert_alive()
-
-    at_once = 4 if target() is Software.MINIKAFKA else 2
-    # pytest removes PYTEST_CURRENT_TEST after each test. A thread that is copying os.environ at
-    # that moment raises KeyError, so the executor must finish before the first test does.
-    with GroupTool() as tool, ThreadPoolExecutor(at_once) as executor:
-        return {library: executor.submit(run_scenario, library) for library in wanted}
+def tool() -> Iterator[GroupTool]:
+    with GroupTool() as running:
+        yield running
 
 
-@pytest.mark.timeout(900)  # The first test's setup runs the scenarios of all clients.
 @pytest.mark.parametrize("library", LIBRARIES, ids=lambda library: library.name)
-def test_group_life_cycle(library: Library, scenarios: dict[Library, Future[None]]) -> None:
-    scenarios[library].result()
+def test_group_life_cycle(library: Library, tool: GroupTool, tmp_path: Path) -> None:
+    with closing(Scenario(library, tmp_path, tool)) as scenario, scenario.broker:
+        scenario.run_scenario()
+        scenario.broker.assert_alive()

@@ -2,8 +2,9 @@
 
     PYTHONPATH=tests python -m long_runs.sdk_pythons [--all] [PYTHON ...]
 
-By default, the quick tests run on the oldest and the newest Python. With --all, all SDK tests run
-on every Python. The virtual environments are cached in .venv/pythons.
+By default, the quick tests run on the oldest and the newest Python, except with the interpreter and
+the loop of `make test-all`. With --all, all SDK tests run on every Python.
+The virtual environments are cached in .venv/pythons.
 """
 
 import argparse
@@ -103,8 +104,16 @@ def environment(version: Version, python: Path, everything: bool) -> Path:
     return made
 
 
-def passes(version: Version, python: Path, everything: bool) -> bool:
+def loops_of(version: Version, python: Path, is_default: bool) -> list[str]:
+    """Return the event loops to try. The default run leaves out what `make test-all` covers."""
+    is_covered = is_default and python == Path(sys.executable)
+    wanted = {"asyncio": not is_covered, "uvloop": True, "eager": version >= (3, 12)}
+    return [loop for loop, is_wanted in wanted.items() if is_wanted]
+
+
+def passes(version: Version, python: Path, everything: bool, is_default: bool) -> bool:
     """Run the tests on each event loop. Print one line per loop, or pytest's output on failure."""
+    loops = loops_of(version, python, is_default)
     python = environment(version, python, everything)
     patterns = ALL_TESTS if everything else QUICK_TESTS
     tests = [path for pattern in patterns for path in sorted(ROOT.glob(pattern))]
@@ -122,7 +131,6 @@ def passes(version: Version, python: Path, everything: bool) -> bool:
         sys.stdout.write(f"Python {version[0]}.{version[1]}, {loop}: {said}\n")
         return done.returncode == 0
 
-    loops = ["asyncio", "uvloop", *(["eager"] if version >= (3, 12) else [])]
     with ThreadPoolExecutor(len(loops)) as pool:  # The tests mostly wait.
         return all(list(pool.map(on, loops)))
 
@@ -137,10 +145,10 @@ def main() -> int:
     found = find_pythons(asked.pythons or list(candidates()))
     if not found or len(found) < len(asked.pythons):
         parser.error("each PYTHON must be a different final release of CPython, 3.11 or newer")
-    if not (asked.all or asked.pythons):
+    if is_default := not (asked.all or asked.pythons):
         found = {version: found[version] for version in (min(found), max(found))}
     with ThreadPoolExecutor(1 if asked.all else 2) as pool:
-        results = list(pool.map(lambda each: passes(*each, asked.all), found.items()))
+        results = list(pool.map(lambda each: passes(*each, asked.all, is_default), found.items()))
     sys.stdout.write(
         f"{sum(results)} of {len(results)} passed in {time.monotonic() - began:.0f} s\n"
     )

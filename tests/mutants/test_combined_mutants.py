@@ -4,7 +4,7 @@ import pytest
 from long_runs.find_mutants import MUTANTS, recorded_seeds
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("name", [name for name in MUTANTS if name.startswith("combined: ")])
 def test_planted_bug_is_found_from_its_recorded_seed(name: str) -> None:
     """A change of timing only makes this slower, until `find_mutants combined --record` is run."""

@@ -216,7 +216,7 @@ def runs_until_failure(first: int) -> int | None:
     return None
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
 def test_a_planted_bug_is_found(mutant: Callable[[Patch], None], monkeypatch: Patch) -> None:
     monkeypatch.setattr(logging.getLogger("minikafka.log"), "disabled", True)

@@ -23,7 +23,7 @@ def _without_term(position):
     return lambda params: terms_of(params)[:position] + terms_of(params)[position + 1 :]
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize(
     ("owner", "name", "bug"),
     [

@@ -20,7 +20,7 @@ _SEEDS = {
 """The first seed to try for each mutant, chosen so that the bug is triggered quickly."""
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("name", [name for name in CRASHES if name != _NO_CRC])
 async def test_planted_bug_is_found_by_crash_tests(name: str) -> None:
     first = _SEEDS.get(name, 1)
@@ -28,14 +28,14 @@ async def test_planted_bug_is_found_by_crash_tests(name: str) -> None:
         await _crash_all(range(first, first + 12))
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("name", SNAPSHOTS)
 async def test_planted_bug_is_found_by_crashes_around_snapshots(name: str) -> None:
     with SNAPSHOTS[name](), pytest.raises(Broken):
         await every_crash(1, AROUND_SNAPSHOTS, every_append=False, stride=7)
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize(
     ("name", "first", "names"),
     [
@@ -54,22 +54,26 @@ async def test_planted_bug_is_found_by_a_reordering(name: str, first: int, names
 
 
 @pytest.mark.slow
+async def test_recovery_copes_with_a_page_lost_inside_a_batch() -> None:
+    await _lose_pages()
+
+
+@pytest.mark.weekly
 async def test_missing_crc_check_is_found_by_a_page_lost_inside_a_batch() -> None:
-    """The random scenarios rarely need the CRC, because their segments are smaller than a page."""
-
-    async def lose_pages() -> None:
-        for seed in range(60):
-            world = World(seed, every_append=False)
-            world.log.segments.segment_bytes = 1 << 20
-            await world.run([("lead", 0, 0), ("append", 40, 1), ("flush", 0, 0)])
-            await world._write(batch(40, size=400))
-            world.disk.crash(power=True)
-            world.open(world.fresh())
-            world.check()
-
-    await lose_pages()
     with CRASHES[_NO_CRC](), pytest.raises(Broken):
-        await lose_pages()
+        await _lose_pages()
+
+
+async def _lose_pages() -> None:
+    """The random scenarios rarely need the CRC, because their segments are smaller than a page."""
+    for seed in range(60):
+        world = World(seed, every_append=False)
+        world.log.segments.segment_bytes = 1 << 20
+        await world.run([("lead", 0, 0), ("append", 40, 1), ("flush", 0, 0)])
+        await world._write(batch(40, size=400))
+        world.disk.crash(power=True)
+        world.open(world.fresh())
+        world.check()
 
 
 async def _crash_all(seeds: range) -> None:
@@ -77,7 +81,7 @@ async def _crash_all(seeds: range) -> None:
         await every_crash(seed, scenario(seed), every_append=seed % 2 == 0, stride=2)
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("name", FLIPS)
 async def test_a_planted_bug_is_found_by_flipped_bits(name: str) -> None:
     with FLIPS[name]():

@@ -19,7 +19,7 @@ MUTANTS: dict[str, tuple[object, str, object, int]] = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("name", MUTANTS)
 def test_planted_bug_is_found(name: str) -> None:
     owner, function, result, first_seed = MUTANTS[name]

@@ -38,7 +38,7 @@ CASES = [
 """Each bug, the parts that its search uses, and a seed that has found it."""
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize(("plant", "parts", "first"), CASES, ids=[c[0].__name__ for c in CASES])
 def test_planted_bug_loses_records(plant, parts, first):
     """A change of timing only makes this slower, because the search continues with later seeds."""

@@ -12,7 +12,7 @@ NAMES = (
 )
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("name", NAMES)
 def test_planted_bug_is_found_from_its_recorded_seed(name: str) -> None:
     """A change of timing only makes this slower, until `find_mutants --record` is run."""

@@ -140,7 +140,7 @@ def name_of(value: object) -> str:
     return value if isinstance(value, str) else getattr(value, "__name__", type(value).__name__)
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize(("owner", "name", "mutant"), MUTANTS, ids=name_of)
 def test_injected_bug_is_detected(
     owner: type, name: str, mutant: Any, monkeypatch: pytest.MonkeyPatch
@@ -149,7 +149,7 @@ def test_injected_bug_is_detected(
     assert not survives(storm, FIRST_SEEDS.get(name, 0))
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize(("owner", "name", "mutant"), MUTANTS_OF_VOTER_CHANGES, ids=name_of)
 def test_injected_voter_change_bug_is_detected(
     owner: object, name: str, mutant: Any, monkeypatch: pytest.MonkeyPatch

@@ -8,7 +8,7 @@ from simulation.sdk.share_workers.scenario import run_workers
 pytestmark = pytest.mark.usefixtures("quiet")
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("name", MUTANTS)
 def test_planted_fault_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     plant, trouble, symptom = MUTANTS[name]

@@ -50,7 +50,7 @@ FOUND_SOON = (
 )
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("name", FOUND_SOON)
 def test_planted_bug_is_found(name: str) -> None:
     assert MUTANTS[name].find() is not None

@@ -7,7 +7,7 @@ from minikafka.sim.combined.windows import NO_REFUSAL
 from minikafka.sim.combined.workload import run_files
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize("bug", ["descriptors stay open", "flushes keep running"])
 def test_simulation_finds_a_disk_that_ignores_the_rules(bug: str, monkeypatch) -> None:
     def let_go(held: HeldFiles, paths) -> None:

@@ -102,7 +102,7 @@ def test_settings_take_effect_when_altered(name):
     Trial(PROBES[name], altered=True).simulate()
 
 
-@pytest.mark.slow
+@pytest.mark.weekly
 @pytest.mark.parametrize(
     ("name", "key"), [(name, key) for name in PROBES for key in PROBES[name].settings]
 )

@@ -1,4 +1,4 @@
-"""Tests of the plugin that divides the tests between `make test` and `make test-rest`."""
+"""Tests of the plugin that divides the tests between the targets of the Makefile."""
 
 import os
 import subprocess
@@ -9,10 +9,10 @@ import pytest
 
 TESTS = Path(__file__).parents[1]
 FILES = {
-    "pytest.ini": "[pytest]\ntestpaths = tests\nmarkers = slow\n",
+    "pytest.ini": "[pytest]\ntestpaths = tests\nmarkers =\n  slow\n  weekly\n",
     "tests/essential.txt": "# A comment.\nunit/test_b.py::test_grid[1]\n\nunit/log\n",
     "tests/unit/log/test_a.py": "import pytest\ndef test_fast(): pass\n"
-    "@pytest.mark.slow\ndef test_slow(): pass\n",
+    "@pytest.mark.slow\ndef test_slow(): pass\n@pytest.mark.weekly\ndef test_weekly(): pass\n",
     "tests/unit/log_tools/test_new.py": "open('imported', 'w').close()\ndef test_new(): pass\n",
     "tests/unit/test_b.py": "import pytest\n@pytest.mark.slow\n"
     "@pytest.mark.parametrize('n', [1, 10])\ndef test_grid(n): pass\n",
@@ -44,7 +44,10 @@ def collected(project: Path, *arguments: str) -> list[str]:
 def test_the_parts_run_each_test_once_and_only_the_rest_imports_a_new_file(project):
     assert collected(project, "--part=essential") == ["test_grid[1]", "test_fast"]
     assert not (project / "imported").exists()
-    assert sorted(collected(project, "--part=rest")) == ["test_grid[10]", "test_new", "test_slow"]
+    assert collected(project, "--part=rest") == ["test_new"]
+    assert sorted(collected(project, "--part=slow")) == ["test_grid[10]", "test_slow"]
+    assert collected(project, "--part=weekly") == ["test_weekly"]
+    assert sorted(collected(project, "-m", "not slow")) == ["test_fast", "test_new"]
 
 
 def test_a_path_replaces_the_part(project):

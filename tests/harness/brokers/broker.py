@@ -24,9 +24,12 @@ from typing import NamedTuple, Self
 
 from harness.brokers import processes
 from harness.brokers.processes import ForkedProcess, Process, start_process
+from harness.protocol.peer import Peer, offsets_request
 from harness.protocol.wire import Wire
 from harness.third_party import apache
 from harness.waiting import TIMEOUT_S, WaitTimedOut, wait_until
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.runtime.ports import CAN_RESERVE_PORTS, is_port_taken
 
 if sys.platform == "win32":
@@ -35,6 +38,7 @@ else:
     import fcntl
 
 PROJECT = processes.PROJECT
+_NOT_YET_THE_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
 class Software(Enum):
@@ -47,6 +51,10 @@ class BrokerDied(Exception):
 
     The message includes the end of its log.
     """
+
+
+class KafkaNotReady(BrokerDied):
+    """Apache Kafka did not start or become ready, so `harness.kafka_races` repeats the test."""
 
 
 def target() -> Software:
@@ -245,8 +253,8 @@ class RunningBroker:
     def start(self, timeout_s: float = 60, *, until_listed: bool = True) -> float:
         """Start the broker, and return the seconds until its first ApiVersions response.
 
-        With `until_listed`, also wait until the broker lists itself in Metadata. That time is not
-        counted.
+        With `until_listed`, also wait until the broker lists itself in Metadata, and until Apache
+        Kafka serves its partitions. That time is not counted.
         """
         started = time.perf_counter()
         self.spawn()
@@ -254,7 +262,17 @@ class RunningBroker:
         elapsed = time.perf_counter() - started
         if until_listed:
             self._wait_for_response("Metadata", Wire.broker_ids, timeout_s)
+            if self.software is Software.APACHE:
+                self._wait_for_response("ListOffsets", self._serves_its_partitions, timeout_s)
         return elapsed
+
+    def _serves_its_partitions(self, _: Wire) -> bool:
+        """Kafka names itself as a partition's leader before its replica has that role."""
+        with Peer(self.host, self.port) as peer:
+            topics = peer.call(MetadataRequest(topics=None), 12).topics
+            response = peer.call(offsets_request(topics, self.node_id), 7)
+        codes = {each.error_code for topic in response.topics for each in topic.partitions}
+        return codes.isdisjoint(_NOT_YET_THE_LEADER)
 
     def spawn(self) -> None:
         """Start the process without waiting for it to respond."""
@@ -288,7 +306,8 @@ class RunningBroker:
         except (BrokerDied, WaitTimedOut):
             state = f"exit code {process.poll()}"
             self.kill()
-            raise BrokerDied(
+            kind = KafkaNotReady if self.software is Software.APACHE else BrokerDied
+            raise kind(
                 f"the broker did not respond to {api} ({state}):\n{self.output_tail()}"
             ) from None
 

@@ -8,9 +8,17 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Self
 
-from harness.brokers.broker import Software, new_id, replace_taken_ports, target
+from harness.brokers.broker import (
+    BrokerDied,
+    KafkaNotReady,
+    Software,
+    new_id,
+    replace_taken_ports,
+    target,
+)
 from harness.brokers.cluster_client import CLUSTER_TIMEOUT_S, ClusterClient
 from harness.brokers.cluster_node import Node
+from harness.waiting import WaitTimedOut
 
 # With three replicas and a minimum ISR of two, acknowledged data survives the loss of one node.
 SETTINGS = {
@@ -94,7 +102,12 @@ class RunningCluster(ClusterClient):
         for node in self.nodes:
             if node.process is None:
                 node.spawn()
-        self.wait_unfenced(timeout_s)
+        try:
+            self.wait_unfenced(timeout_s)
+        except (BrokerDied, WaitTimedOut) as error:
+            if all(node.software is Software.APACHE for node in self.nodes):
+                raise KafkaNotReady(str(error)) from None
+            raise
 
     def kill(self) -> None:
         """Kill all nodes with SIGKILL at the same time."""

@@ -5,6 +5,7 @@ from typing import Any, TypeVar
 
 from harness.brokers.broker import BrokerDied
 from harness.brokers.cluster_node import RESPONSE_TIMEOUT_S, Node
+from harness.protocol.peer import offsets_request
 from harness.protocol.wire import SOCKET_TIMEOUT_S
 from harness.waiting import wait_until
 from minikafka.protocol.errors import ErrorCode
@@ -22,11 +23,6 @@ from minikafka.protocol.messages.describe_quorum import (
 )
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
-from minikafka.protocol.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
-    ListOffsetsTopic,
-)
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.protocol.types import Message
 
@@ -38,7 +34,6 @@ _TRANSIENT = (
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_CONTROLLER,
 )
-_EARLIEST = -2
 
 Found = TypeVar("Found")
 
@@ -286,21 +281,15 @@ def wait_for_preferred_leaders(cluster: ClusterClient, topic: str) -> None:
 def wait_for_leaders_to_serve(cluster: ClusterClient, topic: str) -> None:
     """Wait until the leader of each partition serves it, which can lag behind the metadata."""
 
-    def serves(node: Node, partitions: list[Any]) -> bool:
-        led = [
-            ListOffsetsPartition(partition_index=each.partition_index, timestamp=_EARLIEST)
-            for each in partitions
-            if each.leader_id == node.node_id
-        ]
-        topics = [ListOffsetsTopic(name=topic, partitions=led)]
-        response = cluster.ask(ListOffsetsRequest(replica_id=-1, topics=topics), 7, [node])
+    def serves(node: Node, described: Any) -> bool:
+        response = cluster.ask(offsets_request([described], node.node_id), 7, [node])
         return not any(each.error_code for each in response.topics[0].partitions)
 
     def all_serve() -> bool:
-        partitions = cluster.metadata(topic).topics[0].partitions
-        leaders = {each.leader_id for each in partitions}
+        (described,) = cluster.metadata(topic).topics
+        leaders = {each.leader_id for each in described.partitions}
         return min(leaders, default=-1) >= 0 and all(
-            serves(cluster[leader], partitions) for leader in leaders
+            serves(cluster[leader], described) for leader in leaders
         )
 
     cluster.until(f"the leaders of {topic} to serve", all_serve)

@@ -7,7 +7,7 @@ against Apache Kafka, which exposes any mistake in the codec.
 import struct
 import time
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 from uuid import UUID
 
@@ -21,6 +21,11 @@ from minikafka.protocol.messages.fetch import (
     FetchRequest,
     FetchTopic,
     ForgottenTopic,
+)
+from minikafka.protocol.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
 )
 from minikafka.protocol.messages.produce import (
     PartitionProduceData,
@@ -256,3 +261,20 @@ def batches_of(data: bytes | memoryview) -> list[memoryview]:
 def changed(batch: bytes, at: int, value: bytes) -> bytes:
     """Return a copy of `batch` with `value` written at position `at`. The CRC is not updated."""
     return batch[:at] + value + batch[at + len(value) :]
+
+
+def offsets_request(described: Iterable[Any], leader_id: int) -> ListOffsetsRequest:
+    """Ask for the earliest offsets of a leader's partitions among the topics of Metadata."""
+    earliest = -2
+    topics = [
+        ListOffsetsTopic(
+            name=topic.name,
+            partitions=[
+                ListOffsetsPartition(partition_index=each.partition_index, timestamp=earliest)
+                for each in topic.partitions
+                if each.leader_id == leader_id
+            ],
+        )
+        for topic in described
+    ]
+    return ListOffsetsRequest(replica_id=-1, topics=topics)

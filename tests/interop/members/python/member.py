@@ -151,10 +151,12 @@ def run_kafka_python(given: dict[str, str], commands: Commands) -> None:
     consumer.subscribe([given["topic"]], listener=Listener())
     # A leader that learns of the partitions only after assigning would start another rebalance.
     consumer.partitions_for_topic(given["topic"])
+    # kafka-python 3.0 discards a join that completes between two polls, and with it the assignment.
+    # A poll therefore lasts until its join has ended. A long timeout would delay the commands.
+    join = consumer._coordinator.ensure_active_group
+    consumer._coordinator.ensure_active_group = lambda timeout_ms: join(60_000)
     while True:
-        # kafka-python 3.0 discards a join that completes between two polls, and joins again. For a
-        # restarted static leader that causes a rebalance, so the first join gets one long poll.
-        for records in consumer.poll(50 if consumer.assignment() else 2000).values():
+        for records in consumer.poll(50).values():
             for record in records:
                 say_record(record.partition, record.offset, record.value)
         command = commands.next()
