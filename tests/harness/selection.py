@@ -22,6 +22,7 @@ OWN_TARGETS = (
     "test_docs.py",
     "test_gates.py",
     "test_packaging.py",
+    "test_promises.py",
     "test_tidy.py",
 )
 """These have their own targets, so pytest collects them only if the command line names them."""
