@@ -90,6 +90,8 @@ class PendingRecords:
         serializer: RecordSerializer | None,
     ) -> None:
         self.backlogs: dict[str, deque[_PendingGroup]] = {}
+        self.serialized_at = 0.0
+        """The event loop time at which the serializers last finished with waiting records."""
         self._cluster = cluster
         self._accumulator = accumulator
         self._incomplete = incomplete
@@ -219,6 +221,8 @@ class PendingRecords:
             # A rejected record fails the rest of its transaction, including this group.
             if not group.done
         ]
+        if any(record.deferred is not None for record in group.records):
+            self.serialized_at = self._loop.time()
         self._incomplete.forward(group, deliveries)
         if self._loop.time() - group.created > _GROUP_INTERVAL_S:
             for queue in topic.queues.values():

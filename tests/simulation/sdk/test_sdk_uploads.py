@@ -6,6 +6,7 @@ from contextlib import AsyncExitStack, suppress
 import pytest
 from simulation.sdk_world import simulated
 
+from minikafka.sim.process import PROCESS
 from minikafka_client import (
     Admin,
     BrokerError,
@@ -16,6 +17,7 @@ from minikafka_client import (
     Producer,
     Timeout,
 )
+from minikafka_client.serialization.interfaces import Serializer
 
 COUNT, VALUE = 20, bytes(10_000)
 EXTENDED = "still delivering"
@@ -23,6 +25,21 @@ EXTENDED = "still delivering"
 
 def now():
     return asyncio.get_running_loop().time()
+
+
+class Slow(Serializer):
+    """Waits `bind_s` for its schema, and then blocks the event loop for a second per record."""
+
+    def __init__(self, bind_s=0.1):
+        self.bind_s = bind_s
+
+    async def bind(self, context):
+        await asyncio.sleep(self.bind_s)
+        return self.serialize
+
+    def serialize(self, value):
+        PROCESS.get().stall(1)
+        return value
 
 
 async def uploading(world, method="post", **options):
@@ -106,6 +123,52 @@ async def test_the_limit_counts_from_the_last_acknowledgement(world):
     asyncio.get_running_loop().call_later(7.7, world.network.cut, "app", "b1")
     await producer.close()
     assert now() - began == pytest.approx(12, abs=0.5)
+
+
+@simulated(1)
+async def test_serializing_the_queue_does_not_use_up_the_limit(world):
+    await world.create([1])
+    async with Producer(world.bootstrap, value_serializer=Slow()) as producer:
+        for _ in range(COUNT):
+            producer.post("t", VALUE)
+    assert await world.stored() == [VALUE] * COUNT
+
+
+@pytest.mark.parametrize("flushes", [False, True])
+@pytest.mark.parametrize(
+    ("method", "options"), [("send", {}), ("post", {"on_failure": lambda *_: None})]
+)
+@simulated(1)
+async def test_a_fixed_limit_includes_serializing_unless_you_flush(world, method, options, flushes):
+    await world.create([1])
+    async with Producer(world.bootstrap, value_serializer=Slow(), **options) as producer:
+        for _ in range(COUNT):
+            getattr(producer, method)("t", VALUE)
+        if flushes:
+            await producer.flush()
+    assert await world.stored() == [VALUE] * COUNT * flushes
+
+
+@pytest.mark.parametrize(("bind_s", "wait_s"), [(60, 5), (3, 3 + 1 + 5)])
+@simulated(1)
+async def test_the_limit_restarts_after_serializing_but_not_for_a_registry(world, bind_s, wait_s):
+    await world.create([1])
+    async with Producer(world.bootstrap, value_serializer=Slow(bind_s)) as producer:
+        producer.post("t", VALUE)
+        world.network.link("app", "b1").bandwidth = 500
+        began = now()
+    assert now() - began == pytest.approx(wait_s, abs=0.5)
+
+
+@simulated(1)
+async def test_late_metadata_is_not_progress(world):
+    await world.create([1])
+    async with Producer(world.bootstrap) as producer:
+        world.network.link("app", "b1").bandwidth = 30
+        producer.post("t", VALUE)
+        began = now()
+    assert "t" in producer._pipeline.accumulator.topics, "the metadata must arrive in time"
+    assert now() - began == pytest.approx(5, abs=0.1)
 
 
 @simulated(1)
