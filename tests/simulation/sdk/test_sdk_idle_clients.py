@@ -6,6 +6,8 @@ import pytest
 from simulation.sdk.test_sdk_commit_races import INPUT, lose_and_regain, member, write
 from simulation.sdk_world import intercept, simulated
 
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.offset_commit import OffsetCommitResponse
 from minikafka.protocol.messages.offset_fetch import OffsetFetchResponse
 from minikafka_client import Admin, ClientError, NewTopic, Producer, Service
 
@@ -49,6 +51,81 @@ async def test_short_runs_renew_their_offsets(world):
             values += [each.value async for each in consumer]
         await asyncio.sleep(35)
     assert values == [b"1"]
+
+
+async def export(world, topic, work_s=0, **options):
+    """Run a short job in the classic protocol, and return the values that it has read."""
+    options = {"auto_commit_ms": 5000, "until": "end", **options}
+    async with member(world, topic, **options) as consumer:
+        values = [each.value async for each in consumer]
+        await asyncio.sleep(work_s)
+    return values
+
+
+@simulated(1, EXPIRY)
+async def test_a_classic_group_keeps_a_quiet_offset_while_it_exports_another_topic(world):
+    await world.create([1])
+    await write(world, b"1")
+    values = []
+    for _ in range(4):
+        values += await export(world, "in")
+        await asyncio.sleep(25)
+        await export(world, "t", work_s=3)
+    assert values == [b"1"]
+
+
+@pytest.mark.parametrize(
+    ("fetch_ms", "other_group", "count"), [(500, "g", 1), (5000, "g", 2), (5000, "other", 1)]
+)
+@simulated(1, EXPIRY)
+async def test_a_short_service_needs_a_fetch_or_its_own_group(world, fetch_ms, other_group, count):
+    await world.create([1])
+    await write(world, b"1")
+    handled, options = [], {"group": "g", "start": "earliest", "fetch_max_wait_ms": fetch_ms}
+    for _ in range(4):
+        async with Service(handled.append, world.bootstrap, "in", **options):
+            await asyncio.sleep(3)
+        await asyncio.sleep(20)
+        await export(world, "t", work_s=3, group=other_group)
+    assert len(handled) == count
+
+
+@pytest.mark.parametrize(
+    "code", [ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.UNKNOWN_MEMBER_ID]
+)
+@simulated(1)
+async def test_a_refused_renewal_changes_no_result(world, monkeypatch, caplog, code):
+    async def refuse(response):
+        response.topics[0].partitions[0].error_code = code
+
+    await write(world, b"1")
+    await export(world, "in")
+    caplog.clear()
+    waiting = intercept(monkeypatch, OffsetCommitResponse, refuse)
+    assert (await export(world, "in"), waiting) == ([], [])
+    assert not [each for each in caplog.records if each.levelname != "INFO"]
+    async with Admin(world.bootstrap) as admin:
+        assert await admin.list_group_offsets("g") == {INPUT: 1}
+        assert not (await admin.describe_group("g")).members
+
+
+@simulated(3)
+async def test_a_stalled_renewal_leaves_time_to_leave_the_group(world):
+    await write(world, b"1")
+    await export(world, "in")
+    loop = asyncio.get_running_loop()
+    async with (
+        Admin(world.bootstrap) as admin,
+        member(world, auto_commit_ms=5000, until="end") as consumer,
+    ):
+        assert [each async for each in consumer] == []
+        coordinator = await consumer._open.committer.coordinator.node_id(loop.time() + 5)
+        follower = next(each for each in world.nodes if each.settings.node_id != coordinator)
+        follower.machine.process.stall(3)
+        began = loop.time()
+        await consumer.close()
+        assert 1 < loop.time() - began < 5
+        assert not (await admin.describe_group("g")).members
 
 
 @simulated(1, EXPIRY)
