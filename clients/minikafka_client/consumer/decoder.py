@@ -40,6 +40,8 @@ class Decoder:
         """
         if self.is_in_thread or not self._make_room():
             return False
+        if self._deserializer is not None and not self._deserializer.accepts_runs:
+            state.split_run()
         batch = state.batches[0]
         try:
             decoded = decode_if_small(batch)

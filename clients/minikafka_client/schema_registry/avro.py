@@ -22,6 +22,7 @@ from minikafka_client.schema_registry.schemas import ResolvedSchema, SchemaSourc
 from minikafka_client.schema_registry.subjects import SubjectNameStrategy, topic_name_strategy
 from minikafka_client.schema_registry.writing import DocumentSerializer
 from minikafka_client.serialization.interfaces import SerializationContext
+from minikafka_client.serialization.runs import accepts_runs
 
 with requires_extra("avro"):
     from fastavro import parse_schema, schemaless_reader, schemaless_writer
@@ -90,6 +91,7 @@ class AvroDeserializer(RegistryDeserializer[T]):
         self._validate = is_enabled(validate)
         self._return_record_name = return_record_name
 
+    @accepts_runs
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
         """Fetch the schemas that the payloads need. The first call also resolves `reader_schema`.
 

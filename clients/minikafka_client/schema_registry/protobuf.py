@@ -31,6 +31,7 @@ from minikafka_client.schema_registry.subjects import (
 from minikafka_client.schema_registry.wire_format import FramedDeserializer, prefix, unframe
 from minikafka_client.schema_registry.writing import Registration, SerializerOptions, WriterSchema
 from minikafka_client.serialization.interfaces import SerializationContext, Serializer
+from minikafka_client.serialization.runs import accepts_runs
 
 with requires_extra("protobuf"):
     from google.protobuf.message import Message
@@ -177,6 +178,7 @@ class ProtobufDeserializer(FramedDeserializer[M]):
         }
         self._warn_once = cache(logger.warning)
 
+    @accepts_runs
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
         """Fetch the schemas that the payloads need. Do nothing without a registry.
 

@@ -19,6 +19,7 @@ from minikafka_client.schema_registry.wire_format import (
     unframe,
 )
 from minikafka_client.serialization.interfaces import SerializationContext
+from minikafka_client.serialization.runs import accepts_runs
 
 if TYPE_CHECKING:
     from typing_extensions import TypeVar
@@ -69,6 +70,7 @@ class RegistryDeserializer(FramedDeserializer[T]):
         self._decoders: dict[tuple[SerializationContext, bytes], Decode] = {}
         self._misses: dict[tuple[SerializationContext, bytes], _Miss] = {}
 
+    @accepts_runs
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
         """Fetch the schemas that the payloads need and that are not cached yet.
 

@@ -11,6 +11,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from typing import Generic, Literal, NamedTuple, Protocol, TypeAlias, TypeVar
 
+from minikafka_client.serialization.runs import accepts_runs
+
 T_contra = TypeVar("T_contra", contravariant=True)
 T_co = TypeVar("T_co", covariant=True)
 
@@ -67,11 +69,12 @@ class Serializer(ABC, Generic[T_contra]):
 class Deserializer(ABC, Generic[T_co]):
     """The base class of deserializers that need the topic or must fetch something first."""
 
+    @accepts_runs
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
         """Fetch whatever `deserialize` will need for these payloads. By default, do nothing.
 
-        Raise only for failures that no single payload has caused. The records are then not
-        consumed.
+        A consumer passes your method the payloads of at most one record batch at a time. Raise only
+        for failures that no single payload has caused. The records are then not consumed.
 
         Args:
             payloads: The keys or values that will be deserialized.

@@ -8,6 +8,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Iterable
 from copy import deepcopy
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, TypeAlias
 
 from minikafka_client.errors import (
@@ -22,6 +23,8 @@ from minikafka_client.serialization.interfaces import (
     SerializationContext,
     Serializer,
 )
+from minikafka_client.serialization.routing import DeserializerByTopic
+from minikafka_client.serialization.runs import is_marked
 
 if TYPE_CHECKING:
     # TypeVar defaults (PEP 696) need Python 3.13 at run time, but type checkers always have
@@ -150,6 +153,11 @@ class RecordDeserializer:
         """
         return None if key is None and value is None else cls(key, value)
 
+    @cached_property
+    def accepts_runs(self) -> bool:
+        """Whether `prepare` calls only the SDK's own methods, and so may receive a whole run."""
+        return _accepts_runs(self._key) and _accepts_runs(self._value)
+
     async def prepare(self, topic: str, records: Iterable[RawRecord]) -> None:
         """Let the deserializers fetch what they need for these records, such as schemas.
 
@@ -182,6 +190,16 @@ class RecordDeserializer:
             return deserializer(data)
         except Exception as error:
             raise DeserializationError(record, field, _describe(error)) from error
+
+
+def _accepts_runs(deserializer: DeserializerLike[Any] | None) -> bool:
+    if not isinstance(deserializer, Deserializer):
+        return True
+    if not is_marked(prepare := deserializer.prepare):
+        return False
+    owner = prepare.__self__
+    members = owner._deserializers.values() if isinstance(owner, DeserializerByTopic) else ()
+    return all(map(_accepts_runs, members))
 
 
 def _check(option: str, given: object, interface: type) -> None:

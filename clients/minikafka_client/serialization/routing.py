@@ -5,6 +5,7 @@ from typing import Any
 
 from minikafka_client.errors import ConfigError
 from minikafka_client.serialization.interfaces import Deserializer, SerializationContext, Serializer
+from minikafka_client.serialization.runs import accepts_runs
 
 _AnySerializer = Callable[[Any], bytes] | Serializer[Any]
 _AnyDeserializer = Callable[[bytes], Any] | Deserializer[Any]
@@ -74,6 +75,7 @@ class DeserializerByTopic(Deserializer[Any]):
     def __init__(self, deserializers: Mapping[str, _AnyDeserializer]) -> None:
         self._deserializers = dict(deserializers)
 
+    @accepts_runs
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
         """Call `prepare` on the topic's deserializer.
 

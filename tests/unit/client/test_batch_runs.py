@@ -1,8 +1,10 @@
 """Runs of small batches are cheap, and behave like the batches that they contain."""
 
+from functools import partial, wraps
 from random import Random
 
 import pytest
+from google.protobuf.empty_pb2 import Empty
 from harness.work import counting_lines
 from unit.client.test_client_fetcher import buffered, data, marker
 
@@ -14,7 +16,15 @@ from minikafka_client.consumer.decoder import Decoder
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import ClientError, CorruptData
 from minikafka_client.fetched import decode_if_small
+from minikafka_client.schema_registry import Schema, SchemaRegistry
+from minikafka_client.schema_registry.avro import AvroDeserializer
+from minikafka_client.schema_registry.json_schema import JsonSchemaDeserializer
+from minikafka_client.schema_registry.protobuf import ProtobufDeserializer
 from minikafka_client.serialization.interfaces import Deserializer
+from minikafka_client.serialization.routing import DeserializerByTopic
+
+URL = "http://localhost:1"
+"""No test here contacts a registry."""
 
 
 def state_of(batches, aborted=()):
@@ -112,18 +122,71 @@ async def test_the_records_before_a_corrupt_batch_come_first(has_valid_crc):
 
 @pytest.mark.parametrize(("refused", "lookup_count"), [(0, 1), (5, 2)])
 async def test_the_records_before_a_failed_lookup_come_first(refused, lookup_count):
-    class Refusing(Deserializer):
-        async def prepare(self, payloads, context):
-            if b"%d" % refused in payloads:
+    class Refusing(SchemaRegistry):
+        async def get_schema(self, schema_id):
+            if schema_id == refused:
                 errors.append(ClientError("refused"))
                 raise errors[-1]
+            return Schema('"null"')
 
-        def deserialize(self, data, context):
-            return data
-
-    errors, state = [], state_of(singles(9))
-    assert await drain(state, value_deserializer=Refusing()) == [[at] for at in range(refused)]
+    errors, state = [], state_of([data(at, -1, at.to_bytes(5)) for at in range(9)])
+    deserializer = AvroDeserializer(Refusing(URL))
+    assert await drain(state, value_deserializer=deserializer) == [[at] for at in range(refused)]
     assert (state.error, state.position, len(errors)) == (errors[-1], refused, lookup_count)
+
+
+class WithoutLookups(Deserializer):
+    _deserializers = None  # Only the SDK's own class has its members under this name.
+
+    def deserialize(self, data, context):
+        return data
+
+
+class Downloading(WithoutLookups):
+    async def prepare(self, payloads, context):
+        if b"5" in payloads:
+            raise FileNotFoundError
+
+
+class Traced(AvroDeserializer):
+    @wraps(AvroDeserializer.prepare)
+    async def prepare(self, payloads, context):
+        await super().prepare(payloads, context)
+
+
+def with_prepare(prepare):
+    deserializer = WithoutLookups()
+    deserializer.prepare = prepare
+    return deserializer
+
+
+@pytest.mark.parametrize("option", ["key_deserializer", "value_deserializer"])
+@pytest.mark.parametrize(
+    ("deserializer", "keeps_runs"),
+    [
+        (bytes, True),
+        (WithoutLookups(), True),
+        (AvroDeserializer(SchemaRegistry(URL)), True),
+        (JsonSchemaDeserializer(SchemaRegistry(URL)), True),
+        (ProtobufDeserializer(Empty), True),
+        (DeserializerByTopic({"t": WithoutLookups(), "other": bytes}), True),
+        (Downloading(), False),
+        (Traced(SchemaRegistry(URL)), False),
+        (with_prepare(partial(Downloading.prepare, None)), False),
+        (with_prepare(DeserializerByTopic({"t": Downloading()}).prepare), False),
+        (DeserializerByTopic({"t": DeserializerByTopic({"t": Downloading()})}), False),
+    ],
+)
+async def test_only_the_sdks_own_prepare_receives_a_run(option, deserializer, keeps_runs):
+    groups = await drain(state_of(singles(3)), **{option: deserializer})
+    assert groups == ([[0], [1, 2]] if keeps_runs else [[0], [1], [2]])
+
+
+async def test_the_records_before_a_users_exception_come_first():
+    state = state_of(singles(9))
+    with pytest.raises(FileNotFoundError):
+        await drain(state, value_deserializer=Downloading())
+    assert state.position == 5
 
 
 async def test_a_run_that_expands_greatly_is_decoded_batch_by_batch():
