@@ -434,10 +434,29 @@ async def test_stored_offsets_read_a_new_topic_with_the_advised_setting(world, r
     await fill(world, numbers=[0])
     await consume(world, "-e -o stored -X group.id=first")
     advice = "-X auto.offset.reset=earliest"
-    assert advice in capfd.readouterr().err
+    assert f"{advice}), which turns off the check for deleted records" in capfd.readouterr().err
     for _ in range(2):
         await consume(world, f"-e -o stored -X group.id=second {advice}")
     assert (reader.numbers, capfd.readouterr().err) == ([0], "")
+
+
+@pytest.mark.parametrize(
+    ("line", "numbers", "status"),
+    [
+        *((line, [3], 1) for line in REPEATED),
+        (f"{REPEATED[0]} -o beginning", [0, 3], 0),
+        (f"{REPEATED[1]} -X auto.offset.reset=earliest", [0, 3], 0),
+    ],
+)
+@on_one_broker
+async def test_beginning_reads_a_new_topic_but_misses_deletions(
+    world, reader, line, numbers, status
+):
+    await fill(world, numbers=[0])
+    assert await consume(world, line) == 0
+    await send(world, [1, 2, 3])
+    await delete_before(world, 3)
+    assert (await consume(world, line), reader.numbers) == (status, numbers)
 
 
 @pytest.mark.parametrize("ends", [False, True])
