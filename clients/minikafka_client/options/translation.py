@@ -42,7 +42,7 @@ def translate_call(
     own = {
         given: value
         for given, value in {**kept, **options}.items()
-        if not ((given in kept or "." in given) and _is_for_others(role, native, given))
+        if not ((given in kept or "." in given) and _is_skipped(role, native, given, value))
     }
     translated = translate(role, native, own)
     if "bootstrap" in translated:
@@ -107,6 +107,18 @@ def _subject(role: str, given: str) -> str:
     return OF_SHARE_CONSUMERS.get(name, name) if role == "share consumer" else name
 
 
+def _is_skipped(role: str, native: Collection[str], given: str, value: Any) -> bool:
+    """Return whether a client leaves an option of a shared config to the other clients."""
+    if _is_share_isolation(role, given):
+        # This is a share group's default. Skipping `read_committed` would deliver aborted records.
+        return str(value).lower() == "read_uncommitted"
+    return _is_for_others(role, native, given)
+
+
+def _is_share_isolation(role: str, given: str) -> bool:
+    return role == "share consumer" and sdk_name(given) == "isolation_level"
+
+
 def _is_for_others(role: str, native: Collection[str], given: str) -> bool:
     name = sdk_name(given)
     return name not in native and (
@@ -161,6 +173,8 @@ def _refusal(role: str, native: Collection[str], given: str, name: str) -> str:
     text = f"{given} is not an option of the {role}"
     if name in REFUSED:
         return f"{text}: {REFUSED[name]}"
+    if _is_share_isolation(role, given):
+        return f"{text}: leave it out, and set share.isolation.level in the group's config"
     aliases = [alias for alias, target in RENAMED.items() if target in native]
     for close in get_close_matches(
         name, [*native, *aliases, *CONVERTED, *IGNORED], n=1, cutoff=0.8

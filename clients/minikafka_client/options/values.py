@@ -15,7 +15,15 @@ _OFFSET_RESETS: Final = {
     **dict.fromkeys(("latest", "largest", "end"), "latest"),
     **dict.fromkeys(("none", "error"), "none"),
 }
-_JAAS_OPTION: Final = r"""(\w+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([^\s;]+))"""
+_JAAS_COMMENT: Final = r"(?://.*\n|/\*(?:(?!\*/)[\s\S])*\*/)"
+_JAAS_PART: Final = rf"""(?x)
+    {_JAAS_COMMENT} | //.* | /\*[\s\S]*  # The end of the text also ends a comment.
+    | (?: (?P<account> "user_(?:\\.|[^"\\])*" | 'user_(?:\\.|[^'\\])*' | user_[^\s=;]* )
+        | (?P<name> \w+ ) )
+      (?:\s|{_JAAS_COMMENT})* = (?:\s|{_JAAS_COMMENT})*
+      (?: "(?P<double>(?:\\.|[^"\\])*)" | '(?P<single>(?:\\.|[^'\\])*)' | (?P<bare>[^\s;]+) )
+"""
+"""Matches a comment or an option. Other text is skipped, so a line needs no module or semicolon."""
 
 
 def number(value: Any) -> Any:
@@ -66,17 +74,26 @@ def assignors(value: Any) -> list[str]:
 def jaas_credentials(value: Any) -> dict[str, str]:
     """Extract the user name and the password from `sasl.jaas.config`, as SDK options.
 
-    The error message never quotes the value, because it contains a password.
+    Comments are ignored, and so are the `user_NAME` options, which list the accounts in a line that
+    was copied from a broker. No error message quotes the value, because it contains a password.
     """
+    parts = list(re.finditer(_JAAS_PART, str(value)))
+    names = [part["name"] for part in parts]
+    is_repeated = names.count("username") > 1 or names.count("password") > 1
+    if is_repeated and any(part["account"] for part in parts):
+        raise ValueError("the value repeats username or password; keep only the client's own")
     fields = {
-        name: re.sub(r"\\(.)", r"\1", "".join(spellings))
-        for name, *spellings in re.findall(_JAAS_OPTION, str(value))
+        part["name"]: re.sub(
+            r"\\(.)", r"\1", part["double"] or part["single"] or part["bare"] or ""
+        )
+        for part in parts
+        if part["name"]
     }
     fields.pop("serviceName", None)  # Only Kerberos uses this option, but many files have it.
     if fields.keys() != {"username", "password"}:
         raise ValueError(
-            "the value must contain only username and password; to authenticate with a token, "
-            "use sasl_token_provider"
+            "the value must contain username and password, and no other login option; to "
+            "authenticate with a token, use sasl_token_provider"
         )
     return {"sasl_username": fields["username"], "sasl_password": fields["password"]}
 

@@ -14,7 +14,10 @@ from minikafka.cli.commands.schemas import arguments as schemas_arguments
 from minikafka.cli.commands.topics.arguments import parser
 from minikafka.cli.connecting.client_configs import (
     ADMIN,
+    PARTITIONER,
+    PRODUCER,
     REGISTRY,
+    SHARE_CONSUMER,
     client_arguments,
     configured_arguments,
     pop_registry_arguments,
@@ -104,6 +107,20 @@ def test_keys_of_other_tools_are_skipped(
     assert arguments(tmp_path, "acks=all\nschema.registry.url=x\nkey.serializer=y") == {}
     (warning,) = capsys.readouterr().err.splitlines()
     assert warning.endswith("key.serializer is ignored")
+
+
+@pytest.mark.parametrize("table", [ADMIN, PRODUCER | PARTITIONER, SHARE_CONSUMER])
+@pytest.mark.parametrize("name", ["murmur2_random", "consistent_random", "murmur2"])
+def test_only_another_partitioner_draws_a_remark(tmp_path, capsys, table, name) -> None:
+    (path := tmp_path / "shared").write_text(f"partitioner={name} \nisolation.level=read_committed")
+    assert configured_arguments(parser().parse_args(["list", "-F", str(path)]), table) == {}
+    remark = f"minikafka: {path}: partitioner is ignored\n"
+    assert capsys.readouterr().err == ("" if name == "murmur2_random" else remark)
+
+
+def test_a_brokers_jaas_line_is_accepted(tmp_path: Path) -> None:
+    text = 'sasl.jaas.config=a.Plain required username=me \\\n password="pw" user_a@b="x"; // own'
+    assert arguments(tmp_path, text) == {"sasl_username": "me", "sasl_password": "pw"}
 
 
 def test_a_jaas_password_may_hold_any_character(tmp_path: Path) -> None:
