@@ -55,13 +55,20 @@ def test_a_failing_test_does_not_wait_for_its_upload(one):
 
 THROTTLED = """
 import pytest
+from minikafka_client import Producer
 
 @pytest.fixture
 def logged(caplog):
     yield
     assert "is closing before" in caplog.text and "still delivering" not in caplog.text
 
-def test_throttled(logged, kafka_admin, kafka_producer):
+def test_throttled(logged, monkeypatch, kafka_admin, kafka_producer):
+    real = Producer.close
+
+    async def close(self):  # This wrapper takes no timeout.
+        await real(self)
+
+    monkeypatch.setattr(Producer, "close", close)
     kafka_admin.alter_client_quotas({"client-id": None}, {"producer_byte_rate": 10_000})
     while not kafka_producer.metrics()["throttle-time-total"]:
         kafka_producer.send("t", bytes(500_000))
@@ -71,7 +78,7 @@ def test_throttled(logged, kafka_admin, kafka_producer):
 
 
 @pytest.mark.slow
-def test_a_quota_does_not_extend_the_teardown_of_the_fixture(tmp_path):
+def test_neither_a_quota_nor_a_patched_close_disturbs_the_fixtures_teardown(tmp_path):
     project = Project(tmp_path)
     output = project.run(*project.pytest(project.write("test_it.py", THROTTLED)))
     assert "1 passed in" in output, output
