@@ -287,3 +287,15 @@ async def test_small_node_refuses_only_a_batch_that_it_must_expand_beyond_its_bu
     cluster.add_topic("orders", 2)
     records = build_batch([(NOW_MS - 60_000, b"k", bytes(7 << 20), ())], codec=Codec.ZSTD)
     assert answer_of(Broker(cluster).ask(request(9, records=records), 9)).error_code == expected
+
+
+async def test_raising_the_batch_size_does_not_raise_the_budget_of_optional_checks(
+    make_cluster: Any, caplog: pytest.LogCaptureFixture
+) -> None:
+    settings = {"minikafka.memory.limit.bytes": str(64 << 20), "message.max.bytes": "8000000"}
+    cluster = make_cluster(**settings)
+    cluster.add_broker(1, "PLAINTEXT://127.0.0.1:9092")
+    cluster.add_topic("orders", 2)
+    records = build_batch([(NOW_MS, b"k", bytes(7 << 20), ())], codec=Codec.ZSTD)
+    assert answer_of(Broker(cluster).ask(request(9, records=records), 9)).base_offset == 0
+    assert "storing a compressed batch for orders-1 unchecked" in caplog.text

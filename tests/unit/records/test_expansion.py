@@ -1,5 +1,7 @@
 """A small compressed batch cannot make the leader parse millions of records or headers."""
 
+import tracemalloc
+from contextlib import suppress
 from functools import partial
 from random import Random
 
@@ -9,7 +11,11 @@ from unit.records.raw import WALL_MS, batch, gzip, gzipped, record
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records import compression
 from minikafka.records.compression import Codec, compress, decompress
-from minikafka.records.errors import CorruptRecordError, DecompressionLimitError
+from minikafka.records.errors import (
+    CorruptRecordError,
+    DecompressionLimitError,
+    OversizedBatchError,
+)
 from minikafka.records.validation import InvalidRecordsError, ProduceRules, validate
 
 COMPACTED = ProduceRules(compacted=True)
@@ -53,6 +59,71 @@ def test_ordinary_batch_is_checked_up_to_8_mib(codec):
     ]:
         with pytest.raises(InvalidRecordsError, match="INVALID_RECORD"):
             unchecked_causes(sent, **rules)
+
+
+SMALL_NODE = {"decompression_bytes": 2 << 20, "max_message_bytes": 50 << 20}
+
+
+def peak_of_validation(sent, rules, on_unchecked=None):
+    compression.keep_freed_memory()
+    tracemalloc.start()
+    try:
+        with suppress(OversizedBatchError):
+            validate(sent, rules, WALL_MS, "t-0", on_unchecked)
+        return tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+
+
+def large_batch(codec, value, **header):
+    compressor = partial(compress, codec)
+    return batch([record(value=value)], compress=compressor, attributes=codec, **header)
+
+
+@pytest.mark.parametrize("codec", list(Codec)[1:])
+@pytest.mark.parametrize("age_ms", [0, 60_000])
+@pytest.mark.parametrize("random_bytes", [0, 1_500_000, 8 << 20])
+def test_optional_check_stays_within_the_memory_budget(codec, age_ms, random_bytes):
+    value = Random(0).randbytes(random_bytes).ljust(9 << 20, b"\0")
+    sent = large_batch(codec, value, base_timestamp=WALL_MS - age_ms)
+    stored, rules, causes = memoryview(bytearray(sent)), ProduceRules(**SMALL_NODE), []
+    peak_bytes = peak_of_validation(stored, rules, lambda _, excess: causes.append(excess.reason))
+    assert peak_bytes < 3 * rules.decompression_bytes
+    assert stored == sent
+    assert causes == [DecompressionLimitError(rules.decompression_bytes).message]
+
+
+@pytest.mark.parametrize("codec", list(Codec)[1:])
+@pytest.mark.parametrize(
+    ("rules", "header"),
+    [
+        ({"compacted": True}, {}),
+        ({"max_record_bytes": 4 << 20}, {}),
+        ({"compression_type": "uncompressed"}, {}),
+        ({}, {"max_timestamp": -1}),
+    ],
+    ids=["compacted", "record size", "conversion", "no maximum timestamp"],
+)
+def test_necessary_check_may_exceed_the_memory_budget(codec, rules, header):
+    sent = memoryview(bytearray(large_batch(codec, Random(0).randbytes(3 << 20), **header)))
+    rules = ProduceRules(**SMALL_NODE, **rules)
+    _, stored = validate(sent, rules, WALL_MS, "t-0", lambda *_: pytest.fail("not checked"))
+    assert stored.max_timestamp == WALL_MS
+
+
+def test_small_maximum_size_keeps_a_necessary_check_within_the_memory_budget():
+    sent = memoryview(bytearray(large_batch(Codec.GZIP, bytes(20 << 20))))
+    assert peak_of_validation(sent, ProduceRules(**SMALL_NODE, compacted=True)) > 20 << 20
+    rules = ProduceRules(decompression_bytes=2 << 20, max_message_bytes=2 << 20, compacted=True)
+    assert peak_of_validation(sent, rules) < 3 * rules.decompression_bytes
+
+
+def test_only_an_unchecked_batch_keeps_a_maximum_timestamp_that_is_too_low():
+    records = [record(), record(1, delta=60_000, value=bytes(3 << 20))]
+    sent = gzipped(records, base_timestamp=WALL_MS - 60_000)
+    for rules, expected_ms in (SMALL_NODE, WALL_MS - 60_000), ({}, WALL_MS):
+        _, stored = validate(memoryview(bytearray(sent)), ProduceRules(**rules), WALL_MS)
+        assert stored.max_timestamp == expected_ms
 
 
 def test_ordinary_batch_with_too_many_records_or_headers_is_stored():
