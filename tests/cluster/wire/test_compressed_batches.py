@@ -78,6 +78,34 @@ def test_setting_stores_invalid_batches(tmp_path):
     assert produce_to_new_node(tmp_path, batches, settings) == ([0] * len(batches), [])
 
 
+def with_reserved_flag(body):
+    data = gzip(body)
+    return data[:3] + b"\x20" + data[4:]
+
+
+def with_truncated_frame(codec, body):
+    return (compress(codec, body) * 2)[:-9]
+
+
+def with_wrong_content_size(body):
+    header = lz4.frame.compress(body + b"x", block_linked=False)[:15]
+    return header + lz4.frame.compress(body, block_linked=False)[15:]
+
+
+def test_setting_stores_the_framings_that_only_kafka_accepts(tmp_path):
+    framings = [
+        (Codec.GZIP, with_reserved_flag),
+        (Codec.GZIP, partial(with_truncated_frame, Codec.GZIP)),
+        (Codec.ZSTD, partial(with_truncated_frame, Codec.ZSTD)),
+        (Codec.LZ4, with_wrong_content_size),
+        (Codec.LZ4, lambda body: compress(Codec.LZ4, body)[:-1] + b"\x80"),
+    ]
+    for trusts, code in ("false", UNKNOWN), ("true", ErrorCode.NONE):
+        batches = [recent(codec, TWO, framing) for codec, framing in framings]
+        settings = {"minikafka.trust.compressed.batches": trusts}
+        assert produce_to_new_node(tmp_path / trusts, batches, settings)[0] == [code] * len(batches)
+
+
 def test_unchecked_batches_are_logged_once_for_each_cause(tmp_path, monkeypatch):
     attempts = tmp_path / "attempts"
     (tmp_path / "cramjam.py").write_text(

@@ -347,6 +347,29 @@ async def test_only_broker_notices_the_cut_in_a_regrown_log(world, acks, first):
         assert await available(queue) == [*range(first, 23)]
 
 
+@pytest.mark.parametrize("is_reset", [False, True])
+@on_one_broker
+async def test_unfinished_job_before_the_cut_repeats_the_queue_until_a_reset(world, is_reset):
+    async with Queue(world.bootstrap, "t") as queue:
+        await queue.create()
+        await queue.put(3)
+        await asyncio.sleep(3)
+        ((_, size),) = world.nodes[0].segments("t-0")
+        await queue.put(7)
+        async with consumer_of(queue) as consumer:
+            jobs = await consumer.next_batch()
+            assert len(jobs) == 10
+            for job in jobs:
+                (consumer.accept if job.offset < 2 else consumer.release)(job)
+        await crash_alone(world, size)
+        await queue.put(20)
+        if is_reset:
+            assert (
+                await run(world, "groups reset-offsets t --topic t:0 --to-offset 2 --execute") == []
+            )
+        assert await available(queue) == [*range(2 if is_reset else 0, 23)]
+
+
 @pytest.mark.parametrize("when", ["before an upgrade", "before the summary", "before the read"])
 @on_one_broker
 async def test_forward_reset_holds_on_the_only_broker(world, monkeypatch, caplog, when):

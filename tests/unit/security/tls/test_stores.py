@@ -1,12 +1,15 @@
 """Tests key stores and trust stores in every format, and the errors for invalid stores."""
 
 import os
+import ssl
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+from cryptography import x509
 from cryptography.hazmat.primitives.serialization import NoEncryption, PrivateFormat, pkcs12
+from cryptography.x509.name import _ASN1Type
 from harness.security.certificates import Identity, client_context, jks, pkcs12_trust_store
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, settings_of
 
@@ -121,6 +124,27 @@ def test_certificate_beside_a_pkcs12_key_needs_its_own_alias(
     assert {each.der for each in stores.trusted} == {each.der for each in (LEAF, *trusted)}
     for each, message in zip(warned, caplog.messages, strict=True):
         assert f"truststore.jks: the certificate {each.name.rfc4514_string()} is not" in message
+
+
+async def test_only_a_store_without_keys_keeps_out_an_issuer_with_a_bmp_subject(
+    tmp_path: Path,
+) -> None:
+    """The alias is the one that Java 17's keytool gives to this issuer of a second key."""
+    name = x509.NameAttribute(x509.NameOID.COMMON_NAME, "Центр", _ASN1Type.BMPString)
+    issuer = Identity(x509.Name([name]))
+    entries = {"CN=\x04&\x045\x04\\=\x04B\x04@": issuer, "second": Identity("CN=second", issuer)}
+    stranger = client_context(ROOT, Identity("CN=stranger", issuer).write_pem(tmp_path / "own.pem"))
+    values = BROKER.inline() | {"ssl.client.auth": "required", "ssl.truststore.password": "hush"}
+    with_keys = stored(tmp_path, BROKER.pkcs12("hush", **entries), "truststore")
+    async with listening(values | with_keys) as listener:
+        assert await listener.principal(stranger) == "User:CN=stranger"
+
+    separate = stored(tmp_path, pkcs12_trust_store("hush", ROOT), "truststore")
+    async with listening(values | separate) as listener:
+        member = client_context(ROOT, LEAF.write_pem(tmp_path / "member.pem"))
+        assert await listener.principal(member) == "User:CN=broker"
+        with pytest.raises((ssl.SSLError, ConnectionError)):
+            await listener.principal(stranger)
 
 
 @pytest.mark.parametrize("anchor", ["intermediate", "own"])
