@@ -1,6 +1,7 @@
 """Runs the backup scripts as operators do. test_failing_steps.py makes their steps fail."""
 
 import re
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -8,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from harness.documents import shell_blocks
+from harness.guides import blocks
 from harness.hosts import systemctl
 from harness.hosts.machines import (
     FORMAT,
@@ -126,6 +128,52 @@ def test_the_name_of_a_directory_is_not_taken_for_a_pattern(machine: Machine) ->
     assert (data.with_suffix(".before") / "note").read_text() == "newer"
 
 
+@pytest.mark.parametrize("locale", ["C", "C.UTF-8"])
+@pytest.mark.parametrize("name", ["données", r"a\tb c"])
+def test_names_are_read_literally(machine: Machine, name: str, locale: str) -> None:
+    (data := machine.root / "mnt/larger" / name).mkdir()
+    (machine.root / "var/lib/minikafka/data").symlink_to(data)
+    machine.run(SETTINGS + FORMAT)
+    machine.run(f"LC_ALL={locale} {BACKUP.strip()} --no-start")
+    (data / "newer").touch()
+    machine.run(f"LC_ALL={locale} {RESTORE.strip()} --no-start")
+    assert (data / "meta.properties").exists()
+    assert not (data / "newer").exists()
+
+
+async def test_copies_of_meta_properties_are_no_directories(node: Machine) -> None:
+    data = node.root / "var/lib/minikafka/data"
+    folders = [data / "backup.do-not-delete", data / ".snapshot/hourly.0", node.properties.parent]
+    for folder in (*folders, node.properties.parent / "old"):
+        folder.mkdir(parents=True, exist_ok=True)
+        shutil.copy(data / "meta.properties", folder)
+    await assert_restores(node, BACKUP, RESTORE)
+    assert all((folder / "meta.properties").exists() for folder in folders)
+
+
+def test_a_directory_within_another_is_not_taken_for_a_copy(machine: Machine) -> None:
+    nested = "log.dirs=/mnt/larger/a/logs\nmetadata.log.dir=/mnt/larger/a"
+    machine.run(re.sub("log.dirs=.*", nested, SETTINGS) + FORMAT)
+    machine.run("mkdir /mnt/larger/a/logs/.old\ncp /mnt/larger/a/meta.properties $_")
+    machine.run(f"{BACKUP.strip()} --no-start\n{RESTORE.strip()} --no-start")
+    machine.run("sed -i 's|a/logs|a|' /etc/minikafka/server.properties")
+    refused = attempt(machine, RESTORE)
+    assert refused.returncode == 1
+    assert machine.localized("< /mnt/larger/a/logs\n") in refused.stdout
+
+
+async def test_the_scheduled_backup_skips_a_stopped_node(node: Machine) -> None:
+    (crontab,) = (each for each in blocks(PAGE, "Back up and restore") if each.language == "text")
+    command = ["sh", "-c", node.localized(crontab.text.split(maxsplit=5)[5])]
+    assert node.attempt(command).returncode == 0
+    assert systemctl.is_running(node.unit)
+    node.run(f"{RESTORE.strip()} --no-start")
+    before = node.run("ls -i /var/backups")
+    assert node.attempt(command).stdout == ""
+    assert not systemctl.is_running(node.unit)
+    assert node.run("ls -i /var/backups") == before
+
+
 async def test_no_start_leaves_the_node_stopped(node: Machine) -> None:
     failing = f"{BIN}/minikafka-backup --archive /mnt/missing/a.tar.gz"
     for command in (BACKUP, RESTORE, failing):
@@ -195,7 +243,6 @@ async def test_the_recipe_leaves_the_snapshots_of_a_file_server_alone(node: Mach
         (snapshot / "meta.properties").touch()
         node.attempt(["mount", "-o", "remount,ro", str(snapshot)]).check_returncode()
         await assert_restores(node, BACKUP, f"{recipe}test $? = 0")
-    assert "has other directories" in attempt(node, RESTORE).stdout
     saved = node.run("tar -tzPf /var/backups/minikafka.before-*")
     assert "hourly.0" not in saved
     assert re.search(r"\d\.snapshot", saved), "producer snapshots are the node's own files"

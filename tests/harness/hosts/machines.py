@@ -26,8 +26,16 @@ from harness.guides import blocks
 from harness.hosts import systemctl
 from minikafka_client import Admin, Producer, TopicPartition
 
-FOLDERS = ("etc/systemd/system", "var/backups", "var/lib", "usr/local/bin", "mnt/larger", "opt")
-_PATHS = re.compile(r"(?<![\w.])/(?=(?:etc|var|opt|mnt|usr/local)/)")
+FOLDERS = (
+    "etc/systemd/system",
+    "var/backups",
+    "var/lib",
+    "usr/local/bin",
+    "mnt/larger",
+    "opt",
+    "run",
+)
+_PATHS = re.compile(r"(?<![\w.])/(?=(?:etc|var|opt|mnt|run|usr/local)/)")
 _USER = re.compile(r"(?:(?<=User=)|(?<=-o )|(?<=chown -R )|root:)minikafka")
 SERVERS = "10.0.0.1:9092,10.0.0.2:9092,10.0.0.3:9092"
 UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
@@ -71,16 +79,10 @@ class Machine:
 
     def attempt(self, words: list[str], typed: str = "") -> subprocess.CompletedProcess[str]:
         """Run a program with `typed` as its input, whether it succeeds or not."""
-        environment = {k: v for k, v in os.environ.items() if not re.match("KAFKA_|PYTHON", k)}
-        if (self.root / "borrowed").exists():
-            environment["PYTHONPATH"] = f"{PROJECT}:{PROJECT / 'clients'}"
-        environment["PATH"] = f"{self.root}/usr/local/bin:{environment['PATH']}"
-        environment["MINIKAFKA_BOOTSTRAP_SERVER"] = self.localized("10.0.0.1:9092")
-        environment["no_proxy"] = f"{environment.get('no_proxy', '')},127.0.0.11"
         return subprocess.run(
             words,
             cwd=self.root,
-            env=environment,
+            env=self.environment(),
             input=typed,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -88,6 +90,15 @@ class Machine:
             timeout=300,
             check=False,
         )
+
+    def environment(self) -> dict[str, str]:
+        environment = {k: v for k, v in os.environ.items() if not re.match("KAFKA_|PYTHON", k)}
+        if (self.root / "borrowed").exists():
+            environment["PYTHONPATH"] = f"{PROJECT}:{PROJECT / 'clients'}"
+        environment["PATH"] = f"{self.root}/usr/local/bin:{environment['PATH']}"
+        environment["MINIKAFKA_BOOTSTRAP_SERVER"] = self.localized("10.0.0.1:9092")
+        environment["no_proxy"] = f"{environment.get('no_proxy', '')},127.0.0.11"
+        return environment
 
     def borrow_software(self) -> None:
         """Use this checkout instead of running the page's slow `pip install` block."""
