@@ -78,6 +78,20 @@ def available_upgrades(finalized: Mapping[str, int]) -> dict[str, int]:
     return {name: level for name, level in BOOTSTRAP_LEVELS if finalized.get(name, 0) < level}
 
 
+def steps_to_enable_elr(min_isr: int | None = None) -> str:
+    """Return the two steps that enable eligible leader replicas without changing the minimum ISR.
+
+    Without the first step, the controller stores its own `min.insync.replicas` for all brokers, and
+    a separate controller often has the default of 1. `min_isr` is the brokers' value, if known.
+    """
+    return (
+        "store the brokers' present min.insync.replicas cluster-wide, unless a value is stored, "
+        f"with `minikafka configs alter broker --set min.insync.replicas={min_isr or 'N'}`, and "
+        f"only then run `minikafka cluster features --upgrade {ELIGIBLE_LEADER_REPLICAS}=1`, which "
+        "deletes the values of single brokers"
+    )
+
+
 def require_feature(finalized: Mapping[str, int], name: str) -> None:
     """Raise `UNSUPPORTED_VERSION` if a feature is disabled. The message says how to enable it."""
     if not finalized.get(name):
