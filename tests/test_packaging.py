@@ -33,9 +33,11 @@ def test_the_packages_contain_no_planted_key(tmp_path: Path) -> None:
     project = tmp_path / "project"
     unneeded = shutil.ignore_patterns(*NOT_OURS, ".*_cache", ".hypothesis", "[a-z]*.py")
     shutil.copytree(ROOT, project, ignore=unneeded)
-    for folder in ("tests", *FOLDERS):
+    for folder in ("tests", "container/root/usr/local/bin", *FOLDERS):
         for name in KEYS:
             (project / folder / name).write_text("secret")
+    (project / "build").mkdir()
+    (project / "build/link").symlink_to(project / "minikafka")  # A benchmark can leave one.
     for builder in (SdistBuilder(str(project)), WheelBuilder(str(project))):
         (archive,) = builder.build(directory=str(tmp_path), versions=["standard"])
         unpacked = tmp_path / builder.PLUGIN_NAME
@@ -43,5 +45,5 @@ def test_the_packages_contain_no_planted_key(tmp_path: Path) -> None:
             shutil.unpack_archive(archive, unpacked, filter="data")
         else:
             shutil.unpack_archive(archive, unpacked, "zip")
-        assert any(unpacked.rglob("minikafka/__init__.py"))
+        assert any(unpacked.rglob("minikafka/server/__init__.py"))
         assert [path for path in unpacked.rglob("*") if path.name in KEYS] == []

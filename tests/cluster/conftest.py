@@ -25,7 +25,6 @@ def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningB
     """A broker for tests that leave it running and use only their own topics."""
     # Tests write old timestamps, and retention must not delete those records meanwhile.
     settings = {"log.initial.task.delay.ms": "3600000"}
-    settings["group.share.min.record.lock.duration.ms"] = "1000"
     settings["share.coordinator.state.topic.num.partitions"] = "1"
     # By default, a member learns of a new assignment only after up to five seconds.
     for kind in ("consumer", "share"):

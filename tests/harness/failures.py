@@ -5,10 +5,12 @@
 
 import os
 import shlex
+import sys
 
 import pytest
 
 _COMMANDS_MAX = 20
+_OPTIONS = ("--timeout=", "-pharness.loops", "--loop=")
 _VARIABLES = ("PYTHONHASHSEED", "MINIKAFKA_APACHE_VERSION", "MINIKAFKA_INTEROP_TARGET")
 
 
@@ -43,6 +45,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     variables = [
         f"{name}={shlex.quote(os.environ[name])}" for name in _VARIABLES if name in os.environ
     ]
+    config = terminalreporter.config
+    python = sys.executable.removeprefix(f"{config.rootpath}{os.sep}")
+    options = [each for each in config.invocation_params.args if each.startswith(_OPTIONS)]
     for name in list(names)[:_COMMANDS_MAX]:
-        words = [*variables, ".venv/bin/pytest", shlex.quote(name)]
-        terminalreporter.line(f"REPEAT: {' '.join(words)}")
+        command = shlex.join([python, "-m", "pytest", *options, name])
+        terminalreporter.line(" ".join(["REPEAT:", *variables, command]))

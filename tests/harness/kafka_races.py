@@ -9,74 +9,74 @@ and `.ci/run` copies the lines that start with `REPEATED:`.
 from collections.abc import Generator
 
 import pytest
-from _pytest.runner import runtestprotocol
 
 from harness.brokers.broker import KafkaNotReady
 from harness.failures import name_of
 
-_FIRST_ERROR = "first error of Apache Kafka"
+_REPEATED = "repeated"
+"""The outcome of a first attempt that a race has ended. pytest does not count it as a failure."""
 
 
 class KafkaLoggedError(AssertionError):
     """Apache Kafka has logged an unknown error. Raise this only after all other checks."""
 
 
+def _is_race(error: BaseException) -> bool:
+    """Return whether `error` is of Kafka's kinds, and did not replace an exception of the test."""
+    origin = error.__context__ if error.__suppress_context__ and error.__context__ else error
+    return isinstance(error, KafkaNotReady | KafkaLoggedError) and origin.__context__ is None
+
+
 class _Repeater:
     def __init__(self) -> None:
-        self._errors: list[BaseException] = []
-        """The exceptions of the current attempt."""
+        self._is_repeating = self._should_repeat = False
         self._final: BaseException | None = None
         """The latest race that failed a repeat. A shared fixture raises it for each later test."""
 
-    def _is_race(self) -> bool:
-        match self._errors:
-            case [KafkaNotReady() | KafkaLoggedError() as error]:
-                return error is not self._final
-            case _:
-                return False
-
-    @pytest.hookimpl(wrapper=True)
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
         self, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
-        if report.failed and call.excinfo:
-            self._errors.append(call.excinfo.value)
+        if not (report.failed and call.excinfo):
+            return report
+        error = call.excinfo.value
+        if call.when == "teardown" or error is self._final or not _is_race(error):
+            self._should_repeat = False
+        elif self._is_repeating:
+            self._final = error
+        else:
+            self._should_repeat = True
+            vars(report).update(outcome=_REPEATED, first_error=f"{type(error).__name__}: {error}")
         return report
 
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_teardown(self, item: pytest.Item) -> None:
         """End the shared fixtures too, because pytest would otherwise replay their exception."""
-        if self._is_race() and not _first_error(item.user_properties):
+        if self._should_repeat:
             item.session._setupstate.teardown_exact(None)
 
-    def pytest_runtest_protocol(self, item: pytest.Item, nextitem: pytest.Item | None) -> bool:
-        item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
-        self._errors = []
-        reports = runtestprotocol(item, log=False, nextitem=nextitem)
-        if self._is_race():
-            error = self._errors.pop()
-            item.user_properties.append((_FIRST_ERROR, f"{type(error).__name__}: {error}"))
-            reports = runtestprotocol(item, log=False, nextitem=nextitem)
-            self._final = next(iter(self._errors), self._final)
-        self._errors = []  # Their tracebacks would keep the test's files and clients alive.
-        for report in reports:
-            item.ihook.pytest_runtest_logreport(report=report)
-        item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
-        return True
-
-
-def _first_error(properties: list[tuple[str, object]]) -> str:
-    return str(dict(properties).get(_FIRST_ERROR, ""))
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_protocol(
+        self, item: pytest.Item, nextitem: pytest.Item | None
+    ) -> Generator[None, object, object]:
+        """Call the whole hook again, so that the repeat has a time limit of its own."""
+        result = yield
+        if self._should_repeat:
+            self._should_repeat, self._is_repeating = False, True
+            item.config.hook.pytest_runtest_protocol(item=item, nextitem=nextitem)
+            self._is_repeating = False
+        return result
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(_Repeater())
 
 
+def pytest_report_teststatus(report: pytest.TestReport) -> tuple[str, str, str] | None:
+    return (_REPEATED, "R", "REPEATED") if hasattr(report, "first_error") else None
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    for reports in terminalreporter.stats.values():
-        for report in reports:
-            is_first = isinstance(report, pytest.TestReport) and report.when == "setup"
-            if is_first and (error := _first_error(report.user_properties)):
-                terminalreporter.line(f"REPEATED: {name_of(report)} after {error}", yellow=True)
+    for report in terminalreporter.stats.get(_REPEATED, ()):
+        terminalreporter.line(f"REPEATED: {name_of(report)} after {report.first_error}")

@@ -329,10 +329,13 @@ class TwoDisks:
         self.outputs = dict.fromkeys(Software, "")
 
     def stop(self) -> None:
-        """Stop the broker cleanly, and attribute its latest output to its software."""
+        """Stop the broker cleanly, and check that it has logged no error that is final."""
         end(self.broker, "stopped")
         known = sum(map(len, self.outputs.values()))
         self.outputs[self.broker.software] += self.broker.output_file.read_text()[known:]
+        final = self.logged(Software.MINIKAFKA, "ERROR|FATAL")
+        final += self.logged(Software.APACHE, "FATAL")
+        assert not final, "\n".join(final)
 
     def logged(self, software: Software, levels: str) -> list[str]:
         """Return the log entries whose level matches the pattern `levels`."""
@@ -463,8 +466,6 @@ def test_kafka_does_its_background_work_in_two_directories(broker: RunningBroker
     node.overwrite_keys()
     node.check_keys()
     node.stop()
-    final = node.logged(Software.MINIKAFKA, "ERROR|FATAL") + node.logged(Software.APACHE, "FATAL")
-    assert not final, "\n".join(final)
     # This check comes last, because the test is repeated only if nothing else has failed.
     errors = node.logged(Software.APACHE, "ERROR")
     if unlisted := [error for error in errors if not any(text in error for text in TIMING_ERRORS)]:

@@ -20,6 +20,7 @@ MAKEFILE = f"""
 venv {" ".join(STEPS)}:
 \t@echo $@ >> ran
 \t@if [ $@ = "$(PLANTED)" ]; then echo 'REPEAT: pytest $@.py'; exit 1; fi
+\t@if [ "kill $@" = "$(PLANTED)" ]; then kill -9 $$(ps -o ppid= -p $$PPID); fi
 other-clients sdk-on-kafka: foreign
 browser: docs
 """
@@ -63,6 +64,12 @@ def test_steps_whose_installation_failed_do_not_run(tmp_path):
     skipped = {step for step, result in results.items() if result == "skipped"}
     assert (status, skipped) == (1, {"other-clients", "sdk-on-kafka"})
     assert set(ran) == {"venv", *STEPS} - skipped
+
+
+@pytest.mark.skipif(not shutil.which("ps"), reason="it finds the step with ps")
+def test_a_step_that_is_killed_in_the_background_fails_the_run(tmp_path):
+    status, _, results, _ = run(tmp_path, "gate", planted="kill docs")
+    assert (status, results["docs"], results["test"]) == (1, "KILLED", "passed")
 
 
 def test_nothing_runs_without_the_environment(tmp_path):

@@ -11,7 +11,7 @@ from harness.brokers.broker import BrokerDied, KafkaNotReady, RunningBroker, Sof
 
 TESTS = Path(__file__).parents[1]
 PLANTED = """
-import pytest
+import pytest, signal
 from harness.brokers.broker import BrokerDied, KafkaNotReady
 from harness.kafka_races import KafkaLoggedError
 
@@ -38,6 +38,13 @@ def test_logged_twice(): fail("twice", 2, KafkaLoggedError)
 def test_wrong_records(): fail("records", 1, AssertionError)
 def test_our_broker(): fail("ours", 1, BrokerDied)
 def test_race_and_teardown(dying_broker): fail("both", 1, KafkaLoggedError)
+def test_race_in_cleanup():
+    try: fail("hidden", 1, AssertionError)
+    finally: raise KafkaNotReady
+@pytest.mark.timeout(3600)
+def test_repeat_has_a_time_limit():
+    fail("limit", 1, KafkaNotReady)
+    assert not hasattr(signal, "SIGALRM") or signal.getitimer(signal.ITIMER_REAL)[0]
 @pytest.mark.parametrize("n", [1, 2])
 def test_late(late_kafka, n): pass
 @pytest.mark.parametrize("n", ["a b", "c@d"])
@@ -51,6 +58,7 @@ def test_only_races_of_kafka_are_repeated_and_only_once(tmp_path, options):
     group = "pytestmark = pytest.mark.xdist_group('file')\n"
     (tmp_path / "test_it.py").write_text(PLANTED + group)
     plugins = ["-pharness.failures", "-pharness.kafka_races", "-ppytest_asyncio.plugin"]
+    plugins.append("-ppytest_timeout")
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", *plugins, *options],
         cwd=tmp_path,
@@ -58,17 +66,20 @@ def test_only_races_of_kafka_are_repeated_and_only_once(tmp_path, options):
         capture_output=True,
         text=True,
     )
-    attempts = "once once twice twice records ours both teardown late late broken broken"
+    attempts = "once once twice twice records ours both teardown hidden limit limit"
+    attempts += " late late broken broken"
     assert (tmp_path / "attempts").read_text().split() == attempts.split(), done.stdout
     lines = done.stdout.splitlines()
-    assert "4 failed, 3 passed" in lines[-1]
+    assert "4 failed, 4 passed" in lines[-1]
     assert sorted(line.partition("::")[2] for line in lines if line.startswith("REPEATED:")) == [
         "test_broken[a b] after KafkaNotReady: attempt 1 of broken",
         "test_late[1] after KafkaNotReady: attempt 1 of late",
         "test_logged_once after KafkaLoggedError: attempt 1 of once",
         "test_logged_twice after KafkaLoggedError: attempt 1 of twice",
+        "test_race_and_teardown after KafkaLoggedError: attempt 1 of both",
+        "test_repeat_has_a_time_limit after KafkaNotReady: attempt 1 of limit",
     ]
-    failed = ["logged_twice", "wrong_records", "our_broker", "race_and_teardown"]
+    failed = ["logged_twice", "wrong_records", "our_broker", "race_in_cleanup", "race_and_teardown"]
     assert [shlex.split(line)[-1] for line in lines if line.startswith("REPEAT:")] == [
         f"test_it.py::test_{name}" for name in (*failed, "broken[a b]", "broken[c@d]")
     ]

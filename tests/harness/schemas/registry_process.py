@@ -101,8 +101,8 @@ def registering(registries: Sequence[HttpRegistry]) -> Iterator[Callable[[], Non
             wait_for_progress()
         finally:
             stopping.set()
-    for each in writers:
-        each.result()
+            for each in writers:
+                each.result()
     for registry in registries:
         listed = registry.get("/schemas")
         stored = {each["id"]: (each["subject"], {"schema": each["schema"]}) for each in listed}
