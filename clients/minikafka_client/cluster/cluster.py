@@ -66,6 +66,7 @@ class Cluster:
         self._check = BrokerCheck(
             metadata.nodes, self._connections, lifetime, self.random, self._updater.list_brokers
         )
+        self.check_brokers_at = self._check.check_at
         self.spawn_restartable = lifetime.spawn_restartable
         self.refresh_from = self._updater.refresh_from
         self.last_throttled_at = self._connections.last_throttled_at

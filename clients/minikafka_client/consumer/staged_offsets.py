@@ -16,7 +16,7 @@ from minikafka_client.consumer.deletions import TopicDeleted
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import Timeout
 from minikafka_client.fetched import TopicPartition
-from minikafka_client.group_coordinator import GroupMetadata, OffsetAndEpoch
+from minikafka_client.group_coordinator import GroupCoordinator, GroupMetadata, OffsetAndEpoch
 
 
 class StagedOffsets:
@@ -26,6 +26,7 @@ class StagedOffsets:
         self,
         cluster: Cluster,
         subscriptions: SubscriptionState,
+        coordinator: GroupCoordinator,
         group: GroupMetadata,
         offsets: Mapping[TopicPartition, OffsetAndEpoch],
         check_ownership: Callable[[], None],
@@ -36,6 +37,7 @@ class StagedOffsets:
         self.check_ownership = check_ownership
         self._commit_ended = commit_ended
         self._cluster = cluster
+        self._coordinator = coordinator
         self._subscriptions = subscriptions
         self._loop = asyncio.get_running_loop()
         states = {each: state for each, state in subscriptions.assigned.items() if each in offsets}
@@ -62,6 +64,13 @@ class StagedOffsets:
         except TimeoutError:
             text = f"group {self.group.group_id}: an earlier commit of the consumer has not ended"
             raise Timeout(text) from None
+
+    def note_stored_at(self, node_id: int) -> None:
+        """Make the consumer use the coordinator that has stored these offsets.
+
+        A replaced coordinator that is isolated would rewind the consumer to older offsets.
+        """
+        call_in_loop(self._loop, partial(self._coordinator.follow, node_id))
 
     def check_exists(self, topic: str) -> None:
         """Raise BrokerError if the consumer knows that a topic of the offsets was deleted."""

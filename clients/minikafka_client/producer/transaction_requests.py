@@ -203,6 +203,7 @@ class TransactionRequests:
         )
         has_ids = self.is_v2 and ZERO_UUID not in names
         at_most = _TOPIC_IDS_SINCE if has_ids else self._commit_at_most
+        node_id = await coordinator.node_id(deadline)
         response = await coordinator.ask(request, TxnOffsetCommitResponse, deadline, at_most)
         for topic in response.topics:
             name = topic.name or names[topic.topic_id]
@@ -212,6 +213,7 @@ class TransactionRequests:
                 elif code in _NO_MEMBER:
                     code = ErrorCode.ILLEGAL_GENERATION
                 self._check(coordinator, code, name, each.partition_index)
+        staged.note_stored_at(node_id)
         staged.check_ownership()
 
     def _without_member(self, group: GroupMetadata) -> GroupMetadata:
