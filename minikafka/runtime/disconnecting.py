@@ -19,6 +19,7 @@ provide if it exposes no socket.
 DISCARD_ON_CLOSE: Final = "discard on close"
 """The corresponding key for `discard_on_close`."""
 _REJECTIONS_MAX: Final = 1024
+_ENDED_TCP_STATES: Final = (b"\x07", b"\x08")  # These are Linux's TCP_CLOSE and TCP_CLOSE_WAIT.
 _NO_LINGER: Final = struct.pack("HH" if sys.platform == "win32" else "ii", 1, 0)
 
 
@@ -52,11 +53,18 @@ def disconnect(transport: asyncio.BaseTransport) -> None:
 
 
 def has_peer_left(transport: asyncio.BaseTransport) -> bool:
-    """Return whether the event loop's next read is known to find the end of the connection."""
+    """Return whether a connection is known to have ended, although the event loop may not know yet.
+
+    Only Linux can see the end behind unread bytes, such as the alert with which TLS closes.
+    """
     if transport.is_closing():
         return True
     if (exposed := transport.get_extra_info("socket")) is None:
         return False
+    if sys.platform == "linux":
+        with suppress(OSError):
+            if exposed.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1) in _ENDED_TCP_STATES:
+                return True
     try:
         borrowed = socket.socket(fileno=exposed.fileno())  # The exposed socket has no `recv`.
         try:

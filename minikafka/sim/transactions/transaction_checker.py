@@ -21,11 +21,12 @@ that snapshot are replicated. The checker accepts such a fetch only if it shows 
 coordinator has committed.
 
 In version 1 of the transaction protocol, all transactions of a producer share one epoch, so a late
-EndTxn ends the producer's next transaction. The checker exempts a transaction from atomicity only
-if such a request, and not the transaction itself, asked for its outcome. The summary counts these
-cases as `late v1 EndTxn ended the next transaction`, and their acknowledged records as at risk. A
-late write would likewise join the next transaction, so the simulated producers get a new epoch
-after they abandon one.
+EndTxn ends the producer's next transaction unless it comes from an older, closed connection. The
+checker exempts a transaction from atomicity only if such a request, and not the transaction itself,
+asked for its outcome. The summary counts these cases as
+`late v1 EndTxn ended the next transaction`, and their acknowledged records as at risk. A late write
+would likewise join the next transaction, so the simulated producers get a new epoch after they
+abandon one.
 """
 
 from collections import defaultdict

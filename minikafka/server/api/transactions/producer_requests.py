@@ -30,6 +30,7 @@ from minikafka.protocol.messages.add_partitions_to_txn import (
 from minikafka.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS
 from minikafka.runtime.slices import Steps
+from minikafka.server.coordinators.transaction import late_ends
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import CombinedResponse, PendingResponse
 from minikafka.server.dispatch.handlers import handles
@@ -40,11 +41,13 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.transaction.coordinator_shard import (
         TransactionCoordinatorShard,
     )
+    from minikafka.server.coordinators.transaction.state import LatestEnd
 
 _FENCED_SINCE = 2
 _BATCHED_SINCE = 4
 _ABORTABLE_SINCE = 5
 _EPOCH_FOR_EACH_SINCE = 5
+_LATE_END_WAIT_S = 0.25
 
 
 def error_code_for_version(context: RequestContext, error: KafkaError) -> int:
@@ -261,21 +264,47 @@ def end_txn(context: RequestContext, request: EndTxnRequest) -> None:
     The coordinator responds once the outcome is committed to the transaction log, and writes the
     transaction markers afterwards.
     """
-    client_version = 2 if context.version >= _EPOCH_FOR_EACH_SINCE else 1
     pending = PendingResponse(context, request, refuse_end)
-    context.services.transactions.write(
-        request.transactional_id,
-        pending,
-        partial(_end, request, client_version, pending),
-    )
+    if context.version >= _EPOCH_FOR_EACH_SINCE:
+        end = partial(_end_v2, request, pending)
+    else:
+        end = partial(_end_v1, context, request, pending, None)
+    context.services.transactions.write(request.transactional_id, pending, end)
 
 
-def _end(
+def _end_v2(
     request: EndTxnRequest,
-    client_version: int,
     pending: Waiter[EndTxnResponse],
     shard: TransactionCoordinatorShard,
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    shard.end_transaction(request, client_version, pending, decision, now)
+    shard.end_transaction(request, 2, pending, decision, now)
+
+
+def _end_v1(
+    context: RequestContext,
+    request: EndTxnRequest,
+    pending: Waiter[EndTxnResponse],
+    waited_after: LatestEnd | None,
+    shard: TransactionCoordinatorShard,
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    """End a transaction, unless the request turns out to be late.
+
+    A request that may be late waits for the close of its connection, and then runs a second time.
+    `waited_after` is then the producer's latest end from before the wait.
+    """
+    name, connection = request.transactional_id, context.exchange.connection
+    if waited_after is None:
+        if latest := late_ends.overtaken_by(shard.state, request, connection.number):
+            again = partial(_end_v1, context, request, pending, latest)
+            write = context.services.transactions.write
+            context.services.loop.call_later(_LATE_END_WAIT_S, write, name, pending, again)
+            return
+    elif connection.is_abandoned or shard.state.latest_ends.get(name) is not waited_after:
+        decision.log("transactional id %s: refused an EndTxn request that seems to be late", name)
+        raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
+    shard.end_transaction(request, 1, pending, decision, now)
+    late_ends.remember(shard.state, request, None if waited_after else connection.number)

@@ -81,6 +81,7 @@ class TransactionCoordinatorShard:
         if value is None:
             state.transactions.pop(transactional_id, None)
             state.previous_epochs.pop(transactional_id, None)
+            state.latest_ends.pop(transactional_id, None)
             self._unfinished.pop(transactional_id, None)
             return
         assert isinstance(value, TransactionLogValue)
@@ -108,7 +109,7 @@ class TransactionCoordinatorShard:
         self._next_check_ms = now.monotonic_ms
 
     def tables(self) -> list[dict[Any, Any]]:
-        return [self.state.transactions, self.state.previous_epochs]
+        return [self.state.transactions, self.state.previous_epochs, self.state.latest_ends]
 
     def waiters(self) -> Iterator[Waiter[Never]]:
         """Return an empty iterator, because the transaction coordinator never keeps a request

@@ -68,8 +68,8 @@ def _is_new_end_v1(transaction: Transaction, request: EndTxnRequest) -> bool:
     """Validate an EndTxn request under transaction version 1.
 
     Return True if the request is new and False if it is a retry. In this version the producer epoch
-    does not change between transactions, so a delayed request can end the *next* transaction.
-    Version 2 was designed to prevent that.
+    does not change between transactions, so a delayed request looks like the end of the *next* one.
+    `late_ends` notices the usual case, and version 2 was designed to prevent all.
     """
     if transaction.producer_id != request.producer_id:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)

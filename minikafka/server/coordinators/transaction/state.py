@@ -47,21 +47,33 @@ class TransactionRules(NamedTuple):
     markers: Waiter[MarkersToWrite]
 
 
+class LatestEnd(NamedTuple):
+    """A producer id and epoch, and the newest connection on which their EndTxn has succeeded.
+
+    `connection_number` is None if the producer uses several connections at once. Each success
+    creates a new object, so a request that has waited can tell whether there was one meanwhile.
+    """
+
+    producer: tuple[int, int]
+    connection_number: int | None
+
+
 class TransactionsState:
     """The transactions that one partition of `__transaction_state` stores, by transactional id.
 
     `transactions` changes only when a log record is replayed. `previous_epochs` stores the epoch
     that each producer had before its current one, so that the producer can retry a request whose
     response was lost. As in Kafka, the previous epochs are kept only in memory and are lost when
-    the coordinator moves.
+    the coordinator moves. So is `latest_ends`, which covers only transaction version 1.
     """
 
-    __slots__ = ("previous_epochs", "rules", "transactions")
+    __slots__ = ("latest_ends", "previous_epochs", "rules", "transactions")
 
     def __init__(self, rules: TransactionRules) -> None:
         self.rules = rules
         self.transactions: dict[str, Transaction] = {}
         self.previous_epochs: dict[str, dict[int, int]] = {}
+        self.latest_ends: dict[str, LatestEnd] = {}
 
     def previous_epoch(self, transactional_id: str) -> int:
         """Return the producer epoch that a transactional id had before its current one, which a
