@@ -3,8 +3,9 @@
     PYTHONPATH=tests python -m long_runs.network_outages --seed 1 --faults 25
 
 The seed chooses the faults. With `--failover`, the run instead measures the write outage after a
-node is killed together with its address. It needs root and iproute2. The run has a network of its
-own, so several can run at once. The exit status is 1 if a check fails.
+node is killed together with its address. With `--late-ends`, it checks that an EndTxn request which
+TCP delivers late leaves the next transaction alone. It needs root and iproute2. The run has a
+network of its own, so several can run at once. The exit status is 1 if a check fails.
 """
 
 import argparse
@@ -21,14 +22,16 @@ from harness.brokers.cluster import RunningCluster
 from harness.hosts import namespaces
 from harness.third_party import apache
 
-from long_runs.network_outages import failover, outages
+from long_runs.network_outages import failover, late_ends, outages
 
 
 def main() -> int:
     parser = argparse.ArgumentParser("python -m long_runs.network_outages", description=__doc__)
     parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6))
     parser.add_argument("--faults", type=int, default=25, help="the number of faults to inject")
-    parser.add_argument("--failover", action="store_true", help="measure with default timeouts")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--failover", action="store_true", help="measure with default timeouts")
+    mode.add_argument("--late-ends", action="store_true", help="lose packets at each EndTxn")
     parser.add_argument("--software", type=Software, default="minikafka", help="or kafka")
     parser.add_argument("--keep", type=Path, help="keep the nodes' data and logs in this directory")
     options = parser.parse_args()
@@ -44,12 +47,12 @@ def main() -> int:
         apache.install()
     namespaces.isolate_this_process()
     say(f"{options.faults} faults on {options.software.value}")
-    run = failover.run if options.failover else outages.run
+    run = failover.run if options.failover else late_ends.run if options.late_ends else outages.run
     with ExitStack() as stack:
         network = stack.enter_context(namespaces.Network(3))
         cluster = RunningCluster(
             options.keep or Path(stack.enter_context(tempfile.TemporaryDirectory())),
-            settings={} if options.failover else outages.SETTINGS,
+            settings=outages.SETTINGS if run is outages.run else {},
             software=options.software,
             first_id=1,
             dynamic=options.seed % 2 == 1,
