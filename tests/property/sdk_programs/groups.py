@@ -50,7 +50,9 @@ class Group:
         if program.has("kip848"):
             options["group_protocol"] = "consumer"
         else:
-            options |= {"session_timeout_ms": 4000, "heartbeat_interval_ms": 400}
+            # A short session would expire before an isolated coordinator can mislead its member.
+            session_ms = 20_000 if program.has("isolated") else 4000
+            options |= {"session_timeout_ms": session_ms, "heartbeat_interval_ms": 400}
             options["assignors"] = ["range" if program.has("eager") else "cooperative-sticky"]
             # The manual warns that a static member's restart can keep its old subscription.
             restarts = program.has("crashes", "returns")

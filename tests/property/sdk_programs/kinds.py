@@ -25,6 +25,7 @@ _CHANCES = {
     "faults": 0.25,
     "replicas": 0.15,
     "crashes": 0.1,
+    "isolated": 0.15,
     # These exclude others.
     "assign": 0.15,
     "helpers": 0.2,
@@ -80,7 +81,7 @@ def run_program(kind, seed, features):
 
     with pytest.MonkeyPatch.context() as patch:
         settings = _SETTINGS
-        if "replicas" not in features:
+        if not features & {"replicas", "isolated"}:
             settings = _SETTINGS | _SINGLE_COPY
             patch.setattr(simulation, "ClusterParameters", _one_broker)
         return simulation.simulate(scenario, seed=seed, config=settings)

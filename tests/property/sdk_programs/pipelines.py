@@ -4,14 +4,16 @@ import asyncio
 from collections import Counter
 from contextlib import suppress
 
-from property.sdk_programs import groups
+from property.sdk_programs import groups, isolation
 from property.sdk_programs.groups import Group, Reader
 from property.sdk_programs.inputs import TOPICS
 from property.sdk_programs.program import ApplicationError
 
 from minikafka_client import Consumer, Producer, ProducerFenced, TransactionAborted
 
-FEATURES = groups.FEATURES | {
+FEATURES = {
+    **groups.FEATURES,
+    **isolation.FEATURES,
     "give_back": "Workers give their records back, inside a transaction or after it.",
     "handle": "Blocks send through their handle.",
     "helpers": "Within one transaction, several tasks read, copy and return.",
@@ -20,7 +22,9 @@ FEATURES = groups.FEATURES | {
     "tasks": "`gather` copies the records through the handle, and its tasks outlive a failure.",
     "workers": "Two tasks share the clients, and therefore read inside their transactions.",
 }
-EXCLUDES = groups.EXCLUDES | {
+EXCLUDES = {
+    **groups.EXCLUDES,
+    **isolation.EXCLUDES,
     # `give_back()` can repeat records that another task has copied in the same transaction.
     "helpers": {"give_back"},
 }
@@ -38,6 +42,8 @@ async def run(program):
                 # The manual allows this when the coordinator moves or restarts.
                 program.check(program.has("faults", "crashes"), f"{name} was fenced")
 
+    if program.has("isolated"):
+        await isolation.place_coordinators(program)
     await program.create_topic(_OUTPUT, 2)
     async with asyncio.TaskGroup() as tasks:
         follower = tasks.create_task(_follow_output(group))
@@ -106,6 +112,8 @@ class Member:
             async with self._producer.transaction(self._consumer) as handle:
                 sender = handle if self._program.has("handle", "tasks") else self._producer
                 await body(name, sender, *arguments)
+                if self._program.maybe("isolated", 0.3):
+                    raise ApplicationError
 
         try:
             await self._program.impatiently(block(), steps=10)

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from itertools import count
 from random import Random
 
+from property.sdk_programs import isolation
 from property.sdk_programs.timeouts import StepTimeout
 
 from minikafka.protocol.errors import ErrorCode
@@ -77,7 +78,10 @@ class Program:
             raise ApplicationError
 
     async def create_topic(self, topic, partition_count):
-        await _add_partitions(self.admin.create_topic, NewTopic(topic, partition_count))
+        new = NewTopic(topic, partition_count)
+        if self.has("isolated"):
+            new = NewTopic(topic, assignments=isolation.assignments(partition_count))
+        await _add_partitions(self.admin.create_topic, new)
 
     async def grow_topic(self, topic, partition_count):
         await _add_partitions(self.admin.create_partitions, topic, partition_count)
@@ -122,7 +126,10 @@ class Program:
 
     async def steps(self, step_count):
         """Yield whenever the program's environment should change, and inject faults meanwhile."""
-        if self.has("faults", "crashes"):
+        if self.has("isolated"):
+            async for _ in isolation.steps(self, step_count):
+                yield
+        elif self.has("faults", "crashes"):
             crashes = self.has("crashes")
             async for _ in self.simulation.with_faults(range(step_count), crashes=crashes):
                 yield

@@ -6,6 +6,7 @@ from property.sdk_programs.program import BrokenPromise
 
 from minikafka_client import Consumer, TransactionHandle
 from minikafka_client.consumer.leases import Leases
+from minikafka_client.coordinator import Coordinator
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -72,6 +73,17 @@ def test_a_planted_handle_that_writes_to_the_open_transaction_is_found(kind, fea
     monkeypatch.setattr(TransactionHandle, "_transaction", planted, raising=False)
     with pytest.raises(BrokenPromise):
         run_program(kind, 0, set(features.split()))
+
+
+@pytest.mark.parametrize(
+    ("features", "seed"),
+    [("isolated unused", 3), pytest.param("isolated", 8, marks=pytest.mark.slow)],
+)
+def test_a_consumer_that_stays_with_an_isolated_coordinator_is_found(features, seed, monkeypatch):
+    run_program("pipeline", seed, set(features.split()))
+    monkeypatch.setattr(Coordinator, "follow", lambda *_: None)
+    with pytest.raises(BrokenPromise, match="copied twice"):
+        run_program("pipeline", seed, set(features.split()))
 
 
 def test_a_seed_repeats_its_program():
