@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 from harness.brokers.broker import PROJECT
 from harness.work import counting_lines
+from stable.declarations import doctor_codes
 
 from minikafka.doctor import Finding, Report
-from minikafka.doctor.for_kafka.risks import TEXTS
 from minikafka.doctor.judging.connection import (
     judge_connection,
     skipped_connection_checks,
@@ -178,10 +178,7 @@ def test_address_of_a_broker_that_is_down_is_not_reported(down: str, codes: list
 
 
 def test_every_finding_code_is_documented() -> None:
-    source = "".join(path.read_text() for path in (PROJECT / "minikafka/doctor").rglob("*.py"))
-    codes = set(re.findall(r'Finding\(\s*"([a-z-]+)"', source))
-    codes |= {each.name.lower().replace("_", "-") for each in Obstacle}
-    codes |= {f"kafka-{code}" for code in TEXTS}
+    codes = {each.name.removeprefix("doctor code ") for each in doctor_codes()}
     page = (PROJECT / "docs/reference/doctor.md").read_text()
     listed = " ".join(re.findall(r"(?m)^\| [^`|]+ \| (`.*`) \|$", page))
     assert sorted(re.findall(r"`(.*?)`", listed)) == sorted(codes)

@@ -1,0 +1,179 @@
+"""Derives the functions, classes, arguments and fixtures of the SDK and the test kit."""
+
+import dis
+import inspect
+import re
+import sys
+from collections.abc import Iterator
+from enum import Enum
+from functools import cached_property
+from importlib import import_module
+from typing import Any, is_typeddict
+
+from harness.project_files import ROOT
+
+from minikafka.testing import plugin
+from stable.record import Entry, argument, entries
+
+_BLOCK = re.compile(r"(?ms)^```\{api\} (\S+)([^\n]*)\n(.*?)^```$")
+"""The blocks that docs/site/api_reference.py expands."""
+_PROTOCOLS = "aenter aexit aiter anext await call contains enter exit getitem iter len next"
+_SPECIAL = {f"__{name}__" for name in _PROTOCOLS.split()}
+
+
+def python_api() -> set[Entry]:
+    found: set[Entry] = set()
+    for (module, name), has_constructor in _offered_names().items():
+        if (member := getattr(import_module(module), name, None)) is None:
+            continue
+        path = f"python {module}.{name}"
+        if inspect.isclass(member):
+            found |= _class(path, member, has_constructor)
+        else:
+            found |= entries(path, _arguments(member) if inspect.isfunction(member) else ())
+    console = import_module("minikafka.console").ConsoleThread
+    if "url" in _assigned(console):
+        found.add(Entry("python minikafka.console.ConsoleThread.url"))
+    return found
+
+
+def pytest_plugin() -> set[Entry]:
+    """Return the plugin's fixtures, flags, ini options and markers."""
+    found = _Options()
+    plugin.pytest_addoption(found)  # type: ignore[arg-type]
+    for name, member in vars(plugin).items():
+        if type(member).__name__ == "FixtureFunctionDefinition" and not name.startswith("_"):
+            scope = member._fixture_function_marker.scope
+            # A fixture can use only those whose scope is at least as wide as its own.
+            found |= entries(f"fixture {member.name}", [f"scope {scope}"] * (scope != "function"))
+    markers = re.findall(r'"markers",\s+"(\w+)', inspect.getsource(plugin))
+    return {*found, *(Entry(f"pytest marker {name}") for name in markers)}
+
+
+class _Options(set[Entry]):
+    """Takes the place of pytest's parser, which has no public way to list its options."""
+
+    def getgroup(self, *names: str) -> "_Options":
+        return self
+
+    def addoption(self, *flags: str, **details: object) -> None:
+        self.update(Entry(f"pytest flag {flag}") for flag in flags)
+
+    def addini(self, name: str, text: str, **details: object) -> None:
+        self.add(Entry(f"pytest ini {name}"))
+
+
+def _offered_names() -> dict[tuple[str, str], bool]:
+    """Return each module and name that the manual offers, and whether users call a constructor."""
+    found = {("minikafka.console", "open_console"): True}
+    for page in (ROOT / "docs/reference/api").glob("*.md"):
+        for module, flags, names in _BLOCK.findall(page.read_text(encoding="utf-8")):
+            for name in getattr(import_module(module), "__all__", ()):
+                found.setdefault((module, name), True)
+            for name in names.split() or getattr(import_module(module), "__all__", ()):
+                found[module, name] = "no-constructor" not in flags
+    return found
+
+
+def _class(path: str, cls: type, has_constructor: bool) -> set[Entry]:
+    if is_typeddict(cls):
+        return entries(path, _keys(cls))
+    details = [f"attribute {name}" for name in _attributes(cls)]
+    details += [f"field {at} {name}" for at, name in enumerate(getattr(cls, "_fields", ()), 1)]
+    if issubclass(cls, BaseException):  # Programs catch it by these names.
+        public = (base for base in cls.__mro__[1:-1] if not base.__name__.startswith("_"))
+        details += [f"base {base.__name__}" for base in public]
+    elif has_constructor and not issubclass(cls, Enum):
+        details += _arguments(cls)
+    found = set()
+    for name in {name for base in _own_bases(cls) for name in vars(base)}:
+        member = inspect.getattr_static(cls, name)
+        if name in _SPECIAL:
+            details.append(f"method {name}")
+        elif name.startswith("_") or _is_internal(member):
+            continue
+        elif isinstance(member, property | cached_property):
+            details.append(f"attribute {name}")
+        elif inspect.isfunction(member):
+            found |= entries(f"{path}.{name}", _arguments(member, skipped=1))
+        elif isinstance(member, classmethod | staticmethod):
+            found |= entries(f"{path}.{name}", _arguments(getattr(cls, name)))
+    return found | entries(path, details)
+
+
+def _own_bases(cls: type) -> list[type]:
+    return [base for base in cls.__mro__ if base.__module__.startswith("minikafka")]
+
+
+def _is_internal(member: object) -> bool:
+    return inspect.isfunction(member) and bool(re.search(r"internal\s+use", member.__doc__ or ""))
+
+
+def _attributes(cls: type) -> set[str]:
+    """Return the members of an enum, or the documented attributes that a class really has."""
+    if issubclass(cls, Enum):
+        return set(cls.__members__)
+    found = set(getattr(cls, "__dataclass_fields__", ()))
+    for base in _own_bases(cls):
+        docstring = inspect.cleandoc(base.__doc__ or "")
+        titles = "Attributes|Args" if re.search("as (an )?attribute", docstring) else "Attributes"
+        for section in re.findall(rf"(?ms)^(?:{titles}):\n(.*?)(?=^\S|\Z)", docstring):
+            found.update(re.findall(r"(?m)^    (\w+):", section))
+    existing = {*dir(cls), *_assigned(cls)} if found else set()
+    return {name for name in found & existing if not name.startswith("_")}
+
+
+def _assigned(cls: type) -> set[str]:
+    """Return the attributes that a class declares, or that its methods assign."""
+    found = set()
+    for base in _own_bases(cls):
+        found.update(inspect.get_annotations(base))
+        for member in vars(base).values():
+            if inspect.isfunction(member):
+                found.update(
+                    each.argval
+                    for each in dis.get_instructions(inspect.unwrap(member))
+                    if each.opname == "STORE_ATTR"
+                )
+    return found
+
+
+def _arguments(function: Any, skipped: int = 0) -> Iterator[str]:
+    """Describe how a caller can pass each argument after the first `skipped`."""
+    parameters = list(inspect.signature(function).parameters.values())[skipped:]
+    for at, each in enumerate(parameters, 1):
+        is_required = each.default is each.empty
+        if each.kind is each.VAR_POSITIONAL:
+            yield f"position {at} and all later ones"
+        elif each.kind is each.VAR_KEYWORD:
+            yield from _keywords(function, each.annotation)
+        elif each.kind is each.POSITIONAL_ONLY:
+            yield argument(f"position {at}", is_required=is_required)
+        elif not each.name.startswith("_"):
+            yield argument(each.name, is_required=is_required)
+            if each.kind is each.POSITIONAL_OR_KEYWORD:
+                yield f"position {at} {each.name}"
+
+
+def _keywords(function: Any, annotation: object) -> list[str]:
+    """Describe the arguments behind `**options`."""
+    unpacked = re.search(r"Unpack\[(?:[\w.]+\.)?(\w+)", str(annotation))
+    if unpacked is None:
+        return ["other keywords"]
+    # Many modules import the TypedDict only for type checkers.
+    own = (module for name, module in list(sys.modules.items()) if name.startswith("minikafka"))
+    candidates = {each for module in own if is_typeddict(each := vars(module).get(unpacked[1]))}
+    assert len(candidates) == 1, f"cannot tell which {unpacked[1]} {function} takes: {candidates}"
+    return _keys(candidates.pop())
+
+
+def _keys(options: Any) -> list[str]:
+    # With postponed annotations, `__required_keys__` overlooks both markers.
+    return [
+        argument(
+            name,
+            is_required=bool(re.search(r"\bRequired\[", str(kind)))
+            or (name in options.__required_keys__ and "NotRequired[" not in str(kind)),
+        )
+        for name, kind in options.__annotations__.items()
+    ]

@@ -1,0 +1,82 @@
+"""Reads and writes the record of the released interfaces, and finds the changes that break them.
+
+The file has one name per line, followed by an indented line for each detail of that name:
+
+    python minikafka_client.Producer.send
+      optional key
+      position 1 topic
+      required topic
+
+Every line must stay true. A `required` argument may become `optional`, and a released name may not
+gain one.
+"""
+
+from collections.abc import Iterable, Set
+from pathlib import Path
+from typing import NamedTuple
+
+RECORD = Path(__file__).with_name("released.txt")
+_HEAD = "# The stable interfaces of all releases. Never remove a line. See RELEASING.md.\n"
+
+
+class Entry(NamedTuple):
+    """A name, which starts with its kind, or one detail of that name."""
+
+    name: str
+    detail: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name}: {self.detail}" if self.detail else self.name
+
+
+def entries(name: str, details: Iterable[str] = ()) -> set[Entry]:
+    return {Entry(name), *(Entry(name, detail) for detail in details)}
+
+
+def argument(name: str, *, is_required: bool) -> str:
+    return f"{'required' if is_required else 'optional'} {name}"
+
+
+def read(path: Path = RECORD) -> set[Entry]:
+    found, name = set(), ""
+    for line in path.read_text(encoding="utf-8").removeprefix(_HEAD).splitlines():
+        if line.startswith(" "):
+            found.add(Entry(name, line.strip()))
+        else:
+            found.add(Entry(name := line))
+    return found
+
+
+def text_of(record: Set[Entry]) -> str:
+    return _HEAD + "".join(f"  {e.detail}\n" if e.detail else f"{e.name}\n" for e in sorted(record))
+
+
+def breaks(released: Set[Entry], present: Set[Entry]) -> list[str]:
+    """Describe each difference that can stop a program that was written against a release."""
+    relaxed = {
+        Entry(name, "required " + detail.removeprefix("optional "))
+        for name, detail in present
+        if detail.startswith("optional ")
+    }
+    removed = released - present - relaxed
+    demanded = {
+        each
+        for each in present - released
+        if each.detail.startswith("required ") and Entry(each.name) in released
+    }
+    return [
+        *(f"removed: {e}" for e in sorted(removed) if not e.detail or Entry(e.name) not in removed),
+        *(f"new: {each}" for each in sorted(demanded)),
+    ]
+
+
+def renew(present: Set[Entry], path: Path = RECORD) -> int:
+    """Add the new entries to the record, and return their number.
+
+    Raises ValueError, and changes nothing, if `present` breaks the record.
+    """
+    released = read(path)
+    if broken := breaks(released, present):
+        raise ValueError("\n".join(["These changes break a released interface:", *broken]))
+    path.write_text(text_of({*released, *present}), encoding="utf-8", newline="\n")
+    return len(present - released)

@@ -1,0 +1,135 @@
+"""Checks that the product still offers what its releases did, and that the check can fail."""
+
+import sys
+from functools import cache
+
+import pytest
+
+from minikafka.cli.commands.start_container import registry
+from minikafka.cli.commands.topics import arguments as topics
+from minikafka.doctor.for_kafka.risks import TEXTS
+from minikafka.registry.api import routes
+from minikafka.scripts import topics as kafka_topics
+from minikafka.server.settings.topic import TopicSettings
+from minikafka.testing import Cluster, plugin
+from minikafka_client import Admin, ConnectionOptions, Producer, serializers
+from minikafka_client.options import aliases
+from stable import declarations, python_api, record
+from stable.command_lines import command_lines
+from stable.present import DECLARED, observed
+from stable.record import Entry, breaks, entries
+from stable.variables import variables
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="some metrics exist only on Linux")
+def test_released_interfaces_have_only_gained_optional_parts(tmp_path):
+    released = record.read()
+    present = observed(tmp_path, released).union(*map(unchanged, DECLARED))
+    broken = breaks(released, present)
+    assert not broken, "\n".join(broken)
+
+
+def test_record_is_sorted():
+    assert record.RECORD.read_text(encoding="utf-8") == record.text_of(record.read())
+
+
+@cache
+def unchanged(derive):
+    return derive()
+
+
+def planted_breaks(derive, plant):
+    before = unchanged(derive) & record.read()
+    with pytest.MonkeyPatch.context() as patch:
+        plant(patch)
+        return breaks(before, derive())
+
+
+def test_python_api_notices_removed_names_and_required_arguments():
+    async def send(self, topic, *, value, key=None, headers=None, partition=None, new=None): ...
+
+    async def list_topics(self, *, timeout_ms, cluster): ...
+
+    def plant(patch):
+        patch.setattr(Producer, "send", send)
+        patch.setattr(Admin, "list_topics", list_topics)
+        patch.delattr(Cluster, "advance")
+        patch.delattr(serializers, "SerializationContext")
+        patch.delitem(ConnectionOptions.__annotations__, "client_id")
+
+    assert set(planted_breaks(python_api.python_api, plant)) >= {
+        "removed: python minikafka.testing.Cluster.advance",
+        "removed: python minikafka_client.serializers.SerializationContext",
+        "removed: python minikafka_client.ConnectionOptions: optional client_id",
+        "removed: python minikafka_client.Producer.send: optional timestamp_ms",
+        "removed: python minikafka_client.Producer.send: position 2 value",
+        "removed: python minikafka_client.Admin.list_topics: optional timeout_ms",
+        "new: python minikafka_client.Admin.list_topics: required cluster",
+    }
+
+
+def test_command_lines_notice_removed_and_required_flags():
+    def changed_parser(usual=topics.parser):
+        parser = usual()
+        actions = parser._subparsers._group_actions[0].choices
+        del actions["sizes"]
+        actions["alter"].add_argument("--why", required=True)
+        actions["alter"].add_argument("--quietly", action="store_true")
+        return parser
+
+    def plant(patch):
+        patch.setattr(topics, "parser", changed_parser)
+        patch.delitem(kafka_topics.SYNTAX.options, "if-exists")
+
+    assert planted_breaks(command_lines, plant) == [
+        "removed: command kafka-topics: optional --if-exists",
+        "removed: command minikafka topics sizes",
+        "new: command minikafka topics alter: required --why VALUE",
+    ]
+
+
+PLANTS = {
+    "fixture kafka_topic": (python_api.pytest_plugin, lambda p: p.delattr(plugin, "kafka_topic")),
+    "pytest flag --minikafka-port": (
+        python_api.pytest_plugin,
+        lambda patch: patch.delitem(plugin._OPTIONS, "port"),
+    ),
+    "setting topic segment.ms": (
+        declarations.settings,
+        lambda patch: patch.delitem(TopicSettings.declarations, "segment.ms"),
+    ),
+    "client option sdk bootstrap_servers": (
+        declarations.client_options,
+        lambda patch: patch.delitem(aliases.RENAMED, "bootstrap_servers"),
+    ),
+    f"doctor code kafka-{min(TEXTS)}": (
+        declarations.doctor_codes,
+        lambda patch: patch.delitem(TEXTS, min(TEXTS)),
+    ),
+    "route registry GET /schemas/ids/*": (
+        declarations.registry_routes,
+        lambda patch: patch.setattr(routes, "ROUTES", routes.ROUTES[1:]),
+    ),
+    "variable SCHEMA_REGISTRY_LISTENERS": (
+        variables,
+        lambda patch: patch.setattr(registry, "_LISTENERS", "REGISTRY_LISTENERS"),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", PLANTS)
+def test_removed_name_is_noticed(name):
+    assert f"removed: {name}" in planted_breaks(*PLANTS[name])
+
+
+def test_renewal_only_adds_lines(tmp_path):
+    path, first = tmp_path / "record", entries("python f", ["required a"])
+    path.write_text(record.text_of(first))
+    second = entries("python f", ["optional a", "optional b"]) | entries("python g", ["required c"])
+    assert record.renew(second, path) == 4
+    without_b = second - {Entry("python f", "optional b")}
+    with_a_required_again = second - {Entry("python f", "optional a")} | first
+    for present in (without_b, with_a_required_again):
+        with pytest.raises(ValueError, match="removed: python f: optional"):
+            record.renew(present, path)
+    assert record.read(path) == first | second
