@@ -109,8 +109,9 @@ async def test_a_refused_renewal_changes_no_result(world, monkeypatch, caplog, c
         assert not (await admin.describe_group("g")).members
 
 
+@pytest.mark.parametrize("stall_s", [3, 30])
 @simulated(3)
-async def test_a_stalled_renewal_leaves_time_to_leave_the_group(world):
+async def test_a_stalled_renewal_leaves_time_to_leave_the_group(world, stall_s):
     await write(world, b"1")
     await export(world, "in")
     loop = asyncio.get_running_loop()
@@ -121,10 +122,33 @@ async def test_a_stalled_renewal_leaves_time_to_leave_the_group(world):
         assert [each async for each in consumer] == []
         coordinator = await consumer._open.committer.coordinator.node_id(loop.time() + 5)
         follower = next(each for each in world.nodes if each.settings.node_id != coordinator)
-        follower.machine.process.stall(3)
+        follower.machine.process.stall(stall_s)
         began = loop.time()
         await consumer.close()
-        assert 1 < loop.time() - began < 5
+        assert loop.time() - began == pytest.approx(min(stall_s, 5), abs=0.5)
+        await asyncio.sleep(15)  # The stalled replica is dropped, but no session expires.
+        assert not (await admin.describe_group("g")).members
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize(("round_trip_s", "limit_ms"), [(0.16, 1000), (2, 5000)])
+@simulated(1)
+async def test_a_renewal_on_a_slow_link_keeps_the_connection_for_leaving(
+    world, caplog, protocol, round_trip_s, limit_ms
+):
+    await write(world, b"1")
+    await export(world, "in")
+    loop = asyncio.get_running_loop()
+    options = {"auto_commit_ms": 5000, "until": "end", "group_protocol": protocol}
+    async with member(world, close_timeout_ms=limit_ms, **options) as consumer:
+        assert [each async for each in consumer] == []
+        world.shape("b1", latency_s=round_trip_s / 2)
+        caplog.clear()
+        began = loop.time()
+    assert loop.time() - began == pytest.approx(limit_ms / 4000 + round_trip_s, abs=0.05)
+    assert not [each for each in caplog.records if each.levelname != "INFO"]
+    world.shape("b1", latency_s=0)
+    async with Admin(world.bootstrap) as admin:
         assert not (await admin.describe_group("g")).members
 
 
