@@ -10,6 +10,7 @@ from unit.records.raw import WALL_MS, batch, gzip, gzipped, record
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records import compression
+from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.compression import Codec, compress, decompress
 from minikafka.records.errors import (
     CorruptRecordError,
@@ -91,6 +92,17 @@ def test_optional_check_stays_within_the_memory_budget(codec, age_ms, random_byt
     assert peak_bytes < 3 * rules.decompression_bytes
     assert stored == sent
     assert causes == [DecompressionLimitError(rules.decompression_bytes).message]
+
+
+@pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY])
+def test_tiny_blocks_do_not_take_a_check_beyond_the_memory_budget(codec):
+    def in_single_bytes(body):
+        return b"".join(compress(codec, body[at : at + 1]) for at in range(len(body)))
+
+    sent = batch([record(value=bytes(10_000))], compress=in_single_bytes, attributes=codec)
+    rules = ProduceRules(decompression_bytes=len(sent))
+    assert decompress(codec, sent[HEADER_BYTES:], len(sent)) == record(value=bytes(10_000))
+    assert peak_of_validation(memoryview(bytearray(sent)), rules) < 2 * rules.decompression_bytes
 
 
 @pytest.mark.parametrize("codec", list(Codec)[1:])
