@@ -7,7 +7,6 @@ from contextlib import ExitStack, closing, suppress
 from typing import Any, Final
 
 from minikafka.runtime.entropy import random_source
-from minikafka.testing.active_faults import Fault
 from minikafka.testing.clients import connect
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.debugger import WAIT_CLOCK
@@ -16,16 +15,11 @@ from minikafka.testing.drill.ledger import Input, Ledger
 from minikafka.testing.drill.observer import Observer
 from minikafka.testing.drill.plan import Plan
 from minikafka.testing.drill.supervisor import Supervisor, poll
-from minikafka.testing.drill.verdicts import (
-    CannotJudgeError,
-    CaseFailedError,
-    Finding,
-    NotReachedError,
-    named,
-)
+from minikafka.testing.drill.verdicts import CannotJudgeError, CaseFailedError, Finding, named
 from minikafka.testing.running import RUNNING
 from minikafka.testing.timing import seconds
 from minikafka_client import Admin, Producer
+from minikafka_client.blocking import BlockingProducer
 
 _CLIENT_ID: Final = "kafka_drill"
 _OUTAGE_MIN_S: Final = 6
@@ -36,7 +30,16 @@ _TALLY_INTERVAL_S: Final = 0.1
 
 
 class Case:
-    """One run of the service. Every wait restarts the service if necessary.
+    """One run of the service.
+
+    There are two ways to wait, and both restart the service whenever it has exited:
+
+    - `wait` has a fixed limit, and `pause` is a `wait` without a condition.
+    - `follow` has no limit while the service makes progress, and gives up after `timeout` without
+      any. Each call starts that time again. `settle` is a `follow` that also judges.
+
+    Only `tally` sees progress. It runs the user's `results`, so each call also decides when the
+    waits may look again.
 
     Attributes:
         is_calm: Whether the incident has yet to begin.
@@ -48,12 +51,13 @@ class Case:
         self.is_calm, self.pace_s = True, 0.0
         self.timeline: list[str] = []
         self._timeout_s = seconds(plan.timeout)
-        self._began_s = self._progress_s = self._tally_due_s = WAIT_CLOCK.now_s()
+        self._began_s = WAIT_CLOCK.now_s()
+        self._progress_s = self._tally_due_s = 0.0  # These are values of `age_s`.
         self._achieved: set[object] = set()
         first = random_source().getrandbits(30)
         self._ledger = Ledger(first, plan.record, plan.key, ordered=plan.ordered)
         self.observer = Observer(kafka, plan)
-        self._producer = self._connect(Producer)
+        self._producer = self._new_producer()
         output = resources.enter_context(tempfile.TemporaryFile("a+b", buffering=0))  # noqa: SIM115  # The stack closes it.
         self.service = Supervisor(kafka, plan, self.observer, output, self.note)
         resources.enter_context(closing(self.service))
@@ -80,9 +84,9 @@ class Case:
 
     # -- the input --------------------------------------------------------------------------------
 
-    def send(self, each: int = 4) -> list[Input]:
-        """Send about `each` records to every partition, and return them."""
-        inputs = self._ledger.add(each, self.observer.partition_count())
+    def send(self, count: int = 4) -> list[Input]:
+        """Send about `count` records to every partition, and return them."""
+        inputs = self._ledger.add(count, self.observer.partition_count())
         self._write(self._producer, inputs, "")
         return inputs
 
@@ -91,7 +95,7 @@ class Case:
         self._write(self._producer, inputs, " without a value")
 
     def send_transaction(self, *, is_aborted: bool) -> None:
-        producer = self._connect(Producer, transactional_id=f"{_CLIENT_ID}-{len(self.timeline)}")
+        producer = self._new_producer(transactional_id=f"{_CLIENT_ID}-{len(self.timeline)}")
         inputs = self._ledger.add(1, self.observer.partition_count(), is_aborted=is_aborted)
         with suppress(InterruptedError), producer.transaction():
             self._write(producer, inputs, f" in {'an aborted' if is_aborted else 'a'} transaction")
@@ -101,17 +105,23 @@ class Case:
     def add_partition(self) -> int:
         """Add a partition to the input, and return its index once every broker knows it."""
         index, nodes = self.observer.partition_count(), RUNNING[self.kafka].nodes
-        self._connect(Admin).create_partitions(self.plan.topic, index + 1)
+        with connect(Admin, self.kafka.bootstrap, **self._client_settings()) as admin:
+            admin.create_partitions(self.plan.topic, index + 1)
         poll(lambda: self.observer.partition_count() > index, self._timeout_s)
         nodes.wait_until_in_sync()
         self.note(f"{self.plan.topic} gets the partition {index}")
         return index
 
-    def _connect(self, kind: type, **options: str) -> Any:
-        settings = self.kafka.client_settings("sdk") | options | {"client_id": _CLIENT_ID}
-        return self._resources.enter_context(connect(kind, self.kafka.bootstrap, **settings))
+    def _client_settings(self) -> dict[str, Any]:
+        return self.kafka.client_settings("sdk") | {"client_id": _CLIENT_ID}
 
-    def _write(self, producer: Any, inputs: Sequence[Input], how: str) -> None:
+    def _new_producer(self, **options: str) -> BlockingProducer[Any, Any]:
+        settings = self._client_settings() | options
+        return self._resources.enter_context(connect(Producer, self.kafka.bootstrap, **settings))
+
+    def _write(
+        self, producer: BlockingProducer[Any, Any], inputs: Sequence[Input], how: str
+    ) -> None:
         topic = self.plan.topic
         for sent in [
             producer.submit(topic, i.value, key=i.key, partition=i.partition) for i in inputs
@@ -132,6 +142,9 @@ class Case:
 
         return poll(is_met, limit_s)
 
+    def pause(self, seconds: float) -> None:
+        self.wait(lambda: False, seconds)
+
     def follow(self, condition: Callable[[], object], *, unless_done: bool = False) -> bool:
         """Wait for a condition while the service makes progress, and return whether it was met.
 
@@ -141,21 +154,15 @@ class Case:
         def is_over() -> bool:
             if condition():
                 return True
-            if WAIT_CLOCK.now_s() < self._tally_due_s:
+            if not self._is_tally_due():
                 return False
             return (self.tally().is_complete and unless_done) or self._idle_s() > self._timeout_s
 
-        self._progress_s = WAIT_CLOCK.now_s()
+        self._progress_s = self.age_s
         # The user's `results` may be slow, and must not delay a strike that is due at once.
-        self._tally_due_s = self._progress_s + 1
+        self._tally_due_s = self.age_s + 1
         self.wait(is_over, math.inf)
         return bool(condition())
-
-    def reach(self, faults: Sequence[Fault], action: str) -> Fault:
-        """Return the first of `faults` that the service meets, or raise NotReachedError."""
-        if not self.follow(lambda: any(each.hits for each in faults), unless_done=True):
-            raise NotReachedError(f"the service did not {action}")
-        return next(each for each in faults if each.hits)
 
     def await_reading(self) -> None:
         """Wait until the service would get every new record, even if it starts at `latest`."""
@@ -167,10 +174,10 @@ class Case:
 
     def settle(self) -> Tally:
         """Wait until every record is handled and committed, or raise CaseFailedError."""
-        plan, reminders, self._progress_s = self.plan, _REMINDERS, WAIT_CLOCK.now_s()
-        readable_s = self.age_s
+        plan, reminders = self.plan, _REMINDERS
+        self._progress_s = readable_s = self.age_s
         while True:
-            self.wait(lambda: WAIT_CLOCK.now_s() >= self._tally_due_s, math.inf)
+            self.wait(self._is_tally_due, math.inf)
             tally, error = self.tally(), self.observer.results_error
             is_late = self._idle_s() > self._timeout_s
             if error:
@@ -179,10 +186,11 @@ class Case:
                     raise CannotJudgeError(f"cannot read the results: {error}")
                 continue
             readable_s = self.age_s
-            for each in tally.violations(
+            violations = tally.violations(
                 once=plan.once, ordered=plan.ordered, is_calm=self.is_calm
-            ):
-                raise CaseFailedError(each)
+            )
+            if first := next(violations, None):
+                raise CaseFailedError(first)
             if tally.is_complete:
                 self.note("every record is handled and committed")
                 return tally
@@ -193,13 +201,13 @@ class Case:
                 # After a refused commit, many services commit again only with their next record.
                 reminders -= 1
                 self.send(1)
-                self._progress_s = WAIT_CLOCK.now_s()
+                self._progress_s = self.age_s
 
     def tally(self) -> Tally:
         """Look at the service's work, and note whether it has made progress."""
-        began_s = WAIT_CLOCK.now_s()
+        began_s = self.age_s
         tally = Tally(self._ledger.inputs, self.observer.evidence())
-        now_s = WAIT_CLOCK.now_s()
+        now_s = self.age_s
         if news := tally.achievements() - self._achieved:
             self._achieved |= news
             self._progress_s = now_s
@@ -208,5 +216,8 @@ class Case:
         self._tally_due_s = now_s + min(pause_s, 1)
         return tally
 
+    def _is_tally_due(self) -> bool:
+        return self.age_s >= self._tally_due_s
+
     def _idle_s(self) -> float:
-        return WAIT_CLOCK.now_s() - self._progress_s
+        return self.age_s - self._progress_s

@@ -23,8 +23,9 @@ _OUTPUT_PARTITIONS: Final = 3
 
 def require_incidents(plan: Plan) -> None:
     """Raise ValueError if the plan names an unknown incident."""
-    for name in sorted({*plan.include, *plan.skip} - INCIDENTS.keys()):
-        raise ValueError(f"there is no incident {name!r}; choose from {', '.join(INCIDENTS)}")
+    if unknown := {*plan.include, *plan.skip} - INCIDENTS.keys():
+        choices = ", ".join(INCIDENTS)
+        raise ValueError(f"there is no incident {min(unknown)!r}; choose from {choices}")
 
 
 def skip_case(plan: Plan, name: str, earlier: list[Verdict]) -> Verdict | None:
@@ -105,7 +106,7 @@ def _failure(case: Case, name: str, finding: Finding) -> Verdict:
         finding.records,
         remarks=[case.observer.overview()] if is_calm else [],
         output=case.service.last_output(),
-        causes=likely_causes(kind, INCIDENTS[name].causes.get(kind, ""), is_calm=is_calm),
+        causes=likely_causes(kind, INCIDENTS[name].causes, is_calm=is_calm),
         remedy=f"{REFERENCE}#{'calm' if stops_drill else name}",
         stops_drill=stops_drill,
     )

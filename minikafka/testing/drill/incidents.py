@@ -6,11 +6,11 @@ the machine's speed. Each does only what can also happen in production, and none
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
-from minikafka.testing.drill.verdicts import NotReachedError
+from minikafka.testing.drill.verdicts import Causes, NotReachedError
 
 if TYPE_CHECKING:
     from minikafka.testing.active_faults import Fault
@@ -65,7 +65,7 @@ def crash_before_commit(case: Case) -> None:
         refusal = stack.enter_context(faults.error("OffsetCommit", _LOADING, topic=topic))
         for remaining in reversed(range(_IDLE_COMMITS_MAX)):
             case.send()
-            if case.reach([in_transaction, refusal], "commit offsets") is in_transaction:
+            if _reach(case, [in_transaction, refusal], "commit offsets") is in_transaction:
                 break
             has_worked = case.wait(lambda: len(case.tally().counts) > handled, 1 + case.pace_s)
             if has_worked or not remaining:
@@ -97,7 +97,7 @@ def revocation(case: Case) -> None:
         if not case.follow(lambda: any(each.hits for each in held)):
             raise NotReachedError("the service sent no heartbeat")
         case.send()
-        case.wait(lambda: False, _MOMENT_S)
+        case.pause(_MOMENT_S)
     case.note("the service learns that it has lost its partitions")
     case.wait(case.observer.members, case.outage_s)
 
@@ -185,7 +185,7 @@ def leader_lost(case: Case, output: str) -> None:
         case.note(f"node {leader}, which leads {output}, is cut off from its followers")
         if not case.wait(lambda: writes.hits, case.outage_s):
             raise NotReachedError(f"the service did not write to the isolated leader of {output}")
-        case.wait(lambda: False, _MOMENT_S)
+        case.pause(_MOMENT_S)
         with faults.kill(leader):
             case.note(f"node {leader} dies with writes that it could not replicate")
             case.note(f"node {kafka.leader(output)} takes over")
@@ -200,9 +200,16 @@ def new_partition(case: Case) -> None:
     case.await_reading()
 
 
+def _reach(case: Case, faults: list[Fault], action: str) -> Fault:
+    """Return the first of `faults` that the service meets, or raise NotReachedError."""
+    if not case.follow(lambda: any(each.hits for each in faults), unless_done=True):
+        raise NotReachedError(f"the service did not {action}")
+    return next(each for each in faults if each.hits)
+
+
 def _reach_write(case: Case, output: str, faults: list[Fault], effect: str) -> Fault:
     case.send()
-    met = case.reach(faults, f"write to {output}")
+    met = _reach(case, faults, f"write to {output}")
     case.note(f"a write to {output} {effect}")
     return met
 
@@ -234,12 +241,12 @@ class Incident(NamedTuple):
 
     Attributes:
         strike: The function. It raises NotReachedError if it has missed the service.
-        causes: The bugs that the incident usually reveals, one per line, by the kind of finding.
+        causes: The bugs that the incident usually reveals.
         targets: The argument of the drill whose items are struck in turn, if there is one.
     """
 
     strike: Callable[..., None]
-    causes: Mapping[str, str]
+    causes: Causes
     targets: Literal["outputs", "outages"] | None = None
 
 
@@ -248,32 +255,34 @@ _EARLY: Final = "Auto commit, or a concurrent handler, commits a record that is 
 _IGNORED: Final = (
     "The service ignores an error or a timeout of its work, and commits past the record."
 )
-_REVOKED: Final = {
-    "repeated": "The service still handles buffered records of partitions that it has lost.",
-    "lost": "The service commits records that it discarded in the rebalance.",
-    "stuck": "The service does not rejoin its group, or does not handle a refused commit.",
+_REVOKED: Final[Causes] = {
+    "repeated": ["The service still handles buffered records of partitions that it has lost."],
+    "lost": ["The service commits records that it discarded in the rebalance."],
+    "stuck": ["The service does not rejoin its group, or does not handle a refused commit."],
 }
 _STANDARD: Final = (
     Incident(calm, {}),
-    Incident(tombstone, {"stuck": _NO_VALUE, "lost": _NO_VALUE}),
-    Incident(retry, {"lost": _IGNORED, "repeated": "The producer is not idempotent."}, "outputs"),
-    Incident(crash_before_commit, {"lost": "The service marks a record as done before it is."}),
-    Incident(crash_after_commit, {"lost": "The service commits before its work is done."}),
+    Incident(tombstone, {"stuck": [_NO_VALUE], "lost": [_NO_VALUE]}),
+    Incident(
+        retry, {"lost": [_IGNORED], "repeated": ["The producer is not idempotent."]}, "outputs"
+    ),
+    Incident(crash_before_commit, {"lost": ["The service marks a record as done before it is."]}),
+    Incident(crash_after_commit, {"lost": ["The service commits before its work is done."]}),
     Incident(revocation, _REVOKED),
     Incident(rebalance, _REVOKED),
-    Incident(crash_in_outage, {"lost": f"{_EARLY}\n{_IGNORED}"}, "outputs"),
-    Incident(dependency_down, {"lost": f"{_EARLY}\n{_IGNORED}"}, "outages"),
-    Incident(stop_in_outage, {"lost": "The shutdown commits without a flush."}, "outputs"),
-    Incident(refused_write, {"lost": f"{_IGNORED}\n{_EARLY}"}, "outputs"),
-    Incident(leader_lost, {"lost": f"The producer does not use acks=all.\n{_IGNORED}"}, "outputs"),
-    Incident(new_partition, {"lost": "The consumer's auto.offset.reset is latest."}),
+    Incident(crash_in_outage, {"lost": [_EARLY, _IGNORED]}, "outputs"),
+    Incident(dependency_down, {"lost": [_EARLY, _IGNORED]}, "outages"),
+    Incident(stop_in_outage, {"lost": ["The shutdown commits without a flush."]}, "outputs"),
+    Incident(refused_write, {"lost": [_IGNORED, _EARLY]}, "outputs"),
+    Incident(leader_lost, {"lost": ["The producer does not use acks=all.", _IGNORED]}, "outputs"),
+    Incident(new_partition, {"lost": ["The consumer's auto.offset.reset is latest."]}),
 )
 OPTIONAL: Final = (
     Incident(
         transactions,
         {
-            "read_aborted": "The consumer's isolation.level is not read_committed.",
-            "stuck": "The service expects offsets without gaps.",
+            "read_aborted": ["The consumer's isolation.level is not read_committed."],
+            "stuck": ["The service expects offsets without gaps."],
         },
     ),
 )

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from minikafka.testing.drill.ledger import Input
-from minikafka.testing.drill.verdicts import Finding, named
+from minikafka.testing.drill.verdicts import FailureKind, Finding, named
 
 
 class Evidence(NamedTuple):
@@ -75,7 +75,8 @@ class Tally:
 
     def shortfall(self, waited_s: float) -> Finding:
         """Explain incomplete work, once the service has made no progress for `waited_s`."""
-        seen, kind = self.evidence, "lost"
+        seen = self.evidence
+        kind: FailureKind = "lost"
         text = f"the group committed {named(self.missing)} without a result"
         if not seen.has_committed_all:
             kind, text = "stuck", f"no progress for {waited_s:g} s"
@@ -96,7 +97,7 @@ class Tally:
         return None
 
 
-def _about(kind: str, template: str, numbers: Iterable[int]) -> Finding:
+def _about(kind: FailureKind, template: str, numbers: Iterable[int]) -> Finding:
     records = tuple(sorted(numbers))
     return Finding(kind, template.format(named(records)), records)
 

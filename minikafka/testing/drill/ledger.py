@@ -36,18 +36,18 @@ class Ledger:
         self._partitions: dict[bytes | None, int] = {}
         self._hashes = KeyHashes()
 
-    def add(self, each: int, partitions: int, *, is_aborted: bool = False) -> list[Input]:
-        """Add `each` records per partition, and more until they reach every partition that the
+    def add(self, count: int, partitions: int, *, is_aborted: bool = False) -> list[Input]:
+        """Add `count` records per partition, and more until they reach every partition that the
         user's keys can reach.
         """
         first = self._first + len(self.inputs)
         tried = range(first, first + partitions * _KEYS_PER_PARTITION)
         placed = [self._place(number, partitions) for number in tried]
         reached = [one.partition for one in placed]
-        count = max(each * partitions, *(reached.index(one) + 1 for one in set(reached)))
+        total = max(count * partitions, *(reached.index(one) + 1 for one in set(reached)))
         added = [
             one._replace(value=_encode(self._record(one.number)), is_aborted=is_aborted)
-            for one in placed[:count]
+            for one in placed[:total]
         ]
         if any(one.value is None for one in added):
             raise TypeError("record must return bytes, text or JSON data, but it returned None")

@@ -1,7 +1,7 @@
 """The outcome of a case, and the words in which both front ends report it."""
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby
 from typing import Final, Literal, NamedTuple
 
@@ -10,13 +10,29 @@ from minikafka.text.wording import counted, some_of
 NEEDS_POSIX: Final = "a drill needs process groups and signals, which Windows lacks"
 REFERENCE: Final = "docs/reference/drill.md"
 
+FailureKind = Literal[
+    "lost",
+    "stuck",
+    "repeated",
+    "reordered",
+    "read_aborted",
+    "overcommitted",
+    "exited",
+    "dead_lettered",
+    "error",
+]
+"""docs/reference/drill.md#verdicts explains the kinds, which are stable JSON output."""
+SkipKind = Literal["unreached", "excluded", "not_run"]
+Causes = Mapping[FailureKind, Sequence[str]]
+"""The bugs that usually lead to each kind of finding."""
+
 _TIMELINE_LINES: Final = 16
 _SETUP_CAUSES: Final = (
     "The set-up is wrong: the brokers, topic, group, record or results do not match the service.",
     "The service kept state from an earlier case, such as offsets in a database. Empty it with a "
     "fixture or --reset.",
 )
-_CAUSES: Final = {
+_CAUSES: Final[Causes] = {
     "lost": (
         "The service drops records, such as those of its first poll or of a buffer.",
         "The service makes dead letters, but changes their values, or you did not name the topic.",
@@ -37,9 +53,9 @@ _CAUSES: Final = {
 
 
 class Finding(NamedTuple):
-    """One thing that went wrong. docs/reference/drill.md#verdicts lists the kinds."""
+    """One thing that went wrong."""
 
-    kind: str
+    kind: FailureKind
     text: str
     records: tuple[int, ...] = ()
 
@@ -68,7 +84,7 @@ class Verdict(NamedTuple):
 
     incident: str
     verdict: Literal["passed", "failed", "skipped"]
-    kind: str = ""
+    kind: FailureKind | SkipKind | Literal[""] = ""
     reason: str = ""
     records: Sequence[int] = ()
     remarks: Sequence[str] = ()
@@ -95,11 +111,11 @@ class Verdict(NamedTuple):
         return [*lines, f"Remedy: {self.remedy} in minikafka's manual"]
 
 
-def likely_causes(kind: str, specific: str, *, is_calm: bool) -> list[str]:
+def likely_causes(kind: FailureKind, specific: Causes, *, is_calm: bool) -> list[str]:
     """List the causes of a kind of finding. `specific` has those that the incident suggests."""
     if kind == "error":
         return []
-    return [*(_SETUP_CAUSES if is_calm else specific.splitlines()), *_CAUSES.get(kind, ())]
+    return [*(_SETUP_CAUSES if is_calm else specific.get(kind, ())), *_CAUSES.get(kind, ())]
 
 
 def summary(verdicts: Sequence[Verdict], *, can_hinder_work: bool) -> list[str]:
