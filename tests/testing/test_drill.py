@@ -14,10 +14,12 @@ from testing.drills import BUGS, SERVICE, drill, outage
 from testing.projects import Project
 
 from minikafka.cli.commands.drill.arguments import parser
+from minikafka.cli.commands.drill.fields import results_in
 from minikafka.cli.compatibility import normalize_arguments
 from minikafka.cli.main import main
 from minikafka.testing.drill import case, supervisor
 from minikafka.testing.drill.incidents import INCIDENTS
+from minikafka.testing.environment import environment, ignored_addresses
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="needs process groups")
 
@@ -29,7 +31,8 @@ import pytest
 @pytest.mark.parametrize("command", [["sh", "-c", "echo >>starts"], {SERVICE}], ids=["bad", "good"])
 def test_it(kafka_drill, kafka, command):
     results = lambda: [each.value for each in kafka.records("invoices")]
-    kafka_drill(command, "orders", group="billing", record=int, results=results, skip=["rebalance"])
+    kafka_drill(command, "orders", group="billing", record=int, results=results, skip=["rebalance"],
+                env={{"KAFKA_BOOTSTRAP_SERVERS": "other"}})
 """
 
 
@@ -88,9 +91,36 @@ def test_only_the_addresses_are_replaced(three, tmp_path):
     assert verdict.output == [f"{all_three} {all_three} {first}{{x}} {all_three} {{n}}"]
 
 
+@pytest.mark.parametrize(
+    ("value", "is_used"),
+    [
+        ("{host}:{port}", True),
+        ("kafka://{bootstrap}", True),
+        ("SASL_SSL://localhost:{port}", True),
+        ("{host}:9092", False),
+        ("other:9092,{bootstrap}", False),
+        ("other:{port}", False),
+        ("{bootstrap}\n", False),
+    ],
+)
+def test_an_address_variable_can_only_name_the_drills_brokers(three, value, is_used):
+    given, (host, port) = {"KAFKA_BOOTSTRAP_SERVERS": value}, three.addresses[1].split(":")
+    wanted = value.format(bootstrap=three.bootstrap, host=host, port=port)
+    found = environment(three, given)["KAFKA_BOOTSTRAP_SERVERS"]
+    assert found == (wanted if is_used else three.bootstrap)
+    assert bool(ignored_addresses(given)) != is_used
+
+
+def test_the_settings_of_another_cluster_are_passed_only_on_request(three, monkeypatch):
+    monkeypatch.setenv(name := "MINIKAFKA_COMMAND_CONFIG", "production.properties")
+    assert name not in environment(three, {})
+    assert environment(three, {name: "wanted"})[name] == "wanted"
+
+
 def test_the_output_of_a_killed_python_service_is_shown(three, tmp_path, monkeypatch):
     monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
-    command = [sys.executable, "-c", "import os; print('last words'); os.kill(os.getpid(), 9)"]
+    script = "import os; print('\x1b[1;31mlast\x1b[0m words'); os.kill(os.getpid(), 9)"
+    command = [sys.executable, "-c", script]
     assert drill(three, tmp_path, "calm", command=command).output == ["last words"]
 
 
@@ -149,11 +179,17 @@ def test_a_wrong_set_up_skips_only_its_own_drill(tmp_path, workers):
     assert "test_it[bad]: 0 passed, 1 failed, 4 skipped\n" in output
     assert "test_it[good]: 2 passed, 0 failed, 3 skipped; 1 incident did not reach" in output
     assert "Pass `outages`" in output
+    assert "calm: your value of KAFKA_BOOTSTRAP_SERVERS is ignored" in output
+    assert "tombstone: your value" not in output
 
 
 @pytest.mark.slow
 def test_the_command_reports_each_verdict(tmp_path, capsys):
     options = ["--only", "refused_write,transactions", "--reset", f"echo >> {tmp_path}/resets"]
+    (logs := tmp_path / "logs").mkdir()
+    (logs / "other").write_text("kept")
+    (logs / "refused_write.log").symlink_to("other")
+    options += ["--logs", str(logs)]
     assert main([*WORDS, *RESULTS, *options, "--json", "--", *SERVICE, "uncommitted"]) == 1
     passed, failed = json.loads(capsys.readouterr().out)
     assert passed["remarks"] == ["the service exited with status 1, and was restarted"]
@@ -163,6 +199,30 @@ def test_the_command_reports_each_verdict(tmp_path, capsys):
         "read_aborted",
     )
     assert (tmp_path / "resets").read_text() == "\n\n"
+    assert (logs / "other").read_text() == "kept"
+    for path in logs / "refused_write.log", logs / "refused_write.events":
+        assert "TOPIC_AUTHORIZATION_FAILED" in path.read_text()
+        assert path.stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize(
+    ("field", "value", "expected"),
+    [
+        ("id", b"7", ["7"]),
+        ("order id", b'{"order id": 7}', ["7"]),
+        ("value.id", b'{"value": {"id": 7}, "id": 8}', ["7"]),
+        ("value.id", b'{"id": 8}', ["8"]),
+        ("items[1].id", b'{"items": [{"id": 7}, {"id": 8}]}', ["8"]),
+        ("items.id", b'{"items": [{"id": 7}, {"id": 8}]}', ["7", "8"]),
+        ("key[0]", b'{"key": [7]}', ["7"]),
+        ("id", b'{"id": "x7"}', ["x7"]),
+        ("id x", b'{"id": 7}', ['{"id": 7}']),
+        ("[", b"{}", ["{}"]),
+    ],
+)
+def test_a_field_is_a_name_or_else_a_path(field, value, expected):
+    found = results_in(value, field)
+    assert [each.decode() if isinstance(each, bytes) else str(each) for each in found] == expected
 
 
 @pytest.mark.parametrize(

@@ -1,10 +1,9 @@
 """The steps from which incidents are made: sending records, and waiting for the service."""
 
 import math
-import tempfile
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
-from typing import Any, Final
+from typing import IO, Any, Final
 
 from minikafka.runtime.entropy import random_source
 from minikafka.testing.clients import connect
@@ -19,7 +18,7 @@ from minikafka.testing.drill.verdicts import CannotJudgeError, CaseFailedError, 
 from minikafka.testing.running import RUNNING
 from minikafka.testing.timing import seconds
 from minikafka_client import Admin, Producer
-from minikafka_client.blocking import BlockingProducer
+from minikafka_client.blocking import Producer as BlockingProducer
 
 _CLIENT_ID: Final = "kafka_drill"
 _OUTAGE_MIN_S: Final = 6
@@ -46,7 +45,7 @@ class Case:
         pace_s: How long the service took to handle and commit its first records.
     """
 
-    def __init__(self, kafka: Cluster, plan: Plan, resources: ExitStack) -> None:
+    def __init__(self, kafka: Cluster, plan: Plan, output: IO[bytes], resources: ExitStack) -> None:
         self.kafka, self.faults, self.plan, self._resources = kafka, kafka.faults, plan, resources
         self.is_calm, self.pace_s = True, 0.0
         self.timeline: list[str] = []
@@ -58,7 +57,6 @@ class Case:
         self._ledger = Ledger(first, plan.record, plan.key, ordered=plan.ordered)
         self.observer = Observer(kafka, plan)
         self._producer = self._new_producer()
-        output = resources.enter_context(tempfile.TemporaryFile("a+b", buffering=0))  # noqa: SIM115  # The stack closes it.
         self.service = Supervisor(kafka, plan, self.observer, output, self.note)
         resources.enter_context(closing(self.service))
 
@@ -117,7 +115,11 @@ class Case:
 
     def _new_producer(self, **options: str) -> BlockingProducer[Any, Any]:
         settings = self._client_settings() | options
-        return self._resources.enter_context(connect(Producer, self.kafka.bootstrap, **settings))
+        producer: BlockingProducer[Any, Any]
+        producer = self._resources.enter_context(
+            connect(Producer, self.kafka.bootstrap, **settings)
+        )
+        return producer
 
     def _write(
         self, producer: BlockingProducer[Any, Any], inputs: Sequence[Input], how: str

@@ -1,7 +1,8 @@
 """Runs the cases of a drill, and turns what happens in each into a verdict."""
 
 from contextlib import ExitStack
-from typing import Final
+from tempfile import TemporaryFile
+from typing import IO, Final
 
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.drill.case import Case
@@ -42,12 +43,16 @@ def skip_case(plan: Plan, name: str, earlier: list[Verdict]) -> Verdict | None:
     return None
 
 
-def run_case(kafka: Cluster, plan: Plan, name: str) -> Verdict:
-    """Put the service through one incident. The caller resets the cluster between cases."""
+def run_case(kafka: Cluster, plan: Plan, name: str, log: IO[bytes] | None = None) -> Verdict:
+    """Put the service through one incident. The caller resets the cluster between cases.
+
+    `log` keeps the service's output. It must be unbuffered, and open for appending and reading.
+    """
     __tracebackhide__ = True
     _create_topics(kafka, plan)
     with ExitStack() as resources:
-        case = Case(kafka, plan, resources)
+        output = log or resources.enter_context(TemporaryFile("a+b", buffering=0))
+        case = Case(kafka, plan, output, resources)
         try:
             verdict = _play(case, name, INCIDENTS[name])
         except CaseFailedError as error:

@@ -31,7 +31,7 @@ class Tally:
     def __init__(self, inputs: Sequence[Input], evidence: Evidence) -> None:
         self.evidence = evidence
         self._inputs = {each.number: each for each in inputs if each.value is not None}
-        self.counts = Counter(n for n in map(_number, evidence.results) if n in self._inputs)
+        self.counts = Counter(n for n in map(number_of, evidence.results) if n in self._inputs)
         self.dead = _dead(inputs, evidence.dead_letters)
         # A tombstone entitles the service to delete the earlier results of its key.
         deleted = {each.key: each.number for each in inputs if each.key and each.value is None}
@@ -102,7 +102,7 @@ def _about(kind: FailureKind, template: str, numbers: Iterable[int]) -> Finding:
     return Finding(kind, template.format(named(records)), records)
 
 
-def _number(result: object) -> int:
+def number_of(result: object) -> int:
     """Return the integer that a result is or spells, or else -1, which no record has."""
     text = result.decode("latin-1") if isinstance(result, bytes | bytearray) else str(result)
     return int(text) if re.fullmatch(r"\s*\d{1,40}\s*", text, re.ASCII) else -1

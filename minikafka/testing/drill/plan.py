@@ -52,6 +52,13 @@ class Plan:
             raise ValueError("the timeout must be greater than 0")
 
     @property
+    def variables(self) -> dict[str, object]:
+        """The variables that the commands get in addition to those of the drill's process."""
+        # A kill discards buffered output.
+        unbuffered = {} if "PYTHONUNBUFFERED" in os.environ else {"PYTHONUNBUFFERED": "1"}
+        return {**unbuffered, **(self.env or {})}
+
+    @property
     def can_hinder_work(self) -> bool:
         """Whether any incident can make the service's own work fail."""
         return bool(self.outputs or self.outages)

@@ -1,7 +1,8 @@
 """Starts, restarts and stops the user's service, as systemd or Kubernetes would."""
 
 import os
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import Callable
 from contextlib import suppress
 from typing import IO, Final
 
@@ -13,12 +14,11 @@ from minikafka.testing.debugger import WAIT_CLOCK
 from minikafka.testing.drill.observer import Observer
 from minikafka.testing.drill.plan import Plan
 from minikafka.testing.drill.verdicts import CannotJudgeError, CaseFailedError, Finding
-from minikafka.testing.placeholders import with_addresses
+from minikafka.testing.environment import ADDRESS_VARIABLES, environment, filled
 from minikafka.testing.running import RUNNING
 from minikafka.testing.timing import seconds
 from minikafka.text.wording import counted
 
-_ADDRESS_VARIABLES: Final = ("KAFKA_BOOTSTRAP_SERVERS", "MINIKAFKA_BOOTSTRAP_SERVER")
 _GRACE_S: Final = 30  # This is the default of Kubernetes.
 _DISCONNECT_S: Final = 15
 _BACKOFF_MAX_S: Final = 3
@@ -26,19 +26,8 @@ _POLL_S: Final = 0.02
 _OUTPUT_BYTES: Final = 1 << 16
 _OUTPUT_LINES: Final = 15
 _LINE_LENGTH: Final = 300
-
-
-def filled(kafka: Cluster, template: object) -> str:
-    """Replace the placeholders for addresses. `{registry}` starts the schema registry."""
-    registry = kafka.start_registry() if "{registry}" in str(template) else ""
-    return with_addresses(str(template), kafka.bootstrap, registry)
-
-
-def environment(kafka: Cluster, env: Mapping[str, object] | None) -> dict[str, str]:
-    """Return the whole environment of a user's command."""
-    given = {name: filled(kafka, value) for name, value in (env or {}).items()}
-    inherited = {"PYTHONUNBUFFERED": "1", **os.environ}  # A kill discards buffered output.
-    return inherited | given | dict.fromkeys(_ADDRESS_VARIABLES, kafka.bootstrap)
+_TERMINAL_CODE: Final = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|\([0-B])")
+"""A color, or another sequence that only a terminal understands."""
 
 
 def poll(condition: Callable[[], object], limit_s: float) -> bool:
@@ -96,7 +85,7 @@ class Supervisor:
         if not self._observer.has_connected():
             raise CannotJudgeError(
                 f"{what_happened}, and nothing connected to the drill's brokers, so it may have "
-                f"used another cluster. Let it read {_ADDRESS_VARIABLES[0]}, or pass it "
+                f"used another cluster. Let it read {ADDRESS_VARIABLES[0]}, or pass it "
                 "{bootstrap} in its command or a variable. It must not be a container or a daemon"
             )
 
@@ -157,7 +146,8 @@ class Supervisor:
 
     def last_output(self) -> list[str]:
         self._output.seek(max(0, self._output.seek(0, os.SEEK_END) - _OUTPUT_BYTES))
-        lines = self._output.read(_OUTPUT_BYTES).decode(errors="replace").expandtabs(4).splitlines()
+        text = self._output.read(_OUTPUT_BYTES).decode(errors="replace")
+        lines = _TERMINAL_CODE.sub("", text).expandtabs(4).splitlines()
         return [printable(line[:_LINE_LENGTH]) for line in lines[-_OUTPUT_LINES:]]
 
     def _start(self) -> None:
@@ -166,7 +156,10 @@ class Supervisor:
         # The sessions and transactions of a dead process would time out in about a minute.
         self.expel()
         RUNNING[kafka].nodes.call_all("transactions.abort_all", False)
-        command, env = [filled(kafka, each) for each in plan.command], environment(kafka, plan.env)
+        command, env = (
+            [filled(kafka, each) for each in plan.command],
+            environment(kafka, plan.variables),
+        )
         try:
             self._group = ProcessGroup(command, env=env, cwd=plan.cwd, stdout=output, stderr=output)
         except OSError as error:

@@ -95,6 +95,10 @@ class Verdict(NamedTuple):
     remedy: str = ""
     stops_drill: bool = False
 
+    @property
+    def has_run(self) -> bool:
+        return self.verdict == "failed" or bool(self.timeline)
+
     def report(self) -> list[str]:
         """Return the lines that explain a failure."""
         timeline, half = list(self.timeline), _TIMELINE_LINES // 2

@@ -10,6 +10,7 @@ from minikafka.testing.cluster import Cluster
 from minikafka.testing.drill.engine import require_incidents, run_case, skip_case
 from minikafka.testing.drill.plan import Plan
 from minikafka.testing.drill.verdicts import Verdict, summary
+from minikafka.testing.environment import ignored_addresses
 
 _PLUGIN: Final = "minikafka-drills"
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
@@ -45,6 +46,8 @@ def drill_for_test(
     # If a plugin repeats a failed test, the failure must not turn into a skip.
     earlier[:] = [each for each in earlier if each.incident != incident]
     verdict = skip_case(plan, incident, earlier) or run_case(kafka, plan, incident)
+    if verdict.has_run and not any(each.has_run for each in earlier):
+        verdict = verdict._replace(remarks=[*ignored_addresses(plan.variables), *verdict.remarks])
     earlier.append(verdict)
     drills.unreported.append((drill, plan.can_hinder_work, tuple(verdict)))
     if verdict.verdict == "failed":

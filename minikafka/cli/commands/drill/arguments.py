@@ -1,8 +1,10 @@
 """Argument parser for `minikafka drill`."""
 
 from argparse import ArgumentParser
+from pathlib import Path
 from typing import Any, Final
 
+from minikafka.cli.connecting.arguments import keep_abbreviations
 from minikafka.cli.terminal.help_pages import with_help
 from minikafka.testing.drill.incidents import INCIDENTS
 
@@ -49,13 +51,17 @@ def parser() -> ArgumentParser:
         metavar="CMD",
         help="a shell command that prints the number of each handled record on a line",
     )
-    add("--field", metavar="NAME", help="the field with the record's number, as in id or order.id")
+    add(
+        "--field",
+        metavar="NAME",
+        help="the field with the record's number, as in id or items[0].id",
+    )
     add("--dead-letter-topic", metavar="TOPIC", help="where the service sets records aside")
     add("--reset", metavar="CMD", help="a shell command that empties the state before each case")
     add("--once", action="store_true", help="fail if a record has several results")
     add("--ordered", action="store_true", help="fail if records with equal keys change their order")
     for option, metavar, text in (
-        ("--output", "TOPIC", "a topic that the service writes, which gets write faults"),
+        ("--output", "TOPIC", "another topic that gets write faults, but is not checked"),
         ("--env", "NAME=VALUE", "set an environment variable for the commands"),
         ("--only", "INCIDENT", f"run only these, separated by commas: {', '.join(INCIDENTS)}"),
         ("--include", "INCIDENT", "also run this optional incident, such as transactions"),
@@ -63,5 +69,8 @@ def parser() -> ArgumentParser:
     ):
         add(option, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
     add("--timeout", metavar="DURATION", help="how long to wait without progress (default: 90s)")
+    add("--logs", type=Path, metavar="DIR", help="keep each case's output and events here")
     add("--json", action="store_true", help="print the verdicts as JSON")
+    keep_abbreviations(found, "--dead-letter-topic", "--d", "--de")
+    keep_abbreviations(found, "--output", "--ou", "--out")
     return with_help(found, _HELP)

@@ -1,11 +1,14 @@
 """Implements `minikafka drill`."""
 
-import json
+import os
 import subprocess
 import sys
 from argparse import Namespace
 from collections.abc import Iterable
+from pathlib import Path
+from typing import IO
 
+from minikafka.cli.commands.drill.fields import results_in
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.output import print_json, print_message, print_table
 from minikafka.runtime.children.process_group import HAS_PROCESS_GROUPS
@@ -14,9 +17,10 @@ from minikafka.testing.cluster import Cluster
 from minikafka.testing.drill.engine import require_incidents, run_case, skip_case
 from minikafka.testing.drill.incidents import INCIDENTS
 from minikafka.testing.drill.plan import Plan
-from minikafka.testing.drill.supervisor import environment, filled
 from minikafka.testing.drill.verdicts import NEEDS_POSIX, Verdict, summary
+from minikafka.testing.environment import environment, filled, ignored_addresses
 from minikafka.testing.errors import ClusterError
+from minikafka.testing.ipc.shared_files import format_events
 from minikafka.testing.timing import parse_timeout, seconds
 from minikafka_client import ClientError
 
@@ -28,6 +32,10 @@ def run(options: Namespace) -> int:
     try:
         kafka = Cluster(3)
         require_incidents(plan := _plan(kafka, options))
+        if options.logs:
+            options.logs.mkdir(parents=True, exist_ok=True)
+        for line in ignored_addresses(plan.variables):
+            print_message(f"warning: {line}")
         with kafka:
             _run_cases(kafka, plan, options, verdicts)
     except ValueError as error:
@@ -54,7 +62,8 @@ def _plan(kafka: Cluster, options: Namespace) -> Plan:
     def results() -> Iterable[object]:
         if topic is None:
             return _shell(kafka, plan, "--results-command", options.results_command)
-        return [_field(each.value, options.field) for each in kafka.records(topic) if each.value]
+        values = (each.value for each in kafka.records(topic) if each.value)
+        return [result for value in values for result in results_in(value, options.field)]
 
     plan = Plan(
         options.command,
@@ -83,11 +92,28 @@ def _run_cases(kafka: Cluster, plan: Plan, options: Namespace, verdicts: list[Ve
             kafka.reset()
             if options.reset:
                 _shell(kafka, plan, "--reset", options.reset)
-            verdict = run_case(kafka, plan, name)
+            verdict = _run_case(kafka, plan, name, options.logs)
             print_message(f"  {verdict.verdict} after {verdict.seconds} s")
         if verdict.verdict == "failed" and not options.json:
             print(*map(printable, verdict.report()), "", sep="\n")
         verdicts.append(verdict)
+
+
+def _run_case(kafka: Cluster, plan: Plan, name: str, logs: Path | None) -> Verdict:
+    if logs is None:
+        return run_case(kafka, plan, name)
+    with _new_file(logs / f"{name}.log") as output, _new_file(logs / f"{name}.events") as events:
+        try:
+            return run_case(kafka, plan, name, output)
+        finally:
+            text = format_events(kafka.events(), whole=True)
+            events.write(f"{text}\n".encode(errors="replace"))
+
+
+def _new_file(path: Path) -> IO[bytes]:
+    """Replace a file with one that only its owner can read, because a service may log secrets."""
+    path.unlink(missing_ok=True)  # An old file would keep its mode, and a link its target.
+    return open(path, "a+b", 0, opener=lambda name, flags: os.open(name, flags | os.O_EXCL, 0o600))
 
 
 def _names(arguments: Iterable[str]) -> list[str]:
@@ -100,7 +126,7 @@ def _shell(kafka: Cluster, plan: Plan, option: str, command: str) -> str:
         done = subprocess.run(
             filled(kafka, command),
             shell=True,
-            env=environment(kafka, plan.env),
+            env=environment(kafka, plan.variables),
             stdin=subprocess.DEVNULL,
             capture_output=True,
             encoding="utf-8",
@@ -114,17 +140,6 @@ def _shell(kafka: Cluster, plan: Plan, option: str, command: str) -> str:
             f"{option} exited with status {done.returncode}: {done.stderr[-300:].strip()}"
         )
     return done.stdout
-
-
-def _field(value: bytes, name: str) -> object:
-    """Return a field of a JSON value, or else the value itself, which a failure can then show."""
-    try:
-        found = json.loads(value)
-        for part in [name] if name in found else name.split("."):
-            found = found[part]
-    except (ValueError, LookupError, TypeError):
-        return value
-    return found
 
 
 def _print_verdicts(verdicts: list[Verdict], plan: Plan, *, as_json: bool) -> None:
