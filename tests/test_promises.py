@@ -10,13 +10,17 @@ PAGES = {
 }
 # The statements of these pages do not all have tests yet.
 PENDING = [
-    "docs/reference/guarantees.md",
-    #
     "SECURITY.md",
 ]
 
 # (the first words of a statement, the words of it that no test shows, why none can)
-UNTESTABLE_LOSSES: list[tuple[str, str, str]] = []
+UNTESTABLE_LOSSES: list[tuple[str, str, str]] = [
+    (
+        "A cluster that comes from Kafka",
+        "Copy those topics first",
+        "Only the old formats are shown, because Kafka's release has no plugin for tiered storage.",
+    ),
+]
 
 # The same for SECURITY.md.
 UNTESTABLE_EXPOSURES: list[tuple[str, str, str]] = []

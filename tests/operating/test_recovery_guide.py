@@ -22,6 +22,7 @@ from harness.hosts.machines import (
     write_orders,
 )
 from harness.hosts.terminal import Terminal
+from harness.promises import shows
 from harness.tools.advice import flip_bit
 from harness.waiting import wait_until
 
@@ -59,6 +60,7 @@ async def test_a_partition_without_an_intact_replica_is_repaired() -> None:
         assert list(map(int, offsets)) == [*range(40), *range(50, 100)]
 
 
+@shows("A majority of the voters", "or recover the metadata.")
 async def test_the_metadata_is_recovered_after_two_voters_have_lost_their_disks() -> None:
     with machines(3) as nodes, Terminal(nodes[0]) as terminal:
         first, second, third = nodes

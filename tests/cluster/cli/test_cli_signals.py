@@ -11,6 +11,7 @@ from contextlib import contextmanager
 
 import pytest
 from harness.brokers.broker import PROJECT, new_id
+from harness.promises import shows
 from harness.tools.commands import Commands
 from harness.waiting import wait_until
 
@@ -128,6 +129,21 @@ def test_time_limit_that_cuts_a_record_is_a_failure(cli, name, way):
     write_batch(cli, name, [b"x" * 900_000])
     status, _, errors = wait_until(run, lambda result: result[1])
     assert (status, b"the output ends within it" in errors) == (1, True)
+
+
+@shows("Stopping a pipeline", "Use `-c`, or stop only `consume`.")
+@pytest.mark.parametrize("way", ["stop both", "stop only consume", "-c"])
+def test_stopping_both_sides_of_a_pipe_skips_its_records(cli, name, way):
+    write_batch(cli, name, [b"a", b"b"])
+    with started(cli, GROUP.format(name) + " -c 1" * (way == "-c")) as process:
+        handled = process.stdout.read(2)
+        if way != "-c":
+            process.terminate()
+        process.wait()
+        if way != "stop both":
+            handled += process.stdout.read()
+    rest = cli.run("consume", name, "-g", name, "-e").out
+    assert handled.decode() + rest == ("a\n" if way == "stop both" else "a\nb\n")
 
 
 class Source:

@@ -5,6 +5,7 @@ import gc
 from collections import Counter
 
 import pytest
+from harness.promises import shows
 from simulation.sdk_world import simulated
 from simulation.security.rights.test_rights_of_every_api import young_garbage
 
@@ -254,6 +255,10 @@ async def test_an_expired_transactional_id_is_forgotten(world):
     assert (await ask(client.older, late)).error_code == ErrorCode.INVALID_PRODUCER_ID_MAPPING
 
 
+@shows(
+    "In version 1 of the transaction",
+    "Use `transaction.version=2` and a client that supports it, such as the SDK.",
+)
 @pytest.mark.parametrize("version", [1, 2])
 @pytest.mark.parametrize("limit", ["slow close", "newer connection", "pool", "reload"])
 @simulated(3)
@@ -281,6 +286,7 @@ class _NoMember:
     group_id, member_id, instance_id, epoch, topic = "g", "", None, -1, "t"
 
 
+@shows("In version 1, a late TxnOffsetCommit", "Use version 2.")
 @pytest.mark.parametrize(("version", "committed"), [(1, 100), (2, 10)])
 @simulated(1)
 async def test_only_version_2_stops_a_late_offset_commit(world, version, committed):

@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 from harness.guides import blocks
+from harness.promises import shows
 from harness.protocol import share_worker
 from harness.protocol.share_worker import ACCEPT, Queue
 from mutants.combined_mutants import reset_queue_without_leader_epoch
@@ -206,6 +207,7 @@ async def test_return_of_the_lost_log_repeats_records_and_skips_none(world):
         assert await available(queue) == [*range(3, 11)]
 
 
+@shows("A truncated log regrows", "Reset the group after a loss of records.")
 @pytest.mark.parametrize("source", ["output", "manual", "manual, before the log regrows"])
 @on_three_brokers
 async def test_advised_reset_delivers_the_new_jobs(world, capsys, source):

@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from harness.promises import shows
 from harness.protocol.share_worker import Queue
 from simulation.sdk_world import simulated
 from unit.records.raw import gzipped, record
@@ -40,6 +41,10 @@ async def compact(world):
     await asyncio.sleep(60)
 
 
+@shows(
+    "Compaction deletes a key's",
+    "Write the key again, so that compaction removes the unreadable record.",
+)
 @simulated(1)
 async def test_writing_the_key_again_replaces_a_record_with_a_wrong_length(world):
     async with Admin(world.bootstrap) as admin:
@@ -60,6 +65,10 @@ async def test_writing_the_key_again_replaces_a_record_with_a_wrong_length(world
     assert await world.stored() == [b"roll", b"again", b"roll"]
 
 
+@shows(
+    "Retention deletes a new record",
+    "Keep batches within the limits, or set `message.timestamp.type=LogAppendTime`.",
+)
 @pytest.mark.parametrize(
     ("size", "timestamp_type", "kept_count"),
     [(7 << 20, "CreateTime", 0), (5 << 20, "CreateTime", 2), (7 << 20, "LogAppendTime", 2)],

@@ -4,6 +4,7 @@ import asyncio
 from contextlib import asynccontextmanager, suppress
 
 import pytest
+from harness.promises import shows
 from simulation.sdk_world import intercept, simulated
 
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorResponse
@@ -130,6 +131,7 @@ async def test_a_lookup_after_a_lost_connection_avoids_the_old_coordinator(world
         assert await output(world) == [b"0", b"1"]
 
 
+@shows("A new consumer with `assign`", "Subscribe as a member of the group.")
 @pytest.mark.parametrize("protocol", [None, *PROTOCOLS])
 @simulated(3, SETTINGS)
 async def test_only_a_member_is_safe_after_a_restart(world, monkeypatch, protocol):
@@ -144,6 +146,7 @@ async def test_only_a_member_is_safe_after_a_restart(world, monkeypatch, protoco
         assert await output(world) == [b"0", b"1" if protocol else b"0"]
 
 
+@shows("A consumer that loses the new coordinator", "Stop the isolated node.")
 @pytest.mark.parametrize("is_stopped", [False, True])
 @simulated(3, SETTINGS)
 async def test_losing_the_new_coordinator_leads_back_unless_the_node_is_stopped(world, is_stopped):

@@ -4,6 +4,7 @@ import asyncio
 from contextlib import AsyncExitStack, suppress
 
 import pytest
+from harness.promises import shows
 from simulation.sdk_world import simulated
 
 from minikafka.sim.process import PROCESS
@@ -134,6 +135,7 @@ async def test_serializing_the_queue_does_not_use_up_the_limit(world):
     assert await world.stored() == [VALUE] * COUNT
 
 
+@shows("Closing drops the queue", "Flush before you close.")
 @pytest.mark.parametrize("flushes", [False, True])
 @pytest.mark.parametrize(
     ("method", "options"), [("send", {}), ("post", {"on_failure": lambda *_: None})]

@@ -4,6 +4,7 @@ import asyncio
 import errno
 
 import pytest
+from harness.promises import shows
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
 from simulation.tools.exports import (
@@ -440,6 +441,11 @@ async def test_stored_offsets_read_a_new_topic_with_the_advised_setting(world, r
     assert (reader.numbers, capfd.readouterr().err) == ([0], "")
 
 
+@shows(
+    "A repeated export",
+    "Pass `--group` with `-o beginning`.",
+    "That turns off the check for records that were deleted between runs.",
+)
 @pytest.mark.parametrize(
     ("line", "numbers", "status"),
     [

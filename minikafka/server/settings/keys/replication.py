@@ -21,7 +21,8 @@ class ReplicationSettings(Declared):
         at_least=1,
         dynamic="cluster-wide",
         doc="The leader rejects writes with acks=all while fewer than this many replicas are in "
-        "sync.",
+        "sync. With eligible leader replicas, the cluster stores a value that overrides the "
+        "file's, so change it with `minikafka configs alter broker`.",
     )
     unclean_leader_election_enable = setting(
         "unclean.leader.election.enable",

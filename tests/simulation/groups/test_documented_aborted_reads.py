@@ -1,0 +1,98 @@
+"""Causes what guarantees.md says about reading transactions, and follows each remedy."""
+
+import asyncio
+
+import pytest
+from harness.promises import shows
+from simulation.replication.test_documented_losses import (
+    FLUSH,
+    SAFE,
+    lose_power,
+    restart_with,
+    until_in_sync,
+)
+from simulation.sdk_world import simulated
+from simulation.tools.test_moving_replicas import run
+from simulation.tools.test_unclean_elections import kill, partition, start
+
+from minikafka_client import Admin, Consumer, NewTopic, Producer
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+COMPACTED = {
+    "cleanup.policy": "compact",
+    "delete.retention.ms": "1000",
+    "min.cleanable.dirty.ratio": "0.01",
+    "segment.ms": "500",
+}
+
+
+async def commit(producer, value):
+    async with producer.transaction():
+        await producer.send("t", value, key=value)
+
+
+@shows("By default, consumers", 'Use `isolation_level="read_committed"`.')
+@simulated(1)
+async def test_a_consumer_receives_aborted_records_by_default(world):
+    await world.create([1])
+    async with Producer(world.bootstrap, transactional_id="p") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"aborted")
+        await producer.abort_transaction()
+    async with Consumer(world.bootstrap, "t", start="earliest") as consumer:
+        assert [each.value async for each in consumer.records(1000)] == [b"aborted"]
+    assert await world.stored() == []
+
+
+@shows("Uncommitted records appear committed", "Set `log.flush.interval.messages=1`")
+@pytest.mark.parametrize("settings", [{}, FLUSH], ids=["default", "flush"])
+@simulated(1)
+async def test_a_power_failure_joins_an_open_transaction_to_the_next(world, settings):
+    async def crash_in_a_transaction():
+        producer = Producer(world.bootstrap, transactional_id="p")
+        await producer.start()
+        await asyncio.sleep(3)  # The coordinator's new log is flushed after its first batch.
+        await producer.begin_transaction()
+        await producer.send("t", b"never committed")
+
+    await restart_with(world, settings)
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("t", configs={"flush.messages": "1"}))
+    machine = asyncio.get_running_loop().machine("writer")
+    await machine.start(crash_in_a_transaction)
+    machine.crash(power=True)
+    lose_power(world.nodes[0])
+    await world.start()
+    async with Producer(world.bootstrap, transactional_id="p") as producer:
+        await commit(producer, b"committed")
+    assert await world.stored() == [b"never committed"] * (not settings) + [b"committed"]
+
+
+@shows("Uncommitted records appear committed", "and have such a replica copy its partitions again.")
+@pytest.mark.parametrize("is_copied", [False, True])
+@simulated(
+    "1+3",
+    SAFE
+    | {"log.cleaner.backoff.ms": "500", "log.initial.task.delay.ms": "100"}
+    | {"transaction.state.log.min.isr": "2"},
+)
+async def test_a_replica_that_was_away_misses_an_abort(world, is_copied):
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("t", assignments={0: [3, 1, 2]}, configs=COMPACTED))
+    async with Producer(world.bootstrap, transactional_id="p") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"aborted", key=b"aborted")
+        await kill(world, 3)
+        await producer.abort_transaction()
+        for _ in range(8):
+            await commit(producer, b"committed")
+            await asyncio.sleep(1)
+    if is_copied:
+        files = world.nodes[3].copy_files()
+        world.nodes[3].replace_files({k: v for k, v in files.items() if "/t-0/" not in k})
+    await start(world, 3)
+    await until_in_sync(world)
+    await run(world, "partitions elect t")
+    assert partition(world).leader == 3
+    assert (b"aborted" in await world.stored()) == (not is_copied)

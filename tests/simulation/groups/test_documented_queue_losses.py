@@ -1,0 +1,103 @@
+"""Causes the losses of guarantees.md that involve share groups, and follows each remedy."""
+
+import asyncio
+import re
+
+import pytest
+from harness.promises import shows
+from harness.protocol.share_worker import SETTINGS
+from harness.tools.examinations import found
+from simulation.sdk_world import simulated
+from simulation.stopped_cluster import until
+from simulation.tools.test_moving_replicas import image, run
+
+from minikafka.doctor.examination import examine_cluster
+from minikafka_client import Admin, Consumer, Producer, ShareConsumer, ShareService
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+on_one_broker = simulated(
+    1,
+    SETTINGS
+    | {"group.share.record.lock.duration.ms": "2000", "auto.create.topics.enable": "false"},
+)
+NAME_TOPIC = "configs alter group g --set errors.deadletterqueue.topic.name=dlq.t"
+CREATE_TOPIC = "topics create dlq.t -c errors.deadletterqueue.group.enable=true"
+
+
+async def fill(world, *jobs):
+    await world.create([1])
+    async with Producer(world.bootstrap) as producer:
+        await producer.send_many("t", jobs)
+
+
+async def work(world, **options):
+    async with ShareConsumer(world.bootstrap, "t", group="g", **options) as worker:
+        return [job.value async for job in worker.records(8000)]
+
+
+async def count(world, topic):
+    async with Consumer(world.bootstrap, topic, start="earliest") as consumer:
+        return len([each async for each in consumer.records(1000)])
+
+
+@shows("A new share group skips", 'Use `start="earliest"`.')
+@pytest.mark.parametrize("options", [{}, {"start": "earliest"}])
+@on_one_broker
+async def test_a_new_group_skips_the_existing_jobs(world, options):
+    await fill(world, b"job")
+    assert await work(world, **options) == [b"job"] * bool(options)
+
+
+async def use_up_deliveries(world):
+    """Let five consumers acquire the job and close, without passing it to any handler."""
+    for delivery in range(1, 6):
+        async with ShareConsumer(world.bootstrap, "t", group="g", start="earliest") as worker:
+            assert (await anext(worker.records(20_000))).delivery_count == delivery
+    await asyncio.sleep(3)
+
+
+async def fail_in_a_service(world, **options):
+    def fail(job):
+        attempts.append(job.delivery_count)
+        raise ValueError
+
+    attempts = []
+    async with ShareService(fail, world.bootstrap, "t", group="g", start="earliest", **options):
+        await until(lambda: len(attempts) >= 4, 100)
+        await asyncio.sleep(30)
+
+
+@shows("A job is archived", "Use both kinds of dead letters.")
+@pytest.mark.parametrize("has_dead_letters", [False, True])
+@pytest.mark.parametrize("cause", ["never handled", "failing"])
+@on_one_broker
+async def test_an_archived_job_remains_only_as_a_dead_letter(world, cause, has_dead_letters):
+    await fill(world, b"job")
+    for line in CREATE_TOPIC, "topics create dead", *[NAME_TOPIC] * has_dead_letters:
+        assert await run(world, line) == []
+    if cause == "failing":
+        await fail_in_a_service(world, dead_letter_topic="dead" if has_dead_letters else None)
+    else:
+        await use_up_deliveries(world)
+    assert await work(world) == []
+    assert await count(world, "dlq.t") == has_dead_letters
+    assert await count(world, "dead") == (has_dead_letters and cause == "failing")
+
+
+@shows("The broker drops a dead letter", "Run `minikafka doctor` first.")
+@pytest.mark.parametrize("is_examined", [False, True])
+@pytest.mark.parametrize("topic", ["missing", "misconfigured"])
+@on_one_broker
+async def test_the_doctor_saves_the_dead_letters_of_an_unusable_topic(world, topic, is_examined):
+    await fill(world, b"job")
+    await run(world, NAME_TOPIC)
+    if topic == "misconfigured":
+        await run(world, "topics create dlq.t")
+    if is_examined:
+        async with Admin(world.bootstrap) as admin:
+            remedy = found(await examine_cluster(admin, watch_s=0), "dead-letter-topic").remedy
+        assert await run(world, re.search("`minikafka (.*?)`", remedy)[1]) == []
+    await use_up_deliveries(world)
+    assert await work(world) == []
+    assert ("dlq.t" in image(world).topics and await count(world, "dlq.t")) == is_examined

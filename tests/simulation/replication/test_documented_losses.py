@@ -1,0 +1,269 @@
+"""Causes the losses of guarantees.md that involve several replicas, and follows each remedy."""
+
+import asyncio
+import json
+import re
+
+import pytest
+from harness.project_files import ROOT
+from harness.promises import shows
+from simulation import damage_world
+from simulation.quorum.test_lost_disks import replace_disk
+from simulation.replication.test_hopeless_repairs import SETTINGS as REPAIR_SETTINGS
+from simulation.replication.test_hopeless_repairs import delete_oldest_segments
+from simulation.replication.test_reassigning_damaged_replicas import reassign
+from simulation.sdk_world import simulated
+from simulation.stopped_cluster import until
+from simulation.tools.test_moving_replicas import SETTINGS, image, run
+from simulation.tools.test_unclean_elections import kill, partition, start
+
+from minikafka.cli.exits import ToolError
+from minikafka.sim.combined.storage_faults import PLENTY_BYTES, leave_free
+from minikafka_client import Admin, ClientError, CorruptData, Producer
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+OLD, NEW = [b"old"], [b"new %d" % number for number in range(5)]
+QUICK = SETTINGS | {"replica.lag.time.max.ms": "2000", "auto.leader.rebalance.enable": "false"}
+SAFE = QUICK | {"min.insync.replicas": "2"}
+FLUSH = {"log.flush.interval.messages": "1"}
+
+
+async def write(world, values, **options):
+    async with Producer(world.bootstrap, **options) as producer:
+        for value in values:
+            await producer.send("t", value)
+
+
+async def begin(world, replicas=(1, 2, 3)):
+    """Create the topic with one record, which is flushed because it is the first."""
+    await world.create(list(replicas))
+    await write(world, OLD)
+    await asyncio.sleep(3)
+
+
+async def until_in_sync(world):
+    await until(lambda: len(partition(world).isr) == len(partition(world).replicas), 60)
+
+
+async def restart_with(world, settings):
+    for node in world.nodes:
+        node.stop()
+        await node.down.wait()
+        node.configure(settings)
+    await world.start()
+
+
+def lose_power(node):
+    node.disk.loss = "lose"
+    node.crash(power=True)
+
+
+def cut_followers(world, change):
+    for follower in "b2", "b3":
+        change("b1", follower)
+
+
+async def write_what_is_acknowledged(world, values):
+    """Write with `acks=all`, and return the values that were acknowledged within five seconds."""
+    async with Producer(world.bootstrap, delivery_timeout_ms=5000, request_timeout_ms=4000) as out:
+        sent = await asyncio.gather(*(out.send("t", v) for v in values), return_exceptions=True)
+    return [v for v, each in zip(values, sent, strict=True) if not isinstance(each, ClientError)]
+
+
+@shows(
+    "When records can be lost",
+    "With three replicas, `min.insync.replicas=2`, `acks=all` and eligible leader replicas, an "
+    "acknowledged record survives the failure of any one machine.",
+)
+@pytest.mark.parametrize(
+    ("failure", "broker_id"), [("kill", 1), ("power", 1), ("disk", 1), ("power", 2), ("disk", 3)]
+)
+@simulated(3, SAFE)
+async def test_an_acknowledged_record_survives_any_one_machine(world, failure, broker_id):
+    await begin(world)
+    await write(world, NEW)
+    node = world.nodes[broker_id - 1]
+    node.disk.loss = "lose"
+    node.crash(power=failure != "kill")
+    if failure == "disk":
+        replace_disk(node)
+    await asyncio.sleep(6)
+    assert await world.stored() == OLD + NEW
+    node.start()
+    await until_in_sync(world)
+    assert await world.stored() == OLD + NEW
+
+
+@shows("When records can be lost", "An upgrade does not enable that feature.")
+@pytest.mark.parametrize("level", [0, 1])
+@simulated("1+3", SAFE)
+async def test_a_leader_that_was_alone_in_sync_needs_eligible_replicas(world, level):
+    """The leader stops answering its followers, and then loses its unflushed records."""
+    async with Admin(world.bootstrap) as admin:
+        await admin.update_features({"eligible.leader.replicas.version": level}, downgrade=True)
+    await restart_with(world, {})
+    await begin(world)
+    await write(world, NEW)
+    cut_followers(world, world.network.cut)
+    await write(world, [b"not replicated"], acks=1)
+    await until(lambda: list(partition(world).isr) == [1])
+    lose_power(world.nodes[1])
+    cut_followers(world, world.network.heal)
+    await asyncio.sleep(5)
+    await start(world, 1)
+    await until_in_sync(world)
+    assert await world.stored() == OLD + NEW * level
+
+
+@shows("With `acks=0` or `acks=1`", "Use `acks=all`")
+@pytest.mark.parametrize("acks", [0, 1, "all"])
+@simulated("1+3", SAFE | {"replica.lag.time.max.ms": "30000"})
+async def test_a_failover_loses_what_only_the_leader_had(world, acks):
+    await begin(world)
+    cut_followers(world, lambda *ends: world.network.cut(*ends, lose=True))
+    writing = asyncio.ensure_future(write(world, NEW, acks=acks))
+    await asyncio.sleep(1)
+    assert writing.done() == (acks != "all")
+    await kill(world, 1)
+    await writing
+    assert await world.stored() == OLD + NEW * (acks == "all")
+
+
+@shows("A power failure loses", "Set `log.flush.interval.messages=1`.")
+@pytest.mark.parametrize("settings", [{}, FLUSH], ids=["default", "flush"])
+@pytest.mark.parametrize("replicas", [[1], [1, 2, 3]], ids=["one", "three"])
+@simulated("1+3", SAFE)
+async def test_a_power_failure_loses_unflushed_records(world, replicas, settings):
+    await restart_with(world, settings)
+    await begin(world, replicas)
+    await write(world, NEW)
+    for node in world.nodes[2:]:
+        node.crash(power=False)
+    lose_power(world.nodes[1])
+    await asyncio.sleep(5)
+    await start(world, 2, 3)
+    await start(world, 1)
+    await until_in_sync(world)
+    assert await world.stored() == OLD + NEW * bool(settings)
+
+
+@shows("The only in-sync replica", "Use three replicas")
+@pytest.mark.parametrize("fault", ["damage", "deletion"])
+@pytest.mark.parametrize("replicas", [[1], [1, 2, 3]], ids=["one", "three"])
+@simulated("1+3", SAFE)
+async def test_the_only_replica_loses_what_its_files_lose(world, replicas, fault):
+    await begin(world, replicas)
+    await write(world, NEW)
+    node = world.nodes[1]
+    node.stop()
+    await node.down.wait()
+    ((path, size),) = node.segments("t-0")
+    if fault == "damage":
+        node.disk.flip(path, size - 3)
+    else:
+        node.disk.mount().unlink(path)
+    await start(world, 1)
+    await run(world, "partitions elect t")
+    if len(replicas) == 3:
+        assert await world.stored() == OLD + NEW
+    elif fault == "deletion":
+        assert await world.stored() == []
+    else:
+        with pytest.raises(CorruptData):
+            await world.stored()
+
+
+@shows("The only in-sync replica", "and set `min.insync.replicas=2` with `configs alter`")
+@pytest.mark.parametrize("place", ["file", "configs alter"])
+@simulated("1+3", QUICK)
+async def test_an_unclean_election_loses_what_one_replica_acknowledged(world, place):
+    await begin(world)
+    if place == "file":
+        await restart_with(world, {"min.insync.replicas": "2"})
+        await until_in_sync(world)
+    else:
+        await run(world, "configs alter broker --set min.insync.replicas=2")
+    await kill(world, 2, 3)
+    acknowledged = await write_what_is_acknowledged(world, NEW)
+    await kill(world, 1)
+    await start(world, 2, 3)
+    await run(world, "partitions elect t --unclean --lost 1")
+    await asyncio.sleep(5)
+    assert (acknowledged, await world.stored()) == (NEW if place == "file" else [], OLD)
+
+
+@shows("The only in-sync replica", "Run `cluster health` before you remove one.")
+@pytest.mark.parametrize("is_checked", [False, True])
+def test_removing_the_only_intact_replica_loses_records(capsys, is_checked):
+    """The ISR needs a damaged follower, which the controller does not know when it reassigns."""
+
+    async def scenario(world, intact, damaged, stopped):
+        await world.stop(stopped)
+        await delete_oldest_segments(world, damaged, 1)
+        await world.until(lambda: len(world.partition.isr) == 2)
+        if is_checked:
+            with pytest.raises(ToolError):
+                await run(world.cluster, "cluster health --json")
+            assert json.loads(capsys.readouterr().out)["damagedReplicas"]
+            leave_free(world.nodes[damaged], PLENTY_BYTES)
+            await world.start(stopped)
+            await world.assert_all_intact()
+            await run(world.cluster, "cluster health")
+        await reassign(world, [damaged])
+        assert (world.log(damaged).segments.base_offsets[0] == 0) == is_checked
+        world.cluster.findings.violations.clear()
+
+    damage_world.run(scenario, REPAIR_SETTINGS)
+
+
+def election_of_the_guide():
+    guide = (ROOT / "docs/operating/recovery.md").read_text(encoding="utf-8")
+    return re.search(r"`minikafka ([^`]*)`, where 3 is the\s+restored node", guide)[1]
+
+
+@shows("A restored node wins", "Follow all three steps, including the election.")
+@pytest.mark.parametrize("has_election", [False, True])
+@simulated(3, SAFE | FLUSH)
+async def test_a_restored_node_that_starts_last_wins_without_the_election(world, has_election):
+    *intact, restored = world.nodes
+    await begin(world)
+    restored.stop()
+    await restored.down.wait()
+    backup = restored.copy_files()
+    restored.start()
+    await until(lambda: restored.is_serving)
+    await until_in_sync(world)
+    await write(world, NEW)
+    await asyncio.sleep(1)
+    for node in world.nodes:
+        node.crash(power=False)
+    restored.replace_files(backup)
+
+    for node in intact:
+        node.start()
+    await asyncio.sleep(8)
+    if has_election:
+        assert image(world).brokers[3].fenced
+        assert await run(world, election_of_the_guide()) == []
+    restored.start()
+    await asyncio.sleep(8)
+    assert await world.stored() == OLD + NEW * has_election
+
+
+@shows("A majority of the voters", "Replace one disk at a time")
+@pytest.mark.parametrize("rounds", [[[1, 2]], [[1], [2]]], ids=["together", "in turn"])
+@simulated(3, SAFE)
+async def test_two_empty_voters_start_a_cluster_without_topics(world, rounds):
+    await begin(world)
+    for broker_ids in rounds:
+        if len(broker_ids) > 1:
+            world.nodes[2].crash(power=False)  # It could otherwise win the election.
+        for broker_id in broker_ids:
+            replace_disk(world.nodes[broker_id - 1])
+            world.nodes[broker_id - 1].start()
+        await asyncio.sleep(10)
+    async with Admin(world.nodes[0].address) as admin:
+        assert ("t" in await admin.list_topics()) == (len(rounds) == 2)
+    if len(rounds) == 2:
+        assert await world.stored() == OLD
