@@ -3,7 +3,7 @@
 import math
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
-from typing import IO, Any, Final
+from typing import IO, Any, Final, cast
 
 from minikafka.runtime.entropy import random_source
 from minikafka.testing.clients import connect
@@ -115,11 +115,8 @@ class Case:
 
     def _new_producer(self, **options: str) -> BlockingProducer[Any, Any]:
         settings = self._client_settings() | options
-        producer: BlockingProducer[Any, Any]
-        producer = self._resources.enter_context(
-            connect(Producer, self.kafka.bootstrap, **settings)
-        )
-        return producer
+        connection = connect(Producer, self.kafka.bootstrap, **settings)
+        return cast("BlockingProducer[Any, Any]", self._resources.enter_context(connection))
 
     def _write(
         self, producer: BlockingProducer[Any, Any], inputs: Sequence[Input], how: str
