@@ -35,7 +35,9 @@ def running_scene(folder: Path) -> Iterator[Cluster]:
         with (
             blocking.Consumer(bootstrap, "dead", group="billing"),
             blocking.ShareConsumer(bootstrap, "orders", group="workers", start="earliest") as jobs,
-            blocking.Producer(bootstrap, transactional_id="paying") as paying,
+            blocking.Producer(
+                bootstrap, transactional_id="paying", transaction_timeout_ms=_PATIENCE_MS
+            ) as paying,
         ):
             jobs.accept(next(iter(jobs)))
             kafka.wait_for_group("billing", members=1)
