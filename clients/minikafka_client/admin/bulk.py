@@ -19,6 +19,11 @@ from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsResource,
     DescribeConfigsResponse,
 )
+from minikafka.protocol.messages.describe_delegation_token import (
+    DescribeDelegationTokenOwner,
+    DescribeDelegationTokenRequest,
+    DescribeDelegationTokenResponse,
+)
 from minikafka.protocol.messages.describe_groups import (
     DescribeGroupsRequest,
     DescribeGroupsResponse,
@@ -120,6 +125,21 @@ async def try_describe_groups(
     node_ids = {name: node.node_id for name, node in found.coordinators.items()}
     await _in_batches(node_ids, describe_classic, describe_modern, *[fetch_offsets] * with_offsets)
     return found
+
+
+async def try_list_tokens(admin: AdminCalls, user: str) -> dict[str, str]:
+    """Return the owner of each delegation token that `user` owns or has requested, by token id.
+
+    The result omits the tokens that the caller may not describe, so it cannot show that none exist.
+    """
+    asked = DescribeDelegationTokenOwner(principal_type="User", principal_name=user)
+    request = DescribeDelegationTokenRequest(owners=[asked])
+    return {
+        each.token_id: each.principal_name
+        for each in (await _try_ask(admin, None, request, DescribeDelegationTokenResponse)).tokens
+        # The broker also returns the tokens that the user may only renew.
+        if user in (each.principal_name, each.token_requester_principal_name)
+    }
 
 
 async def _in_batches(

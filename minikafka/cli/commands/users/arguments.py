@@ -32,7 +32,8 @@ examples:
   minikafka users set alice --password-file alice.password
 """,
     "delete": """\
-Delete a user's credentials. The user's ACLs and quotas remain.
+Delete a user's credentials. The user's ACLs, quotas, open connections and
+delegation tokens remain. A warning names the tokens that you may describe.
 
 examples:
   minikafka users delete alice

@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from argparse import Namespace
+from contextlib import suppress
 from getpass import getpass
 from pathlib import Path
 from typing import Final
 
 from minikafka.cli.connecting.administration import Action, run_admin
 from minikafka.cli.exits import OK, UsageError
-from minikafka.cli.terminal.output import print_json, print_table
+from minikafka.cli.terminal.output import print_json, print_message, print_table
 from minikafka.operations.access import change_credentials
 from minikafka.protocol.scram import SCRAM_BY_NAME
 from minikafka.text.text_file import TextFileError, decode_text
 from minikafka_client import Admin
+from minikafka_client.admin.bulk import try_list_tokens
+
+_TOKEN_LOOKUP_S: Final = 10
 
 
 def run(options: Namespace) -> int:
@@ -72,7 +77,21 @@ async def _delete(admin: Admin, options: Namespace) -> int:
     user = options.user
     mechanisms = options.mechanisms or (await admin.describe_scram_credentials([user]))[user]
     await change_credentials(admin, user, dict.fromkeys(sorted(mechanisms)))
-    return _done(options, sorted(set(mechanisms)))
+    status = _done(options, sorted(set(mechanisms)))
+    with suppress(TimeoutError):  # The deletion has succeeded, whatever happens to the lookup.
+        async with asyncio.timeout(_TOKEN_LOOKUP_S):
+            _warn_of_tokens(user, await try_list_tokens(admin, user))
+    return status
+
+
+def _warn_of_tokens(user: str, owners: dict[str, str]) -> None:
+    for token_id, owner in sorted(owners.items()):
+        print_message(
+            f"Warning: {user} can still authenticate as {owner} with the delegation token "
+            f"{token_id}, until it expires."
+        )
+    if owners:
+        print_message("To end that access, see docs/reference/security.md#revoking-a-users-tokens.")
 
 
 def _done(options: Namespace, mechanisms: list[str]) -> int:

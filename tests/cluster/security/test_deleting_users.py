@@ -1,0 +1,99 @@
+"""`minikafka users delete` warns about the user's delegation tokens, if it can look them up."""
+
+import asyncio
+import json
+from base64 import b64encode
+
+import pytest
+from harness.security.logins import SHA_256, Client
+from harness.tools.commands import PATIENT, Commands
+from harness.waiting import wait_until
+
+from minikafka.cli.commands.users import command
+from minikafka.protocol.messages.create_delegation_token import (
+    CreatableRenewers,
+    CreateDelegationTokenRequest,
+)
+from minikafka.testing import Cluster
+
+LOOKUP = "DescribeDelegationToken"
+DELETED = {"user": "shop", "mechanisms": [SHA_256]}
+
+
+@pytest.fixture(scope="module")
+def kafka():
+    users = {"shop": "secret", "bank": "secret"}
+    with Cluster(
+        config={"delegation.token.secret.key": "key"},
+        security={"kind": SHA_256.lower(), "tls": False, "users": users},
+        listeners={"OPEN": "plaintext"},
+    ) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def tokens(kafka):
+    """Return the tokens that `shop` owns, has requested and may only renew."""
+
+    async def create(requester, owner, renewer):
+        host, _, port = kafka.bootstrap.partition(":")
+        client = await Client.connect(int(port), host)
+        assert not await client.log_in(requester, "secret", SHA_256)
+        request = CreateDelegationTokenRequest(
+            owner_principal_type="User",
+            owner_principal_name=owner,
+            renewers=[CreatableRenewers(principal_type="User", principal_name=renewer)],
+        )
+        token = await client.call(request)
+        client.transport.close()
+        await client.ends()
+        assert not token.error_code
+        return token
+
+    roles = [("bank", "shop", "bank"), ("shop", "bank", "bank"), ("bank", "bank", "shop")]
+    return [asyncio.run(create(*each)) for each in roles]
+
+
+def as_bank(kafka):
+    login = f"security.protocol=SASL_PLAINTEXT sasl.mechanism={SHA_256} sasl.username=bank"
+    options = [word for each in login.split() for word in ("-X", each)]
+    return Commands(kafka.bootstrap, (*PATIENT, *options, "-X", "sasl.password=secret"))
+
+
+def delete_shop(commands):
+    """Create the user again and delete it. Return the messages."""
+    commands.run("users", "set", "shop", "-m", SHA_256, stdin=b"secret\n")
+    wait_until(lambda: "shop" in commands.run("users", "list").out)
+    done = commands.run("users", "delete", "shop", "--json")
+    assert json.loads(done.out) == DELETED
+    wait_until(lambda: "shop" not in commands.run("users", "list").out)
+    return done.err
+
+
+def test_warning_names_the_owned_and_requested_tokens_without_their_secrets(kafka, tokens):
+    owned, requested, renewable = tokens
+    wait_until(lambda: requested.token_id in delete_shop(as_bank(kafka)))
+    warning = delete_shop(as_bank(kafka))  # The first deletion has left the tokens in place.
+    assert (
+        f"shop can still authenticate as shop with the delegation token {owned.token_id}" in warning
+    )
+    assert f"as bank with the delegation token {requested.token_id}" in warning
+    assert renewable.token_id not in warning
+    for token in tokens:
+        assert b64encode(token.hmac).decode() not in warning
+        assert token.hmac.hex() not in warning
+
+
+@pytest.mark.usefixtures("tokens")
+def test_failed_lookup_changes_nothing(kafka, monkeypatch, caplog):
+    assert delete_shop(Commands(kafka.bootstraps["OPEN"])) == ""
+    for code in ("DELEGATION_TOKEN_AUTH_DISABLED", "UNKNOWN_SERVER_ERROR", "REQUEST_TIMED_OUT"):
+        with kafka.faults.error(LOOKUP, code) as fault:
+            assert delete_shop(as_bank(kafka)) == ""
+            assert fault.hits == 1
+    with kafka.faults.drop_response(LOOKUP, disconnect=True):
+        assert delete_shop(as_bank(kafka)) == ""
+    monkeypatch.setattr(command, "_TOKEN_LOOKUP_S", 0.1)
+    with kafka.faults.drop_response(LOOKUP):
+        assert delete_shop(as_bank(kafka)) == ""
+    assert not caplog.records
