@@ -9,9 +9,7 @@ PAGES = {
     "SECURITY.md": "Known exposures",
 }
 # The statements of these pages do not all have tests yet.
-PENDING = [
-    "SECURITY.md",
-]
+PENDING: list[str] = []
 
 # (the first words of a statement, the words of it that no test shows, why none can)
 UNTESTABLE_LOSSES: list[tuple[str, str, str]] = [
@@ -23,7 +21,18 @@ UNTESTABLE_LOSSES: list[tuple[str, str, str]] = [
 ]
 
 # The same for SECURITY.md.
-UNTESTABLE_EXPOSURES: list[tuple[str, str, str]] = []
+UNTESTABLE_EXPOSURES: list[tuple[str, str, str]] = [
+    (
+        "Unlike Kafka's, a config provider",
+        "Let only trusted users write to those directories.",
+        "The operating system enforces this. A test shows the exposure.",
+    ),
+    (
+        "On Windows, a private key",
+        "Keep the user's temporary directory private.",
+        "Linux has no such file, and the operating system enforces the remedy.",
+    ),
+]
 
 
 def test_every_loss_and_exposure_is_quoted_by_a_test() -> None:

@@ -19,6 +19,7 @@ _PACKAGES = {
     "node": "nodejs",
     "npm": "npm",
     "mvn": "maven",
+    "openssl": "openssl",
     "zsh": "zsh",
     "fish": "fish",
 }

@@ -11,6 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from harness.brokers import processes
 from harness.brokers.broker import RunningBroker, free_port
+from harness.promises import shows
 from harness.security.certificates import Identity
 from harness.tools.advice import follow_advice
 from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
@@ -230,6 +231,11 @@ async def test_voters_that_deny_each_other_are_reported(tmp_path: Path) -> None:
         await until_found(examine_first)
 
 
+@shows(
+    "OAuth without an expected issuer",
+    "`minikafka doctor` names the affected listeners.",
+    "`sasl.oauthbearer.allow.unverified.issuer=true` silences the doctor.",
+)
 async def test_oauth_listener_without_an_issuer_starts_and_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 from harness.brokers.broker import RunningBroker, free_port
 from harness.brokers.metrics import Samples
+from harness.promises import shows
 from harness.security.certificates import Identity
 from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
 from harness.waiting import wait_until
@@ -106,6 +107,11 @@ async def test_closed_listener_is_named_and_the_advice_opens_it(tmp_path: Path) 
         await until_found(lambda: examine_at_home(node))
 
 
+@shows(
+    "Listeners whose stored configs",
+    "A stored protocol still applies after you add SASL or TLS to the file.",
+    "which reports `listener-weakened`",
+)
 async def test_weaker_stored_protocol_is_a_note_and_the_advice_ends_it(tmp_path: Path) -> None:
     node, key = RunningBroker(tmp_path), "listener.security.protocol.map"
     outside = f"127.0.0.1:{free_port()}"

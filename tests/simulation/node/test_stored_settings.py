@@ -8,6 +8,7 @@ import asyncio
 from contextlib import suppress
 
 import pytest
+from harness.promises import shows
 from harness.security.logins import PLAIN, SCRAM, Client, until_serving
 from harness.waiting import eventually
 
@@ -407,6 +408,7 @@ def test_listener_that_only_the_file_secures_stays_closed_until_the_stored_map_a
 
 
 @pytest.mark.parametrize("inter_broker", ["PLAINTEXT", "NEW"])
+@shows("Listeners whose stored configs", "cannot bind a stored address")
 def test_client_listener_does_not_fall_back_with_less_protection(inter_broker, caplog):
     async def scenario(nodes):
         (node,) = nodes

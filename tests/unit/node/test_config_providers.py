@@ -4,6 +4,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from harness.promises import shows
 
 from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.settings.declare import SettingError
@@ -101,6 +102,7 @@ def test_root_directory_allows_every_path(secrets: Path) -> None:
         ("${file:DIR/some/out:rack}", "", None),
     ],
 )
+@shows("Unlike Kafka's, a config provider")
 def test_link_out_of_the_allowed_paths_is_followed_and_reported(
     secrets: Path, reference: str, allowed: str, escaping: str | None
 ) -> None:

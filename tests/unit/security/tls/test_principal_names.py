@@ -1,7 +1,11 @@
 """Tests certificate subjects and principal mapping rules against Java and Kafka 4.3."""
 
+from pathlib import Path
+
 import pytest
-from harness.security.certificates import Identity, der
+from harness.promises import shows
+from harness.security.certificates import Identity, client_context, der
+from unit.security.tls.listeners import MUTUAL, ROOT, listening
 
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.tls.certificate import distinguished_name, read_certificate
@@ -96,3 +100,26 @@ def test_invalid_rule_is_quoted_in_the_error(rule: str) -> None:
     with pytest.raises(SecurityConfigError) as refusal:
         SslPrincipalMapper(f"RULE:x/y/,{rule}")
     assert rule in str(refusal.value)
+
+
+@shows(
+    r"`\b` in a principal mapping rule",
+    r"`^CN=(\w+)\b.*$` therefore gives a certificate for `CN=adminé` the permissions of `admin`.",
+    "End the name with `,` or `$` instead",
+)
+@pytest.mark.parametrize(
+    ("pattern", "rest", "principal"),
+    [
+        (r"^CN=(\w+)\b.*$", "", "User:admin"),
+        (r"^CN=(\w+)$", "", "User:CN=adminé"),
+        (r"^CN=(\w+),.*$", ",O=Shop", "User:CN=adminé,O=Shop"),
+    ],
+)
+async def test_word_boundary_maps_a_longer_name_to_a_shorter_one(
+    tmp_path: Path, pattern: str, rest: str, principal: str
+) -> None:
+    rules = {"ssl.principal.mapping.rules": f"RULE:{pattern}/$1/,DEFAULT"}
+    async with listening(MUTUAL | rules) as listener:
+        for name, expected in (("admin", "User:admin"), ("adminé", principal)):
+            own = Identity(f"CN={name}{rest}", ROOT).write_pem(tmp_path / "own.pem")
+            assert await listener.principal(client_context(ROOT, own)) == expected

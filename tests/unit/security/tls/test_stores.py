@@ -10,6 +10,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import NoEncryption, PrivateFormat, pkcs12
 from cryptography.x509.name import _ASN1Type
+from harness.promises import shows
 from harness.security.certificates import Identity, client_context, jks, pkcs12_trust_store
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, settings_of
 
@@ -126,6 +127,11 @@ def test_certificate_beside_a_pkcs12_key_needs_its_own_alias(
         assert f"truststore.jks: the certificate {each.name.rfc4514_string()} is not" in message
 
 
+@shows(
+    "A PKCS12 trust store with private keys",
+    "if its subject is a BMPString without Latin letters",
+    "use a separate trust store without private keys.",
+)
 async def test_only_a_store_without_keys_keeps_out_an_issuer_with_a_bmp_subject(
     tmp_path: Path,
 ) -> None:

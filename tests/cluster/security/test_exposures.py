@@ -1,0 +1,252 @@
+"""Causes the exposures of SECURITY.md that need a running node, and applies their remedies."""
+
+import asyncio
+import json
+import os
+import ssl
+import subprocess
+import sys
+import time
+from base64 import b64decode, b64encode
+from contextlib import closing, contextmanager, suppress
+
+import pytest
+from harness.brokers import processes
+from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
+from harness.promises import shows
+from harness.protocol.peer import Peer, Topic
+from harness.security.logins import OAUTHBEARER, PLAIN, SHA_256, Client
+from harness.tools.commands import Commands, captured
+from harness.tools.console import ConsoleClient
+from harness.waiting import wait_until
+from unit.records.raw import batch, gzip, record
+from unit.security.test_oauth_tokens import key_set, token
+
+from minikafka.cli.main import main
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.scram import SCRAM_BY_NAME
+from minikafka.records.compression import Codec
+from minikafka.server.settings.keys.sasl import JWT_VALIDATOR
+from minikafka.testing import Cluster
+from minikafka_client import CorruptData, TopicPartition, blocking
+
+pytestmark = pytest.mark.own_broker
+
+
+@pytest.fixture(scope="module")
+def kafka():
+    """Run a node with SCRAM over TLS, SCRAM without TLS, and a listener for anonymous clients."""
+    with Cluster(
+        security={"kind": SHA_256.lower(), "tls": True, "users": {"shop": "secret"}},
+        listeners={"CLEAR": {"kind": SHA_256.lower(), "tls": False}, "OPEN": "plaintext"},
+        topics=["orders"],
+    ) as cluster:
+        yield cluster
+
+
+@shows(
+    "OAuth without an expected issuer",
+    "A user of another tenant can then authenticate under the name in their token",
+    "Set `sasl.oauthbearer.expected.issuer` to the `iss` claim of your tokens, and restart "
+    "each node.",
+    "Also set `sasl.oauthbearer.expected.audience`, without which a listener accepts tokens that "
+    "name no audience.",
+)
+async def test_oauth_admits_other_tenants_until_the_issuer_is_set(tmp_path, monkeypatch):
+    node, port, keys = RunningBroker(tmp_path), free_port(), tmp_path / "keys"
+    keys.write_bytes(key_set("ec"))
+    allowed = f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={keys.as_uri()}"
+    environment = processes._environment() | {"KAFKA_OPTS": allowed}
+    monkeypatch.setattr(processes, "_environment", lambda: environment)
+    settings = listener_settings(node, Listener("IN", port, "SASL_PLAINTEXT")) | {
+        "sasl.enabled.mechanisms": "OAUTHBEARER",
+        "listener.name.in.oauthbearer.sasl.jaas.config": f"{OAUTHBEARER};",
+        "listener.name.in.oauthbearer.sasl.server.callback.handler.class": JWT_VALIDATOR,
+        "sasl.oauthbearer.jwks.endpoint.url": keys.as_uri(),
+    }
+
+    async def admits(issuer, audience):
+        client, now_s = await Client.connect(port, node.host), int(time.time())
+        code = await client.show(token(iss=issuer, aud=audience, iat=now_s, exp=now_s + 3600))
+        client.transport.close()
+        await client.ends()
+        return code == ErrorCode.NONE
+
+    node.configure(settings)
+    with node:
+        assert await admits("other tenant", None)
+        node.stop()
+        node.configure(settings := settings | {"sasl.oauthbearer.expected.issuer": "shop"})
+        node.start()
+        assert not await admits("other tenant", None)
+        assert await admits("shop", None)
+        node.stop()
+        node.configure(settings | {"sasl.oauthbearer.expected.audience": "kafka"})
+        node.start()
+        assert not await admits("shop", None)
+        assert await admits("shop", "kafka")
+
+
+@shows(
+    "Listeners whose stored configs",
+    "the inter-broker listener can open without SASL or TLS.",
+    "The file can also reopen a listener that you had removed or moved.",
+    "Keep the file and the stored configs alike.",
+    "After a change, run `minikafka doctor server.properties`, which reports `listener-weakened` "
+    "or `configs-unapplied`.",
+)
+def test_file_reopens_listeners_unless_it_matches_the_stored_configs(tmp_path):
+    node, key = RunningBroker(tmp_path), "listener.security.protocol.map"
+    commands, inner, old, more = Commands(node.bootstrap), free_port(), free_port(), free_port()
+    login = {
+        "sasl.enabled.mechanisms": "PLAIN",
+        "sasl.mechanism.inter.broker.protocol": "PLAIN",
+        "listener.name.inner.plain.sasl.jaas.config": f'{PLAIN} username="a" password="b" '
+        'user_a="b";',
+    }
+    secured = Listener("INNER", inner, "SASL_PLAINTEXT")
+    unsecured = [Listener(*each, "PLAINTEXT") for each in (("INNER", inner), ("OLD", old))]
+
+    def restart_with(*listeners):
+        node.stop()
+        node.configure(
+            listener_settings(node, *listeners) | login | {"inter.broker.listener.name": "INNER"}
+        )
+        node.start()
+
+    def doctor(*words):
+        report = json.loads(captured(lambda: main(["doctor", *words, "--json"])).out)
+        return {each["code"] for each in report["findings"] + report["notes"]}
+
+    advertised = {"advertised.listeners": f"PLAINTEXT://{node.bootstrap}"}
+    node.configure(listener_settings(node, unsecured[1]) | login | advertised)
+    with node:
+        stored = listener_settings(node, secured)
+        changes = [f"--set={name}={stored[name]}" for name in ("listeners", key)]
+        commands.run("configs", "alter", "broker", node.node_id, *changes, "--yes")
+        wait_until(lambda: "refused" in doctor("-b", f"{node.host}:{old}"))
+
+        # The stored map lacks the listeners that the file names, so the node drops it.
+        restart_with(*unsecured, Listener("MORE", more, "PLAINTEXT"))
+        for port in (inner, old):
+            assert Commands(f"{node.host}:{port}").json("cluster", "describe")["clusterId"]
+        assert "configs-unapplied" in doctor(str(node.properties_file))
+
+        restart_with(secured)
+        assert "wants-login" in doctor("-b", f"{node.host}:{inner}")
+        assert "refused" in doctor("-b", f"{node.host}:{old}")
+        assert not doctor(str(node.properties_file)) & {"configs-unapplied", "listener-weakened"}
+
+
+@shows("Unlike Kafka, SCRAM accepts", "Use SCRAM over TLS.")
+@pytest.mark.parametrize("listener", ["CLEAR", "SASL_SSL"])
+async def test_repeated_nonce_needs_the_password_and_tls_hides_the_exchange(kafka, listener):
+    host, _, port = kafka.bootstraps[listener].partition(":")
+    trusted = kafka.client_settings("sdk")["ssl_cafile"]
+    context = ssl.create_default_context(cafile=trusted) if listener == "SASL_SSL" else None
+    overheard, taps = bytearray(), []
+
+    async def copy(reader, writer):
+        with closing(writer), suppress(ConnectionError):
+            while data := await reader.read(65536):
+                overheard.extend(data)
+                writer.write(data)
+
+    async def tap(reader, writer):
+        taps.append(asyncio.current_task())
+        from_node, to_node = await asyncio.open_connection(host, port)
+        await asyncio.gather(copy(reader, to_node), copy(from_node, writer))
+
+    def exchange(password):
+        scram, first = SCRAM_BY_NAME[SHA_256], "n=shop,r=own-nonce"
+        challenge = bytes((yield f"n,,{first}".encode())).decode()
+        nonce, salt, rounds = (part[2:] for part in challenge.split(","))
+        final = f"c=biws,r=own-nonce{nonce}"
+        key = scram.client_key(scram.salted_password(password, b64decode(salt), int(rounds)))
+        proof = scram.masked(key, scram.stored_key(key), f"{first},{challenge},{final}".encode())
+        yield f"{final},p=".encode() + b64encode(proof)
+
+    async with await asyncio.start_server(tap, host, 0) as server:
+        address, loop = server.sockets[0].getsockname(), asyncio.get_running_loop()
+        for password in (b"secret", b"wrong"):
+            transport, client = await loop.create_connection(Client, *address, ssl=context)
+            client.transport = transport
+            assert (await client.exchange(SHA_256, exchange(password)) == 0) == (
+                password == b"secret"
+            )
+            transport.abort()
+        await asyncio.gather(*taps)
+    assert (b"own-nonce" in overheard) == (listener == "CLEAR")
+
+
+@contextmanager
+def console(*words, **variables):
+    command = [sys.executable, "-m", "minikafka", "console", "--port", "0", *words]
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL, "text": True}
+    with subprocess.Popen(command, env=os.environ | variables, **pipes) as process:
+        try:
+            yield ConsoleClient(process.stdout.readline().split()[-1])
+        finally:
+            process.kill()
+
+
+@shows("A console on loopback", "Set `MINIKAFKA_CONSOLE_TOKEN`.")
+def test_console_lends_its_credentials_unless_it_has_a_token(kafka, tmp_path):
+    file = tmp_path / "shop.properties"
+    file.write_text(
+        f"bootstrap.servers={kafka.bootstraps['CLEAR']}\nsecurity.protocol=SASL_PLAINTEXT\n"
+        f"sasl.mechanism={SHA_256}\nsasl.username=shop\nsasl.password=secret"
+    )
+    with console("-F", str(file)) as stranger:
+        stranger.until(lambda found: "orders" in str(found), "topics")
+    with console("-F", str(file), MINIKAFKA_CONSOLE_TOKEN="hush") as client:
+        assert client.request("GET", "/api/topics", {}).status == 401
+        assert client.request("GET", "/api/about", {"X-Console-Token": "hush"}).status == 200
+
+
+@shows(
+    "`minikafka consume` prints a record's escape",
+    "Pipe the output through `cat -v`. `--json` escapes the escape character, but not "
+    "controls such as U+009B, which some terminals also obey.",
+)
+def test_only_cat_hides_all_escape_sequences(kafka):
+    commands, text = Commands(kafka.bootstraps["OPEN"]), "\x1b]0;title\x07\x9b2J\x7f"
+    with blocking.Producer(commands.bootstrap) as producer:
+        data = text.encode()
+        producer.send("orders", data, key=data, headers={text: data})
+    words = ("consume", "orders", "-n", 1, "-o", "beginning")
+    plain, as_json = commands.run(*words).out, commands.run(*words, "--json").out
+    assert text in plain
+    assert "\x1b" not in as_json
+    assert "\x9b" in as_json
+    for printed in (plain, as_json):
+        shown = subprocess.check_output(["cat", "-v"], input=printed.encode())
+        assert shown.decode().removesuffix("\n").isprintable()
+
+
+@shows(
+    "A writer can stop a partition's consumers", "Restrict who may write, and seek past the batch."
+)
+def test_unchecked_batch_stops_consumers_until_they_seek(tmp_path):
+    # The batch expands beyond the limit for checks, and has one record less than it claims.
+    now_ms, records = int(time.time() * 1000) + 60_000, [record(value=bytes(9 << 20))]
+    invalid = batch(records, compress=gzip, attributes=Codec.GZIP, count=2, base_timestamp=now_ms)
+    settings = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    with RunningBroker(tmp_path, settings) as node, Peer(node.host, node.port) as writer:
+        topic, commands = Topic.create(writer, "orders", 1, {}), Commands(node.bootstrap)
+        assert topic.produce(invalid).error_code == ErrorCode.NONE
+        commands.run("produce", "orders", stdin=b"later\n")
+        with blocking.Consumer(node.bootstrap, "orders", start="earliest") as consumer:
+            for _ in range(2):
+                with pytest.raises(CorruptData):
+                    next(iter(consumer))
+            consumer.seek(TopicPartition("orders", 0), 2)
+            assert next(iter(consumer)).value == b"later"
+        allow = ("acls", "add", "--topic", "orders", "--allow-principal")
+        commands.run(*allow, "User:shop", "--producer")
+        wait_until(
+            lambda: topic.produce(invalid).error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        )

@@ -1,0 +1,106 @@
+"""Causes the exposures of SECURITY.md that concern schemas, and applies their remedies."""
+
+import asyncio
+import cProfile
+import json
+import pstats
+from typing import Annotated, Literal
+
+import pydantic
+import pytest
+from confluent_kafka import schema_registry as confluent
+from confluent_kafka.schema_registry import avro, rule_registry, serde
+from confluent_kafka.serialization import MessageField, SerializationContext
+from harness.promises import shows
+from harness.schemas.registry_stand_in import framed, read, write
+
+from minikafka_client import serializers
+from minikafka_client.schema_registry.avro import AvroSerializer
+from minikafka_client.schema_registry.json_schema import JsonSchemaDeserializer
+
+USER = {
+    "type": "record",
+    "name": "User",
+    "fields": [{"name": "email", "type": "string", "confluent:tags": ["PII"]}],
+}
+RULE = {
+    "name": "hide",
+    "kind": "TRANSFORM",
+    "mode": "WRITEREAD",
+    "type": "ENCRYPT",
+    "tags": ["PII"],
+}
+
+
+class Masking(serde.FieldRuleExecutor):
+    """Takes the place of Confluent's encryption, which needs Tink and a key service."""
+
+    def type(self):
+        return "ENCRYPT"
+
+    def new_transform(self, ctx):
+        return lambda rule, field, value: "masked"
+
+
+@shows(
+    "Fields that a schema wants encrypted",
+    "They write a field with an `ENCRYPT` rule unencrypted",
+    "They log a warning if they fetch a schema with rules",
+    "by default a serializer registers its own schema and sees none.",
+    "Write to such topics with Confluent's serializers and `use.latest.version`.",
+)
+async def test_only_confluents_serializer_runs_the_rules(server, registry, caplog):
+    server.add("t-value", USER)["ruleSet"] = {"domainRules": [RULE]}
+    user = {"email": "jo@example.org"}
+
+    def write_with_confluent():
+        rules = rule_registry.RuleRegistry()
+        rules.register_executor(Masking())
+        options = {"auto.register.schemas": False, "use.latest.version": True}
+        with confluent.SchemaRegistryClient({"url": server.url}) as client:
+            serializer = avro.AvroSerializer(client, conf=options, rule_registry=rules)
+            return serializer(dict(user), SerializationContext("t", MessageField.VALUE))
+
+    assert (await asyncio.to_thread(write_with_confluent)).endswith(b"masked")
+    assert b"jo@example.org" in await write(AvroSerializer(registry, USER), user)
+    assert "data contract rules" not in caplog.text
+    assert b"jo@example.org" in await write(AvroSerializer(registry, use_latest_version=True), user)
+    assert "data contract rules" in caplog.text
+
+
+class Sum(pydantic.BaseModel):
+    inner: "Term | None"
+    kind: Literal["sum"]
+
+
+class Product(pydantic.BaseModel):
+    inner: "Term | None"
+    kind: Literal["product"]
+
+
+Term = Annotated[Sum | Product, pydantic.Field(discriminator="kind")]
+TERM = pydantic.TypeAdapter(Term)
+
+
+@shows("A small record can freeze", "Pass `validate=False`, and check the record yourself.")
+async def test_validation_doubles_its_work_with_each_level(server, registry):
+    version = server.add("t-value", TERM.json_schema(), "JSON")
+
+    def nested(depth, kind="product"):
+        term = None
+        for _ in range(depth):
+            term = {"inner": term, "kind": kind}
+        return framed(version, json.dumps(term).encode())
+
+    async def calls(deserializer, depth):
+        await read(deserializer, nested(1))  # This fetches the schema.
+        with cProfile.Profile() as profile:
+            deserializer.deserialize(nested(depth), serializers.SerializationContext("t", "value"))
+        return pstats.Stats(profile).total_calls
+
+    validating = JsonSchemaDeserializer(registry)
+    assert await calls(validating, 8) > 12 * await calls(validating, 4)
+    checking = JsonSchemaDeserializer(registry, validate=False, from_dict=TERM.validate_python)
+    assert await calls(checking, 40) < await calls(validating, 4)
+    with pytest.raises(ValueError, match="does not match any of the expected tags"):
+        await read(checking, nested(40, "other"))
