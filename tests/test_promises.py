@@ -8,8 +8,6 @@ PAGES = {
     "docs/reference/guarantees.md": "When records can be lost or skipped",
     "SECURITY.md": "Known exposures",
 }
-# The statements of these pages do not all have tests yet.
-PENDING: list[str] = []
 
 # (the first words of a statement, the words of it that no test shows, why none can)
 UNTESTABLE_LOSSES: list[tuple[str, str, str]] = [
@@ -36,10 +34,11 @@ UNTESTABLE_EXPOSURES: list[tuple[str, str, str]] = [
 
 
 def test_every_loss_and_exposure_is_quoted_by_a_test() -> None:
-    stated = {
-        page: list(statements((ROOT / page).read_text(encoding="utf-8"), heading))
+    stated = [
+        each
         for page, heading in PAGES.items()
-    }
+        for each in statements((ROOT / page).read_text(encoding="utf-8"), heading)
+    ]
     evidence = [
         each
         for path, source in text_files()
@@ -47,12 +46,7 @@ def test_every_loss_and_exposure_is_quoted_by_a_test() -> None:
         for each in evidence_in(path, source)
     ]
     untestable = {name: text for name, text, why in UNTESTABLE_LOSSES + UNTESTABLE_EXPOSURES if why}
-    pending = [repr(each.name) for page in PENDING for each in stated[page]]
-    found = [
-        fault
-        for fault in faults([each for page in PAGES for each in stated[page]], evidence, untestable)
-        if not (fault.startswith("No test") and any(name in fault for name in pending))
-    ]
+    found = list(faults(stated, evidence, untestable))
     assert not found, "\n".join(found)
 
 
