@@ -45,10 +45,9 @@ class BrokerCheck:
         if self._timer is None and len(self._nodes) > 1:
             self._timer = asyncio.get_running_loop().call_later(_INTERVAL_S, self._check)
 
-    def check_at(self, node_id: int) -> None:
-        """Ask one broker now, in addition to the scheduled checks."""
-        if not self._lifetime.closed:
-            self._lifetime.spawn(self._list_brokers(node_id), "brokers")
+    def check_at(self, node_id: int) -> asyncio.Task[None]:
+        """Ask one broker now, in addition to the scheduled checks. May raise Closed."""
+        return self._lifetime.spawn(self._list_brokers(node_id), "brokers")
 
     def close(self) -> None:
         if self._timer is not None:

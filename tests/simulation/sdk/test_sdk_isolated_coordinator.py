@@ -79,6 +79,19 @@ async def test_an_abort_rewinds_to_the_offsets_of_the_new_coordinator(world, pro
         assert await output(world) == [b"0", b"1"]
 
 
+@pytest.mark.parametrize(("distant", "latency_s"), [(["b2"], 0.08), (["b2", "b3"], 0.3)])
+@simulated(3, SETTINGS)
+async def test_a_slow_connection_attempt_does_not_lead_back(world, distant, latency_s):
+    async with failed_over(world) as clients:
+        for node in distant:
+            world.shape(node, latency_s=latency_s)
+        for step in (copy, abort, copy):
+            await step(*clients)
+        for node in distant:
+            world.shape(node, latency_s=0.001)
+        assert await output(world) == [b"0", b"1"]
+
+
 @simulated(3, SETTINGS)
 async def test_a_request_that_fails_at_the_old_coordinator_does_not_lead_back(world, monkeypatch):
     monkeypatch.setattr(broker_check.BrokerCheck, "check_at", lambda *_: None)  # It may be slow.
