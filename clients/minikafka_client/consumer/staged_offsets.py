@@ -32,6 +32,7 @@ class StagedOffsets:
         check_ownership: Callable[[], None],
         commit_ended: asyncio.Event | None,
     ) -> None:
+        self.cluster_id = cluster.cluster_id
         self.group = group
         self.offsets = offsets
         self.check_ownership = check_ownership

@@ -213,7 +213,8 @@ class TransactionRequests:
                 elif code in _NO_MEMBER:
                     code = ErrorCode.ILLEGAL_GENERATION
                 self._check(coordinator, code, name, each.partition_index)
-        staged.note_stored_at(node_id)
+        if staged.cluster_id == self._cluster.cluster_id:  # A node id is local to its cluster.
+            staged.note_stored_at(node_id)
         staged.check_ownership()
 
     def _without_member(self, group: GroupMetadata) -> GroupMetadata:

@@ -2,13 +2,15 @@
 
 import asyncio
 from contextlib import asynccontextmanager, suppress
+from uuid import UUID
 
 import pytest
 from harness.promises import shows
-from simulation.sdk_world import intercept, simulated
+from simulation.sdk_world import SINGLE_COPY, intercept, simulated
 
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorResponse
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
+from minikafka.sim.cluster import topologies
 from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 from minikafka_client.cluster import broker_check
 
@@ -177,3 +179,27 @@ async def test_losing_the_new_coordinator_leads_back_unless_the_node_is_stopped(
             world.network.heal("app", node)
         await copy(consumer, producer)
         assert await output(world) == [b"0", b"1" if is_stopped else b"0"]
+
+
+@simulated(1)
+async def test_the_consumer_ignores_the_coordinator_of_another_cluster(world, monkeypatch):
+    loop, plan = asyncio.get_running_loop(), topologies.NodePlan(7, "b7", True, True)
+    settings = SINGLE_COPY | {"offsets.topic.num.partitions": "1"}
+    # The simulation would draw the same cluster id again.
+    monkeypatch.setattr(topologies, "random_uuid", lambda _: UUID(int=1 << 100))
+    (target,) = topologies.make_nodes(loop, (plan,), settings, dynamic_voters=False)
+    target.start()
+    await asyncio.sleep(3)
+    for bootstrap in (world.bootstrap, target.address):
+        async with Admin(bootstrap) as admin:
+            await admin.create_topic(NewTopic("in", 1))
+    async with (
+        consumer_of(world) as consumer,
+        Producer(target.address, transactional_id="x") as producer,
+    ):
+        await consumer.committed([INPUT])
+        async with producer.transaction():
+            await producer.send_offsets(consumer, {INPUT: 1})
+        began_s = loop.time()
+        await consumer.committed([INPUT])
+        assert loop.time() - began_s < 0.05  # A retry would take longer, in virtual time.
