@@ -4,7 +4,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import re
 import socket
 import threading
 import time
@@ -35,6 +37,8 @@ from minikafka.text.properties import format_properties
 T = TypeVar("T")
 
 _BODY_MAX_BYTES: Final = 1 << 20
+_LINE_MAX_BYTES: Final = 4096
+_CHUNK_HEADER: Final = re.compile(rb"([0-9a-fA-F]+)[ \t]*(;.*)?\r\n")
 _CALLS: Final = sorted(
     name
     for name in vars(AsyncCluster)
@@ -123,6 +127,11 @@ class HttpApi(_LimitedServer):
                 path = self._properties[user] = f"{keys.directory}/{user}.properties"
                 keys.write(path, format_properties(cluster.client_settings("java", user)).encode())
 
+    def serve_in_running_loop(self) -> None:
+        """Accept connections for as long as the current event loop runs."""
+        self.timeout = 0
+        asyncio.get_running_loop().add_reader(self.fileno(), self.handle_request)
+
     def describe(self) -> dict[str, object]:
         """Return the addresses of the test cluster's brokers, of this HTTP server, and of the
         metrics endpoints and the schema registry if there are any.
@@ -199,6 +208,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body) + 1))
+        self.send_header("Connection", "close")  # Java's HttpClient would try to reuse it.
         self.end_headers()
         self.wfile.write(body + b"\n")
 
@@ -226,16 +236,34 @@ class _Handler(BaseHTTPRequestHandler):
             return HTTPStatus.CONFLICT, error
 
     def _read_body(self) -> bytes:
+        if self.headers.get("Transfer-Encoding", "").strip().lower() == "chunked":
+            return self._read_chunks()
         size = self.headers.get("Content-Length", "0")
         if "Transfer-Encoding" in self.headers or not size.isdecimal():
             raise _Refused(
-                HTTPStatus.LENGTH_REQUIRED, "the request must have a Content-Length header"
+                HTTPStatus.LENGTH_REQUIRED,
+                "the request must have a Content-Length header, or Transfer-Encoding: chunked",
             )
-        if int(size) > _BODY_MAX_BYTES:
+        return self._read_part(int(size), 0)
+
+    def _read_chunks(self) -> bytes:
+        body = bytearray()
+        while header := _CHUNK_HEADER.fullmatch(self.rfile.readline(_LINE_MAX_BYTES)):
+            if not (size := int(header[1], 16)):
+                while self.rfile.readline(_LINE_MAX_BYTES).strip():
+                    pass  # Unread trailers would reset the connection before the response.
+                return bytes(body)
+            body += self._read_part(size, len(body))
+            if self.rfile.read(2) != b"\r\n":
+                break
+        raise ValueError("the request body has a malformed chunk")
+
+    def _read_part(self, size_bytes: int, earlier_bytes: int) -> bytes:
+        if earlier_bytes + size_bytes > _BODY_MAX_BYTES:
             raise _Refused(
                 HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "the request body must not exceed 1 MiB"
             )
-        return self.rfile.read(int(size))
+        return self.rfile.read(size_bytes)
 
     def _refuse_web_pages(self) -> None:
         """Reject requests that a web page sent through a browser.

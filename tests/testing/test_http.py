@@ -13,6 +13,8 @@ from minikafka.testing import connect, http_api
 from minikafka.testing.http_api import HttpApi
 from minikafka_client import ShareConsumer
 
+CHUNKED = b"POST /create_topic HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: Chunked\r\n\r\n"
+
 
 @pytest.fixture
 def ask(one):
@@ -89,6 +91,7 @@ def test_bad_requests_get_a_status_and_a_message(one, ask):
         (400, "POST /create_topic", {"name": "t", "partitions": "2"}),
         (400, "POST /create_topic", {"name": "a b"}),
         (411, "POST /reset", None, {"Content-Length": "-1"}),
+        (411, "POST /reset", None, {"Transfer-Encoding": "gzip"}),
         (413, "POST /reset", None, {"Content-Length": "2000000"}),
     ):
         found, body = ask(*request)
@@ -96,7 +99,29 @@ def test_bad_requests_get_a_status_and_a_message(one, ask):
     assert ask("POST /faults/observe", {"api": "Fetch"})[0] == 200
 
 
-@pytest.mark.parametrize("sent", [b"", b"POST /faults/kill HTTP/1.0\r\nHost: localhost\r\n"])
+@pytest.mark.parametrize(
+    ("chunks", "status"),
+    [
+        (b'A;x=y\r\n{"name": "\r\n3\r\nt"}\r\n0\r\nTrailer: 1\r\n\r\n', 200),
+        (b'd\r\n{"name": "t"}\r\nffff3\r\n' + b" " * 0xFFFF3 + b"\r\n0\r\n\r\n", 200),
+        (b'd\r\n{"name": "t"}\r\nffff4\r\n', 413),
+        (b'd\r\n{"name": "t"}\r\n-1\r\n', 400),
+        (b'd\r\n{"name": "t"}xx', 400),
+        (b"0" * 4096, 400),
+    ],
+    ids=["trailer", "largest", "too large", "negative", "wrong size", "endless size"],
+)
+def test_a_chunked_body(one, ask, chunks, status):
+    port = int(ask("GET /")[1]["url"].rpartition(":")[2])
+    with socket.create_connection(("127.0.0.1", port)) as client, client.makefile("rb") as response:
+        client.sendall(CHUNKED + chunks)
+        assert int(response.readline().split()[1]) == status
+    assert ("t" in one.topics()) == (status == 200)
+
+
+@pytest.mark.parametrize(
+    "sent", [b"", b"POST /faults/kill HTTP/1.0\r\nHost: localhost\r\n", CHUNKED + b"2\r\n{}\r\n"]
+)
 @pytest.mark.parametrize("limit", ["connections", "time"])
 def test_connections_without_a_complete_request_are_closed(one, monkeypatch, limit, sent):
     monkeypatch.setattr(http_api, "default_connections_max", lambda: 1)
