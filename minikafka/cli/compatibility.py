@@ -60,7 +60,7 @@ def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
     Raises UsageError if a topic option has no value, as after `--topic $UNSET`. Without the option,
     some commands would select all topics.
     """
-    if tool == "drill":  # Its arguments include the command of another program.
+    if tool in ("drill", "up"):  # Their arguments include the command of another program.
         return list(words)
     found: list[str] = []
     for index, word in enumerate(words):

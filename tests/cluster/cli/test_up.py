@@ -255,3 +255,32 @@ def test_only_the_console_of_a_test_cluster_brings_racks(
     with Peer(host, int(port)) as peer:
         brokers = peer.call(MetadataRequest(topics=[]), 12).brokers
     assert {each.node_id: each.rack for each in brokers} == dict(enumerate(racks, 1))
+
+
+def test_variables_are_named_and_yield_to_overrides(start, tmp_path, monkeypatch):
+    variables = {
+        "KAFKA_NUM_PARTITIONS": "5",
+        "KAFKA_MINIKAFKA_METRICS_PORT": "none",
+        "KAFKA_BOOTSTRAP_SERVERS": "other:1",
+        "KAFKA_CREATE_TOPICS": "made:1:1",
+        "KAFKA_LOG_DIRS": str(tmp_path / "other"),
+    }
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    words = "--dev --brokers 1 --port 0 --metrics-port 0 --override num.partitions=2"
+    up = start(*words.split())
+    host, _, port = up.addresses.partition(":")
+    assert up.wait_for_line(r"settings: (.*)\. Unset")[1] == "KAFKA_CREATE_TOPICS, KAFKA_LOG_DIRS"
+    assert up.wait_for_line(r"data in (.*)\. Press")[1] == variables["KAFKA_LOG_DIRS"]
+    assert (tmp_path / "other/meta.properties").exists()
+    up.wait(lambda: in_sync(up.addresses, "new"))
+    with Peer(host, int(port)) as peer:
+        answer = peer.call(MetadataRequest(topics=[MetadataRequestTopic(name="new")]), 12)
+    assert len(answer.topics[0].partitions) == 2
+
+
+def test_a_variable_that_stops_the_brokers_is_named(start, monkeypatch):
+    monkeypatch.setenv("KAFKA_COMPRESSION_TYPE", "none")
+    up = start("--dev", "--brokers", "1", "--port", "0")
+    assert up.exit_status() == 2
+    assert "settings: KAFKA_COMPRESSION_TYPE. " in up.lines[0]

@@ -6,11 +6,12 @@ import asyncio
 import json
 import sys
 from argparse import Namespace
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Final
 
 from minikafka.cli.commands.console.starting import running_console
+from minikafka.cli.commands.up.user_command import run_command
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.parent import Parent, call_when_orphaned, stop_signals
@@ -57,8 +58,10 @@ def run_with_faults(
     has_console: bool = False,
     console_port: int | None = None,
     registry_port: int | None = None,
+    command: Sequence[str] = (),
 ) -> int:
-    """Run a test cluster until a signal arrives or the process `parent` exits.
+    """Run a test cluster until a signal arrives or the process `parent` exits, or else for as long
+    as `command` runs. Return the exit status.
 
     The cluster has a schema registry unless `registry_port` is None.
 
@@ -80,6 +83,8 @@ def run_with_faults(
         ):
             if url:  # This line is for people. Programs read the URL from the JSON line.
                 print(f"minikafka: the console is at {url}", file=sys.stderr)
+            if command:
+                return run_command(cluster, api, command, parent)
             run_in_new_loop(_serve(api, parent, {"console": url} if url else {}))
     except ValueError as error:
         raise UsageError(str(error)) from error
@@ -115,7 +120,6 @@ async def _serve(api: HttpApi, parent: Parent | None, more: Mapping[str, str]) -
     for number in stop_signals():
         loop.add_signal_handler(number, stop.set)
     call_when_orphaned(parent, stop.set)
-    api.timeout = 0
-    loop.add_reader(api.fileno(), api.handle_request)
+    api.serve_in_running_loop()
     print(json.dumps({"event": "ready", **api.describe(), **more}), flush=True)
     await stop.wait()

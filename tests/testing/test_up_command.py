@@ -1,0 +1,150 @@
+"""`minikafka up -- COMMAND`: the command's arguments, variables, signals and exit status."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from contextlib import contextmanager, suppress
+
+import pytest
+from harness.waiting import wait_until
+
+from minikafka.cli.main import main
+
+UP = [sys.executable, "-P", "-m", "minikafka.cli.main", "up", "--brokers", "1"]
+LAUNCHER = [sys.executable, "-c", "import subprocess, sys; subprocess.run(sys.argv[1:])"]
+COMMAND = """
+import json, os, signal, sys
+from urllib.request import ProxyHandler, build_opener
+
+def say(value):
+    os.write(1, json.dumps(value).encode() + b"\\n")
+
+def ask():
+    return json.load(build_opener(ProxyHandler({})).open(os.environ["MINIKAFKA_TEST_URL"]))
+
+handled = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1}
+signal.pthread_sigmask(signal.SIG_BLOCK, handled)
+say({"pid": os.getpid(), "words": sys.argv[1:], "variables": dict(os.environ), **ask()})
+while (number := signal.sigwait(handled)) != signal.SIGUSR1:
+    ask()
+    say(number)
+say(input())
+sys.exit(7)
+"""
+
+
+def with_default_signals():
+    for number in (signal.SIGINT, signal.SIGHUP):  # A test run in the background ignores them.
+        signal.signal(number, signal.SIG_DFL)
+
+
+@contextmanager
+def running(directory, *words, **variables):
+    with subprocess.Popen(
+        words,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        env=os.environ | {"TMPDIR": str(directory)} | variables,
+        start_new_session=True,
+        preexec_fn=with_default_signals,
+    ) as process:
+        try:
+            yield process
+        finally:
+            with suppress(ProcessLookupError, PermissionError):  # They have all ended.
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+def said(process):
+    return json.loads(process.stdout.readline())
+
+
+def finish(process, pid):
+    """Let the command read its input and exit, and check that nothing else was printed."""
+    os.kill(pid, signal.SIGUSR1)
+    process.stdin.write(b"tea\n")
+    process.stdin.close()
+    assert process.stdout.read() == b'"tea"\n'
+
+
+def test_the_command_gets_its_words_variables_streams_and_signals(tmp_path):
+    words = ["-b", "x", "-t", "-5", "--", "", "--help", "{other}", "a b"]
+    other = dict.fromkeys(["MINIKAFKA_COMMAND_CONFIG", "MINIKAFKA_SCHEMA_REGISTRY"], "other")
+    command = [sys.executable, "-c", COMMAND, *words, "{host}:{port}"]
+    with running(tmp_path, *UP, "--", *command, KAFKA_BOOTSTRAP_SERVERS="other:1", **other) as up:
+        seen = said(up)
+        variables, bootstrap = seen["variables"], seen["bootstrap"]
+        assert seen["words"] == [*words, bootstrap]
+        assert not bootstrap.endswith(":9092")
+        assert variables["KAFKA_BOOTSTRAP_SERVERS"] == bootstrap
+        assert variables["MINIKAFKA_BOOTSTRAP_SERVER"] == bootstrap
+        assert not other.keys() & variables.keys()
+
+        os.killpg(up.pid, signal.SIGINT)
+        assert said(up) == signal.SIGINT
+        up.send_signal(signal.SIGINT)  # If this were forwarded, the command would report it next.
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            up.send_signal(number)
+            assert said(up) == number
+        finish(up, seen["pid"])
+        assert up.wait() == 7
+        assert list(tmp_path.iterdir()) == []
+
+
+def test_a_killed_up_leaves_the_command_but_no_cluster(tmp_path):
+    with running(tmp_path, *UP, "--", sys.executable, "-c", COMMAND) as up:
+        pid = said(up)["pid"]
+        assert list(tmp_path.iterdir())
+        up.kill()
+        wait_until(lambda: not list(tmp_path.iterdir()), what="the removal of the cluster")
+        finish(up, pid)
+
+
+def test_the_command_is_terminated_when_the_parent_exits(tmp_path):
+    with running(tmp_path, *LAUNCHER, *UP, "--", sys.executable, "-c", COMMAND) as parent:
+        pid = said(parent)["pid"]
+        parent.kill()
+        assert said(parent) == signal.SIGTERM
+        finish(parent, pid)
+        assert list(tmp_path.iterdir()) == []
+
+
+def test_a_cluster_behind_a_launcher_ends_with_its_pipe(tmp_path):
+    with running(tmp_path, *LAUNCHER, *UP, "--faults", "--port", "0", "--exit-with-stdin") as up:
+        assert said(up)["event"] == "ready"
+        up.stdin.close()
+        up.wait()
+        assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("words", "status"),
+    [
+        (["--", "sh", "-c", "kill -9 $$"], 137),
+        (["--", "no-such-program"], 127),
+        pytest.param(["--", os.devnull], 126, marks=pytest.mark.slow),
+        (["--override", "num.partitions=many", "--", "echo", "ran"], 2),
+    ],
+)
+def test_exit_status(tmp_path, words, status):
+    with running(tmp_path, *UP, *words) as up:
+        assert (up.stdout.read(), up.wait()) == (b"", status)
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        (["echo"], "unrecognized arguments: echo"),
+        (["stray", "--", "echo"], "unrecognized arguments: stray"),
+        (["--override", "--", "echo"], "expected one argument"),
+        (["--"], "must be followed by a command"),
+        (["--", ""], "must be followed by a command"),
+        (["--exit-with-stdin", "--", "echo"], "cannot be combined with a command"),
+        (["--data", "data", "--", "echo"], "a command cannot be combined with --data"),
+    ],
+)
+def test_usage_errors(words, message, capfd):
+    assert main(["up", *words]) == 2
+    assert message in capfd.readouterr().err
