@@ -169,6 +169,7 @@ class Reader:
         replace: Other text to replace everywhere, such as `{"8081": str(free_port())}`.
         env: Further environment variables.
         prefix: Words to put before the shell, such as those that enter a network namespace.
+        timeout_s: How long `follow` waits for a command to end.
     """
 
     def __init__(
@@ -179,6 +180,7 @@ class Reader:
         replace: Mapping[str, str] | None = None,
         env: Mapping[str, str] | None = None,
         prefix: Sequence[str] = (),
+        timeout_s: float = TIMEOUT_S,
     ) -> None:
         self.directory = directory
         self.started: dict[str, Command] = {}
@@ -186,6 +188,7 @@ class Reader:
         self._bootstrap = bootstrap
         self._replacements = replace or {}
         self._prefix = prefix
+        self._timeout_s = timeout_s
         self._env = {
             **os.environ,
             "PATH": os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]]),
@@ -236,7 +239,7 @@ class Reader:
                     command.expect(*shown[: shown.index("^C")], any_order=is_unordered)
                     shown.remove("^C")
                     command.stop()
-                status = command.wait()
+                status = command.wait(self._timeout_s)
                 report = "\n".join([f"$ {text}", *command.lines, f"(exit status {status})"])
                 assert bool(status) == text.startswith(failing), report
                 is_as_shown = matches(shown, command.lines, any_order=is_unordered)

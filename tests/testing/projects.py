@@ -10,8 +10,10 @@ from typing import Any
 from harness import guides
 
 ROOT = Path(__file__).parents[2]
+RECIPES = ROOT / "docs/testing/recipes.md"
+"""Its files form projects in other languages."""
 PAGES = (
-    *sorted(ROOT.glob("docs/testing/*.md")),
+    *sorted(set(ROOT.glob("docs/testing/*.md")) - {RECIPES}),
     "reference/test-kit.md",
     "reference/api/testing.md",
 )
@@ -51,6 +53,13 @@ def reader(directory: Path, bootstrap: str = "localhost:9092", **options: Any) -
     """Return a reader of the guides whose pytest loads no plugin but minikafka's."""
     env = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_PLUGINS": "minikafka.testing.plugin"}
     return guides.Reader(directory, bootstrap, env=env, **options)
+
+
+def follow_recipe(directory: Path, heading: str, **variables: str) -> None:
+    """Run a recipe as the guide writes it. The caller provides its libraries."""
+    env = {"MINIKAFKA_TEST_TIMEOUT": "2m", **variables}
+    with guides.Reader(directory, "localhost:9092", env=env, timeout_s=540) as person:
+        person.follow(RECIPES, heading, skip=("go mod", "npm install"))
 
 
 class Project:
