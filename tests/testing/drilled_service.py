@@ -59,6 +59,8 @@ class Service:
             sys.stderr.write(f"failed: {error}\n")
             if "skips_failures" in self.traits:
                 return
+            if "dies_quietly" in self.traits:
+                self.stop.wait()
             if "dead_letters" not in self.traits:
                 raise
             with suppress(OSError, KafkaException):

@@ -1,9 +1,11 @@
-"""Drills `drilled_service.py`, and lists a bug of it for each incident."""
+"""Drills `drilled_service.py` and `drilled_sink.py`, and lists a bug for each incident."""
 
 import sys
-from contextlib import contextmanager
+import threading
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from socketserver import StreamRequestHandler, TCPServer
 
 from minikafka.testing.drill.engine import run_case
 from minikafka.testing.drill.plan import Plan
@@ -27,6 +29,51 @@ BUGS = [
     ("transactions", "uncommitted", "read_aborted"),
 ]
 """An incident, the service's argument, and the kind of the failure."""
+SINK = [sys.executable, "-P", str(Path(__file__).with_name("drilled_sink.py"))]
+SINK_BUGS = [
+    ("crash_after_commit", "starts_at_end", "lost"),
+    ("dependency_down", "skips_resets", "lost"),
+    ("dependency_down", "skips_timeouts", "lost"),
+    ("stop_in_dependency_down", "commits_at_stop", "lost"),
+    ("lost_reply", "marks_first", "lost"),
+    ("lost_reply", "retries", "repeated"),
+    ("scale_out", "commits_on_revoke", "lost"),
+]
+
+
+class Store(TCPServer):
+    """The sink's database. `add N` appends a result, and `mark N` answers whether N is new."""
+
+    class Request(StreamRequestHandler):
+        def handle(self):
+            with suppress(ConnectionError):
+                if request := self.rfile.readline().split():
+                    values = self.server.added if request[0] == b"add" else self.server.marked
+                    values.append(request[1])
+                    self.wfile.write(b"new" if values.count(request[1]) == 1 else b"old")
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), self.Request)
+        self.added, self.marked = [], []
+        self.address = f"127.0.0.1:{self.server_address[1]}"
+        threading.Thread(target=self.serve_forever).start()
+
+    def server_close(self):
+        self.shutdown()
+        super().server_close()
+
+    def arguments(self):
+        return {
+            "topic": "orders",
+            "group": "billing",
+            "record": str,
+            "results": lambda: [*self.added],
+            "dependencies": {"db": self.address},
+            "env": {"STORE": "{db}"},
+        }
+
+    def drill(self, kafka, incident, *traits, **options):
+        return run_case(kafka, Plan([*SINK, *traits], **self.arguments() | options), incident)
 
 
 @contextmanager

@@ -4,13 +4,14 @@ import json
 import os
 import shlex
 import signal
+import socket
 import sys
 from contextlib import nullcontext
 from functools import partial
 
 import pytest
 from harness.waiting import wait_until
-from testing.drills import BUGS, SERVICE, drill, outage
+from testing.drills import BUGS, SERVICE, SINK_BUGS, drill, outage
 from testing.projects import Project
 
 from minikafka.cli.commands.drill.arguments import parser
@@ -37,7 +38,7 @@ def test_it(kafka_drill, kafka, command):
 
 
 def test_each_incident_has_a_service_that_fails_it():
-    assert {incident for incident, _, _ in BUGS} == INCIDENTS.keys()
+    assert {incident for incident, _, _ in BUGS + SINK_BUGS} == INCIDENTS.keys()
 
 
 def test_a_crash_reaches_a_service_behind_a_script(three, tmp_path):
@@ -159,13 +160,15 @@ def test_a_service_that_survives_the_kill_stops_the_drill(three, tmp_path, monke
 
 
 @pytest.mark.slow
-def test_the_service_ends_when_the_drill_is_killed(tmp_path):
-    project, script = Project(tmp_path), "trap '' TERM; sleep 600 & touch started; wait"
-    with project.start("minikafka", *WORDS, *RESULTS, "--", "sh", "-c", script) as process:
-        try:
-            wait_until((tmp_path / "started").exists)
-        finally:
-            os.killpg(process.pid, signal.SIGKILL)
+def test_the_service_and_its_proxy_end_when_the_drill_is_killed(tmp_path):
+    project, script = Project(tmp_path), "trap '' TERM; sleep 600 & touch started; wait # {db}"
+    with socket.create_server(("127.0.0.1", 0)) as db:
+        words = [*WORDS, *RESULTS, "--dependency", f"db=127.0.0.1:{db.getsockname()[1]}"]
+        with project.start("minikafka", *words, "--", "sh", "-c", script) as process:
+            try:
+                wait_until((tmp_path / "started").exists)
+            finally:
+                os.killpg(process.pid, signal.SIGKILL)
     wait_until(lambda: not project.leftovers(), what=lambda: str(project.leftovers()))
 
 
@@ -230,6 +233,10 @@ def test_a_field_is_a_name_or_else_a_path(field, value, expected):
     [
         ([*WORDS, "--results-command", "true", "--only", "retry"], 1, "no incident ran"),
         ([*WORDS, *RESULTS, "--skip", "retries"], 2, "there is no incident 'retries'"),
+        ([*WORDS, *RESULTS, "--only", "all"], 2, "there is no incident 'all'"),
+        ([*WORDS, *RESULTS, "--dependency", "db"], 2, "expects NAME=HOST:PORT"),
+        ([*WORDS, *RESULTS, "--reset", "rm {drill.instance}"], 2, "must cover both"),
+        ([*WORDS, *RESULTS, "--de", "dead", "--out", "orders"], 2, "cannot be an output"),
         ([*WORDS, *RESULTS[:2]], 2, "need each other"),
         ([*WORDS, *RESULTS, "--output", "orders"], 2, "cannot be an output"),
         (["-b", "127.0.0.1:1", *WORDS, *RESULTS], 2, "unrecognized arguments: -b"),

@@ -13,6 +13,8 @@ WITH_OWN_TEST = (
     "test_secured.py",
     "test_billing.py",
     "test_delays.py",
+    "biller.py",
+    "drill.sh",
     "invoicer.py",
     "test_invoicer.py",
     "runner.py",

@@ -9,6 +9,7 @@ from minikafka.runtime.entropy import random_source
 from minikafka.testing.clients import connect
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.debugger import WAIT_CLOCK
+from minikafka.testing.drill.dependencies import Dependency, Outage
 from minikafka.testing.drill.judging import Tally
 from minikafka.testing.drill.ledger import Input, Ledger
 from minikafka.testing.drill.observer import Observer
@@ -25,6 +26,8 @@ _OUTAGE_MIN_S: Final = 6
 """An outage must outlast the automatic commit, which most clients make every five seconds."""
 _REMINDERS: Final = 2
 _UNREADABLE_S: Final = 15
+_DEPENDENCY_START_S: Final = 5
+"""`--reset` may have just started a server in the background."""
 _TALLY_INTERVAL_S: Final = 0.1
 
 
@@ -42,13 +45,15 @@ class Case:
 
     Attributes:
         is_calm: Whether the incident has yet to begin.
+        start_s: How long the service took to begin reading.
         pace_s: How long the service took to handle and commit its first records.
     """
 
     def __init__(self, kafka: Cluster, plan: Plan, output: IO[bytes], resources: ExitStack) -> None:
         self.kafka, self.faults, self.plan, self._resources = kafka, kafka.faults, plan, resources
-        self.is_calm, self.pace_s = True, 0.0
+        self.is_calm, self.start_s, self.pace_s = True, 0.0, 0.0
         self.timeline: list[str] = []
+        self.remarks: list[str] = []
         self._timeout_s = seconds(plan.timeout)
         self._began_s = WAIT_CLOCK.now_s()
         self._progress_s = self._tally_due_s = 0.0  # These are values of `age_s`.
@@ -57,7 +62,16 @@ class Case:
         self._ledger = Ledger(first, plan.record, plan.key, ordered=plan.ordered)
         self.observer = Observer(kafka, plan)
         self._producer = self._new_producer()
-        self.service = Supervisor(kafka, plan, self.observer, output, self.note)
+        self.dependencies = [
+            resources.enter_context(closing(Dependency(name, target)))
+            for name, target in (plan.dependencies or {}).items()
+        ]
+        self.outputs = plan.outputs
+        self.outages = [
+            Outage(getattr(each, "__name__", f"outages[{index}]"), each)
+            for index, each in enumerate(plan.outages)
+        ] + [outage for each in self.dependencies for outage in each.outages()]
+        self.service = Supervisor(kafka, plan, self.observer, self.dependencies, output, self.note)
         resources.enter_context(closing(self.service))
 
     @property
@@ -74,18 +88,32 @@ class Case:
 
     def begin(self) -> None:
         """Start the service, and require it to handle records while nothing goes wrong."""
+        poll(lambda: not self.dependency_error(), _DEPENDENCY_START_S)
+        if error := self.dependency_error():
+            raise CannotJudgeError(error)
         self.await_reading()
+        self.start_s = self.age_s
         self.send()
         sent_s = self.age_s
         self.settle()
         self.is_calm, self.pace_s = False, self.age_s - sent_s
 
+    def dependency_error(self) -> str:
+        """Say which dependency has failed without the drill's doing, or return ""."""
+        for each in self.dependencies:
+            if error := each.connection_error():
+                return error
+            # The user's own outages may have stopped the same server.
+            if not self.plan.outages and each.status().failures:
+                return f"the dependency {each.name} at {each.target} failed by itself"
+        return ""
+
     # -- the input --------------------------------------------------------------------------------
 
-    def send(self, count: int = 4) -> list[Input]:
+    def send(self, count: int = 4, *, is_noted: bool = True) -> list[Input]:
         """Send about `count` records to every partition, and return them."""
         inputs = self._ledger.add(count, self.observer.partition_count())
-        self._write(self._producer, inputs, "")
+        self._write(self._producer, inputs, "" if is_noted else None)
         return inputs
 
     def send_tombstone(self) -> None:
@@ -119,14 +147,15 @@ class Case:
         return cast("BlockingProducer[Any, Any]", self._resources.enter_context(connection))
 
     def _write(
-        self, producer: BlockingProducer[Any, Any], inputs: Sequence[Input], how: str
+        self, producer: BlockingProducer[Any, Any], inputs: Sequence[Input], how: str | None
     ) -> None:
         topic = self.plan.topic
         for sent in [
             producer.submit(topic, i.value, key=i.key, partition=i.partition) for i in inputs
         ]:
             sent.result()
-        self.note(f"the drill sends {named(each.number for each in inputs)}{how}")
+        if how is not None:
+            self.note(f"the drill sends {named(each.number for each in inputs)}{how}")
 
     # -- waiting ----------------------------------------------------------------------------------
 
@@ -163,6 +192,27 @@ class Case:
         self.wait(is_over, math.inf)
         return bool(condition())
 
+    def sit_out(self, usual_s: float) -> None:
+        """Let an outage last `usual_s` or `outage_length`, unless the service commits all first."""
+        self.wait(self.observer.has_committed_all, max(usual_s, self.plan.outage_length_s))
+
+    def await_recovery(self, has_caught_up: Callable[[], object], limit_s: float) -> bool:
+        """Do a `wait` after an outage, and make a remark if the service does not even exit."""
+        processes = self.service.processes
+        if self.wait(has_caught_up, limit_s):
+            return True
+        if processes is not None and processes is self.service.processes:
+            self.remark_on_stall(limit_s)
+        return False
+
+    def remark_on_stall(self, waited_s: float) -> None:
+        """A failure would accuse long back-offs, and services that have a liveness probe."""
+        if (tally := self.tally()).missing and not tally.evidence.has_committed_all:
+            self.remarks.append(
+                f"the service had neither caught up nor exited {waited_s:.0f} s after an outage, "
+                "so the drill restarted it; its consumer may have died"
+            )
+
     def await_reading(self) -> None:
         """Wait until the service would get every new record, even if it starts at `latest`."""
         self.service.keep_running(may_exit=not self.is_calm)
@@ -171,7 +221,7 @@ class Case:
             text = f"the service did not read every partition of {self.plan.topic}"
             raise CaseFailedError(Finding("stuck", f"{text} within {self._timeout_s:g} s"))
 
-    def settle(self) -> Tally:
+    def settle(self, *, needs_results: bool = True) -> Tally:
         """Wait until every record is handled and committed, or raise CaseFailedError."""
         plan, reminders = self.plan, _REMINDERS
         self._progress_s = readable_s = self.age_s
@@ -193,14 +243,31 @@ class Case:
             if tally.is_complete:
                 self.note("every record is handled and committed")
                 return tally
+            if tally.evidence.has_committed_all and not needs_results:
+                return tally
             if is_late:
-                raise CaseFailedError(tally.shortfall(self._timeout_s))
+                raise CaseFailedError(self._shortfall(tally))
             is_idle = self._idle_s() > min(self.outage_s, self._timeout_s / 2)
             if reminders and is_idle and not tally.missing:
                 # After a refused commit, many services commit again only with their next record.
                 reminders -= 1
                 self.send(1)
                 self._progress_s = self.age_s
+
+    def _shortfall(self, tally: Tally) -> Finding:
+        """A service that has skipped to the end only looks stuck, until it gets another record."""
+        if tally.missing and not tally.evidence.has_committed_all:
+            earlier = [*self._ledger.inputs]
+            self.send(1)
+            if self.wait(self.observer.has_committed_all, self.outage_s):
+                later = Tally(earlier, self.observer.evidence())
+                if later.missing and not self.observer.results_error:
+                    tally = later
+        return tally.shortfall(self._timeout_s)
+
+    def has_results(self) -> bool:
+        """Return whether no record lacks a result, or False if it is too early to look again."""
+        return self._is_tally_due() and not self.tally().missing
 
     def tally(self) -> Tally:
         """Look at the service's work, and note whether it has made progress."""

@@ -1,18 +1,21 @@
 """Runs the cases of a drill, and turns what happens in each into a verdict."""
 
-from contextlib import ExitStack
+from collections.abc import Collection
+from contextlib import ExitStack, suppress
 from tempfile import TemporaryFile
 from typing import IO, Final
 
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.drill.case import Case
-from minikafka.testing.drill.incidents import INCIDENTS, OPTIONAL, Incident
-from minikafka.testing.drill.plan import Plan
+from minikafka.testing.drill.incidents import INCIDENTS, OPTIONAL, WITH_DEPENDENCIES, Incident
+from minikafka.testing.drill.plan import ALL, INSTANCE, Plan
 from minikafka.testing.drill.verdicts import (
     REFERENCE,
+    CannotJudgeError,
     CaseFailedError,
     Finding,
     NotReachedError,
+    UnfairError,
     Verdict,
     likely_causes,
     named,
@@ -22,9 +25,9 @@ _INPUT_PARTITIONS: Final = 2
 _OUTPUT_PARTITIONS: Final = 3
 
 
-def require_incidents(plan: Plan) -> None:
-    """Raise ValueError if the plan names an unknown incident."""
-    if unknown := {*plan.include, *plan.skip} - INCIDENTS.keys():
+def require_incidents(plan: Plan, only: Collection[str] = ()) -> None:
+    """Raise ValueError if the plan or `only` names an unknown incident."""
+    if unknown := ({*plan.include} - {ALL} | {*plan.skip, *only}) - INCIDENTS.keys():
         choices = ", ".join(INCIDENTS)
         raise ValueError(f"there is no incident {min(unknown)!r}; choose from {choices}")
 
@@ -34,11 +37,13 @@ def skip_case(plan: Plan, name: str, earlier: list[Verdict]) -> Verdict | None:
     incident = INCIDENTS[name]
     if name in plan.skip:
         return Verdict(name, "skipped", "excluded", "you chose to skip it")
-    if incident in OPTIONAL and name not in plan.include:
+    included = {*plan.include, *(WITH_DEPENDENCIES if plan.dependencies else ())}
+    if name in OPTIONAL and included.isdisjoint([name, ALL]):
         return Verdict(name, "skipped", "excluded", "it runs only if you include it")
     if stopped := [each.incident for each in earlier if each.stops_drill]:
         return Verdict(name, "skipped", "not_run", f"the set-up failed in the case {stopped[0]}")
-    if incident.targets and not getattr(plan, incident.targets):
+    has_proxy = incident.targets == "outages" and plan.dependencies
+    if incident.targets and not (getattr(plan, incident.targets) or has_proxy):
         return Verdict(name, "skipped", "unreached", f"the drill was given no {incident.targets}")
     return None
 
@@ -55,15 +60,22 @@ def run_case(kafka: Cluster, plan: Plan, name: str, log: IO[bytes] | None = None
         case = Case(kafka, plan, output, resources)
         try:
             verdict = _play(case, name, INCIDENTS[name])
+        except UnfairError as error:
+            reason = (
+                f"two instances did not run side by side, because {error}. Give each its own "
+                f"ports, directories and ids with {INSTANCE}"
+            )
+            verdict = Verdict(name, "skipped", "unreached", reason)
         except CaseFailedError as error:
-            verdict = _failure(case, name, error.finding)
+            verdict = _failure(case, name, _with_dependencies(case, error.finding))
         case.service.close()
         try:
             case.service.require_gone()
         except CaseFailedError as error:
             verdict = _failure(case, name, error.finding)
+        remarks = [*([] if case.is_calm else case.service.remarks()), *verdict.remarks]
         return verdict._replace(
-            remarks=[*([] if case.is_calm else case.service.remarks()), *verdict.remarks],
+            remarks=[*dict.fromkeys(remarks + case.remarks)],
             seconds=round(case.age_s, 1),
             timeline=case.timeline,
         )
@@ -84,7 +96,7 @@ def _create_topics(kafka: Cluster, plan: Plan) -> None:
 def _play(case: Case, name: str, incident: Incident) -> Verdict:
     case.begin()
     targets = incident.targets
-    rounds = [[each] for each in getattr(case.plan, targets)] if targets else [[]]
+    rounds = [[each] for each in getattr(case, targets)] if targets else [[]]
     misses, dead = [], set()
     for arguments in rounds:
         try:
@@ -96,8 +108,24 @@ def _play(case: Case, name: str, incident: Incident) -> Verdict:
         dead = case.settle().dead
     remarks = [f"the service made dead letters of {named(dead)}"] if dead else []
     if len(misses) == len(rounds):
-        return Verdict(name, "skipped", "unreached", "; ".join(misses), remarks=remarks)
+        return Verdict(
+            name, "skipped", "unreached", "; ".join(dict.fromkeys(misses)), remarks=remarks
+        )
     return Verdict(name, "passed", remarks=[*remarks, *misses])
+
+
+def _with_dependencies(case: Case, finding: Finding) -> Finding:
+    """Turn a finding into an error if a dependency has failed by itself, which could explain it."""
+    with suppress(CannotJudgeError):  # A proxy has ended.
+        if (error := case.dependency_error()) and not finding.text.startswith(error):
+            return Finding("error", f"{error}, so this is not judged: {finding.text}")
+        # Some requests have no reply, so this is only a guess.
+        case.remarks += [
+            f"{each.name} has not answered the service's latest request, so it may hang"
+            for each in case.dependencies
+            if finding.kind == "stuck" and each.status().waiting
+        ]
+    return finding
 
 
 def _failure(case: Case, name: str, finding: Finding) -> Verdict:

@@ -10,6 +10,12 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
+from minikafka.testing.drill.dependency_incidents import (
+    dependency_down,
+    lost_reply,
+    stop_in_dependency_down,
+)
+from minikafka.testing.drill.scaling import scale_out
 from minikafka.testing.drill.verdicts import Causes, NotReachedError
 
 if TYPE_CHECKING:
@@ -124,26 +130,9 @@ def crash_in_outage(case: Case, output: str) -> None:
         for each in refusals:
             if each is not met:
                 each.end()
-        _crash_after_outage(case)
-
-
-def dependency_down(case: Case, outage: Callable[[], AbstractContextManager[object]]) -> None:
-    name = getattr(outage, "__name__", f"outages[{[*case.plan.outages].index(outage)}]")
-    dead_before = case.tally().dead
-    with outage():
-        case.note(f"a short outage begins: {name}")
         case.send()
-        case.wait(case.observer.has_committed_all, case.outage_s / 2)
-    case.note("the outage ends")
-    # A service that has skipped its failed records commits past them now.
-    case.send(1)
-    case.wait(case.observer.has_committed_all, 2 * case.outage_s)
-    with outage():
-        case.note(f"a longer outage begins: {name}")
-        _crash_after_outage(case)
-    case.note("the outage ends")
-    if not ((tally := case.tally()).missing or tally.dead - dead_before):
-        raise NotReachedError(f"the service handled every record during {name}")
+        case.sit_out(case.outage_s)
+        case.service.kill()
 
 
 def stop_in_outage(case: Case, output: str) -> None:
@@ -159,10 +148,14 @@ def refused_write(case: Case, output: str) -> None:
     code, topics = "TOPIC_AUTHORIZATION_FAILED", filter(None, (output, case.plan.dead_letter_topic))
     with _together(case.faults.error("Produce", code, topic=each) for each in topics) as refusals:
         _reach_write(case, output, refusals, f"is refused with {code}")
+        ends_s = case.age_s + case.plan.outage_length_s
         case.service.ends_within(case.outage_s, unless=case.observer.has_committed_all)
+        if case.age_s < ends_s:
+            case.wait(case.observer.has_committed_all, ends_s - case.age_s)
     case.note("writes are allowed again")
     case.send(1)
-    case.service.ends_within(case.outage_s, unless=case.observer.has_committed_all)
+    if not case.service.ends_within(case.outage_s, unless=case.observer.has_committed_all):
+        case.remark_on_stall(case.outage_s)
     # Many clients treat this error as fatal, so an operator would restart the service.
     case.service.ask_to_stop()
     case.service.await_stop()
@@ -214,12 +207,6 @@ def _reach_write(case: Case, output: str, faults: list[Fault], effect: str) -> F
     return met
 
 
-def _crash_after_outage(case: Case) -> None:
-    case.send()
-    case.wait(case.observer.has_committed_all, case.outage_s)
-    case.service.kill()
-
-
 def _expel(case: Case) -> None:
     if not case.service.expel():
         raise NotReachedError(f"the service is not a member of the group {case.plan.group}")
@@ -247,7 +234,7 @@ class Incident(NamedTuple):
 
     strike: Callable[..., None]
     causes: Causes
-    targets: Literal["outputs", "outages"] | None = None
+    targets: Literal["outputs", "outages", "dependencies"] | None = None
 
 
 _NO_VALUE: Final = "The handler assumes that every record has a value."
@@ -259,6 +246,20 @@ _REVOKED: Final[Causes] = {
     "repeated": ["The service still handles buffered records of partitions that it has lost."],
     "lost": ["The service commits records that it discarded in the rebalance."],
     "stuck": ["The service does not rejoin its group, or does not handle a refused commit."],
+}
+_SHARED: Final = "The instances share a local file. Give each its own with {drill.instance}."
+_SCALED: Final[Causes] = {
+    "lost": [
+        *_REVOKED["lost"],
+        _SHARED,
+        "The results (--results-command) or the reset (--reset) do not cover both instances.",
+    ],
+    "repeated": [*_REVOKED["repeated"], "The shutdown does not commit finished work.", _SHARED],
+    "stuck": ["The service keeps stale offsets of a partition that has left and returned."],
+}
+_RETRIED: Final[Causes] = {
+    "lost": ["The service marks a record as seen, and its retry takes that for done.", _IGNORED],
+    "repeated": ["The service repeats a write that took effect although it seemed to fail."],
 }
 _STANDARD: Final = (
     Incident(calm, {}),
@@ -277,7 +278,7 @@ _STANDARD: Final = (
     Incident(leader_lost, {"lost": ["The producer does not use acks=all.", _IGNORED]}, "outputs"),
     Incident(new_partition, {"lost": ["The consumer's auto.offset.reset is latest."]}),
 )
-OPTIONAL: Final = (
+_OPTIONAL: Final = (
     Incident(
         transactions,
         {
@@ -285,6 +286,16 @@ OPTIONAL: Final = (
             "stuck": ["The service expects offsets without gaps."],
         },
     ),
+    Incident(
+        stop_in_dependency_down,
+        {"lost": ["The shutdown commits unfinished work.", _IGNORED]},
+        "outages",
+    ),
+    Incident(lost_reply, _RETRIED, "dependencies"),
+    Incident(scale_out, _SCALED),
 )
 """These run only if they are included. New incidents belong here, so an upgrade fails no test."""
-INCIDENTS: Final = {each.strike.__name__: each for each in (*_STANDARD, *OPTIONAL)}
+INCIDENTS: Final = {each.strike.__name__: each for each in (*_STANDARD, *_OPTIONAL)}
+OPTIONAL: Final = tuple(each.strike.__name__ for each in _OPTIONAL)
+WITH_DEPENDENCIES: Final = ("stop_in_dependency_down", "lost_reply")
+"""A dependency includes these. They are as old as that argument, so the list must not grow."""

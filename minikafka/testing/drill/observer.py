@@ -1,6 +1,8 @@
 """Collects the evidence about a service, through sockets that no injected fault affects."""
 
+from contextlib import suppress
 from traceback import extract_tb
+from typing import NamedTuple
 
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.drill.judging import Evidence
@@ -10,6 +12,15 @@ from minikafka.testing.errors import NotReadyError
 from minikafka.testing.inspection import Inspector
 from minikafka.testing.ipc.specs import FIXTURE_CLIENTS, LogState, Member
 from minikafka.testing.running import RUNNING
+
+
+class Membership(NamedTuple):
+    """A member of any group. `node` is the group's coordinator."""
+
+    node: int
+    group: str
+    member_id: str
+    is_disconnected: bool
 
 
 class Observer:
@@ -57,6 +68,16 @@ class Observer:
 
     def members(self) -> list[Member]:
         return self._kafka.group(self._plan.group).members
+
+    def memberships(self) -> list[Membership]:
+        """List the members of all groups, except where a coordinator is moving."""
+        found = []
+        for node in self._nodes.running:
+            with suppress(NotReadyError):
+                found += [
+                    Membership(node, *m) for m in self._nodes.call(node, "groups.memberships")
+                ]
+        return found
 
     def committed(self) -> dict[int, int]:
         offsets = self._kafka.group(self._plan.group).committed

@@ -4,8 +4,15 @@ import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import KW_ONLY, dataclass
+from typing import Final
 
+from minikafka.testing.drill.dependencies import require_dependencies, with_dependencies
+from minikafka.testing.environment import ADDRESS_VARIABLES
 from minikafka.testing.timing import Duration, seconds
+
+ALL: Final = "all"
+"""In `include`, this stands for every optional incident."""
+INSTANCE: Final = "{drill.instance}"
 
 
 @dataclass(frozen=True)
@@ -29,12 +36,16 @@ class Plan:
     once: bool = False
     ordered: bool = False
     outages: Collection[Callable[[], AbstractContextManager[object]]] = ()
+    dependencies: Mapping[str, str] | None = None
+    outage_length: Duration | None = None
     include: Collection[str] = ()
     skip: Collection[str] = ()
     timeout: Duration = 90
 
     def __post_init__(self) -> None:
         __tracebackhide__ = True
+        if self.include == ALL:
+            object.__setattr__(self, "include", [ALL])
         for name in ("command", "outputs", "outages", "include", "skip"):
             value = getattr(self, name)
             if isinstance(value, str | bytes) or not isinstance(value, Collection):
@@ -50,6 +61,15 @@ class Plan:
             raise ValueError(f"the input {self.topic} cannot be an output or the dead-letter topic")
         if not seconds(self.timeout):
             raise ValueError("the timeout must be greater than 0")
+        seconds(self.outage_length or 0)
+        if not isinstance(self.dependencies, Mapping | None):
+            raise TypeError("dependencies must be a dict of names and addresses")
+        used = [value for name, value in self.variables.items() if name not in ADDRESS_VARIABLES]
+        require_dependencies(self.dependencies or {}, map(str, (*self.command, *used)))
+
+    @property
+    def outage_length_s(self) -> float:
+        return seconds(self.outage_length or 0)
 
     @property
     def variables(self) -> dict[str, object]:
@@ -61,4 +81,13 @@ class Plan:
     @property
     def can_hinder_work(self) -> bool:
         """Whether any incident can make the service's own work fail."""
-        return bool(self.outputs or self.outages)
+        return bool(self.outputs or self.outages or self.dependencies)
+
+    def fill(self, template: object, addresses: Mapping[str, str], instance: int = 1) -> str:
+        """Replace the placeholders that only a drill has. `addresses` has the dependencies'."""
+        return with_dependencies(str(template), addresses).replace(INSTANCE, str(instance))
+
+    def filled_variables(self, addresses: Mapping[str, str], instance: int = 1) -> dict[str, str]:
+        return {
+            name: self.fill(value, addresses, instance) for name, value in self.variables.items()
+        }

@@ -2,8 +2,8 @@
 
 import os
 import re
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import IO, Final
 
 from minikafka.runtime.children.process_group import ProcessGroup
@@ -11,16 +11,19 @@ from minikafka.runtime.printable import printable
 from minikafka.runtime.unpatched import block
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.debugger import WAIT_CLOCK
-from minikafka.testing.drill.observer import Observer
+from minikafka.testing.drill.dependencies import Dependency
+from minikafka.testing.drill.observer import Membership, Observer
 from minikafka.testing.drill.plan import Plan
-from minikafka.testing.drill.verdicts import CannotJudgeError, CaseFailedError, Finding
+from minikafka.testing.drill.verdicts import CannotJudgeError, CaseFailedError, Finding, UnfairError
 from minikafka.testing.environment import ADDRESS_VARIABLES, environment, filled
+from minikafka.testing.errors import ClusterError
 from minikafka.testing.running import RUNNING
 from minikafka.testing.timing import seconds
 from minikafka.text.wording import counted
 
 _GRACE_S: Final = 30  # This is the default of Kubernetes.
 _DISCONNECT_S: Final = 15
+_NOTICE_S: Final = 2
 _BACKOFF_MAX_S: Final = 3
 _POLL_S: Final = 0.02
 _OUTPUT_BYTES: Final = 1 << 16
@@ -40,27 +43,48 @@ def poll(condition: Callable[[], object], limit_s: float) -> bool:
     return True
 
 
+def _exit_status(group: ProcessGroup) -> int | None:
+    """Return None while an instance runs, even if a script has left it in the background."""
+    status = group.status()
+    return None if status == 0 and group.is_running() else status
+
+
 class Supervisor:
-    """Owns the service's processes in one case. They append to `output`."""
+    """Owns the service's processes in one case. They append to `output`.
+
+    While there is a second instance, nothing is restarted, because a restart expels both.
+    """
 
     def __init__(
         self,
         kafka: Cluster,
         plan: Plan,
         observer: Observer,
+        dependencies: Sequence[Dependency],
         output: IO[bytes],
         note: Callable[[str], None],
     ) -> None:
         self._kafka, self._plan, self._observer = kafka, plan, observer
-        self._output, self._note = output, note
+        self._dependencies, self._output, self._note = dependencies, output, note
+        self._nodes = RUNNING[kafka].nodes
         self._group: ProcessGroup | None = None
+        self._second: ProcessGroup | None = None
+        self._is_second_stopping = False
         self._statuses: list[int] = []
         self._start_due_s = 0.0
         self._grace_s = min(_GRACE_S, seconds(plan.timeout))
         self._has_ignored_stop = False
 
+    @property
+    def processes(self) -> ProcessGroup | None:
+        """The processes of the first instance, which every restart replaces."""
+        return self._group
+
     def keep_running(self, *, may_exit: bool) -> None:
         """Start the service unless it is running. An exit fails the case unless it `may_exit`."""
+        if self._second is not None:
+            self._require_both()
+            return
         if self._notice_exit() and not may_exit:
             text = f"the service exited with status {self._statuses[-1]}"
             self.require_contact(text)
@@ -70,9 +94,7 @@ class Supervisor:
 
     def _notice_exit(self) -> bool:
         """Return whether the service has just exited by itself, and clean up if so."""
-        if self._group is None or (status := self._group.status()) is None:
-            return False
-        if status == 0 and self._group.is_running():  # A script has left it in the background.
+        if self._group is None or (status := _exit_status(self._group)) is None:
             return False
         self._note(f"the service exits with status {status}")
         self._start_due_s = WAIT_CLOCK.now_s() + min(len(self._statuses), _BACKOFF_MAX_S)
@@ -126,6 +148,53 @@ class Supervisor:
             self.ends_within(_DISCONNECT_S)
             self._group = None
 
+    @contextmanager
+    def second_instance(self) -> Iterator[None]:
+        """Run the command once more, and then stop that instance gracefully.
+
+        Until it is asked to stop, every wait raises UnfairError if either instance has exited.
+        """
+        earlier = {each.member_id for each in self._observer.memberships()}
+        second = self._second = self._launch(2)
+        self._is_second_stopping = False
+        self._note("a second instance starts")
+        try:
+            yield
+            self.ask_second_to_stop()
+            if not poll(self.has_second_ended, self._grace_s):
+                self._has_ignored_stop = True
+        finally:
+            second.kill()
+            poll(self.has_second_ended, _DISCONNECT_S)
+            self._second = None
+        self._note("the second instance has ended")
+
+        def later() -> list[Membership]:
+            return [each for each in self._observer.memberships() if each.member_id not in earlier]
+
+        # A killed or static member would stay until its session ends. The first instance can also
+        # have a new member id, but keeps its connection.
+        poll(lambda: all(each.is_disconnected for each in later()), _NOTICE_S)
+        self._remove(each for each in later() if each.is_disconnected)
+        self._nodes.call_all("transactions.abort_disconnected")
+
+    def ask_second_to_stop(self) -> None:
+        self._require_both()
+        if self._second is not None and not self._is_second_stopping:
+            self._is_second_stopping = True
+            self._second.terminate()
+            self._note("the second instance gets SIGTERM")
+
+    def has_second_ended(self) -> bool:
+        return self._second is None or not self._second.is_running()
+
+    def _require_both(self) -> None:
+        both = {"first": self._group, "second": self._second}
+        for name, group in () if self._is_second_stopping else both.items():
+            status = self._statuses[-1] if group is None else _exit_status(group)
+            if status is not None:
+                raise UnfairError(f"the {name} instance exited with status {status}")
+
     def require_gone(self) -> None:
         """Raise CannotJudgeError if the service has survived the end of its process group."""
         if not poll(lambda: not self._observer.is_connected(), _DISCONNECT_S):
@@ -151,17 +220,28 @@ class Supervisor:
         return [printable(line[:_LINE_LENGTH]) for line in lines[-_OUTPUT_LINES:]]
 
     def _start(self) -> None:
-        kafka, plan, output = self._kafka, self._plan, self._output
         self.require_gone()
         # The sessions and transactions of a dead process would time out in about a minute.
         self.expel()
-        RUNNING[kafka].nodes.call_all("transactions.abort_all", False)
-        command, env = (
-            [filled(kafka, each) for each in plan.command],
-            environment(kafka, plan.variables),
-        )
+        self._nodes.call_all("transactions.abort_all", False)
+        # The service may have further groups. One with a connected member is somebody else's.
+        members = self._observer.memberships()
+        in_use = {each.group for each in members if not each.is_disconnected}
+        self._remove(each for each in members if each.group not in in_use)
+        self._group = self._launch(1)
+        self._note("the service starts")
+
+    def _remove(self, members: Iterable[Membership]) -> None:
+        for each in members:
+            with suppress(ValueError, ClusterError):  # It has left, or its coordinator is moving.
+                self._nodes.call(each.node, "groups.expel", each.group, each.member_id)
+
+    def _launch(self, instance: int) -> ProcessGroup:
+        kafka, plan, output = self._kafka, self._plan, self._output
+        proxies = {each.name: each.proxy_address() for each in self._dependencies}
+        command = [filled(kafka, plan.fill(each, proxies, instance)) for each in plan.command]
+        env = environment(kafka, plan.filled_variables(proxies, instance))
         try:
-            self._group = ProcessGroup(command, env=env, cwd=plan.cwd, stdout=output, stderr=output)
+            return ProcessGroup(command, env=env, cwd=plan.cwd, stdout=output, stderr=output)
         except OSError as error:
             raise CannotJudgeError(f"cannot start the service: {error}") from None
-        self._note("the service starts")

@@ -27,6 +27,7 @@ Causes = Mapping[FailureKind, Sequence[str]]
 """The bugs that usually lead to each kind of finding."""
 
 _TIMELINE_LINES: Final = 16
+_OUTAGE_INCIDENTS: Final = ("dependency_down", "stop_in_dependency_down")
 _SETUP_CAUSES: Final = (
     "The set-up is wrong: the brokers, topic, group, record or results do not match the service.",
     "The service kept state from an earlier case, such as offsets in a database. Empty it with a "
@@ -35,11 +36,13 @@ _SETUP_CAUSES: Final = (
 _CAUSES: Final[Causes] = {
     "lost": (
         "The service drops records, such as those of its first poll or of a buffer.",
+        "The service starts at the end of its input, and not at its committed offsets.",
         "The service makes dead letters, but changes their values, or you did not name the topic.",
     ),
     "stuck": (
         "The service or its client library hangs, keeps crashing, or needs a longer timeout.",
         "The service does not commit the offset of its last record plus one.",
+        "The service keeps its offsets only in a database, but the drill also needs its commits.",
     ),
     "overcommitted": ("The service adds one to a position that is already the next offset.",),
     "repeated": (
@@ -77,6 +80,13 @@ class CannotJudgeError(CaseFailedError):
 
 class NotReachedError(Exception):
     """The incident did not reach the service, for the reason in the message."""
+
+
+class UnfairError(Exception):
+    """Two instances did not run side by side, for the reason in the message.
+
+    They may have harmed each other as they would not in production, so nothing is judged.
+    """
 
 
 class Verdict(NamedTuple):
@@ -122,17 +132,31 @@ def likely_causes(kind: FailureKind, specific: Causes, *, is_calm: bool) -> list
     return [*(_SETUP_CAUSES if is_calm else specific.get(kind, ())), *_CAUSES.get(kind, ())]
 
 
-def summary(verdicts: Sequence[Verdict], *, can_hinder_work: bool) -> list[str]:
-    """Count the verdicts on one service, and say what they leave untested."""
+def summary(
+    verdicts: Sequence[Verdict], optional: Iterable[str], *, can_hinder_work: bool
+) -> list[str]:
+    """Count the verdicts on one service, and say what they leave untested.
+
+    `optional` names all optional incidents.
+    """
     counts = Counter(each.verdict for each in verdicts)
     lines = [f"{counts['passed']} passed, {counts['failed']} failed, {counts['skipped']} skipped"]
     if unreached := sum(each.kind == "unreached" for each in verdicts):
         lines[0] += f"; {counted(unreached, 'incident')} did not reach the service"
     if not (can_hinder_work or any(each.stops_drill for each in verdicts)):
         lines.append(
-            "Without outputs, nothing made the service's work fail. Pass `outages` to the fixture "
-            f"kafka_drill to interrupt its database: {REFERENCE}#dependency_down"
+            "Without outputs, nothing made the service's work fail. Pass `outages`, `dependencies` "
+            f"or --dependency to interrupt its database: {REFERENCE}#dependencies"
         )
+    outages = [each for each in verdicts if each.incident in _OUTAGE_INCIDENTS and each.has_run]
+    if outages and all(each.kind == "unreached" for each in outages):
+        lines.append(
+            "No outage reached the service, so nothing shows what it does when a dependency fails: "
+            f"{REFERENCE}#dependencies"
+        )
+    tried = {each.incident for each in verdicts if each.has_run or each.kind == "unreached"}
+    if left_out := [name for name in optional if name not in tried]:
+        lines.append(f"Optional incidents that did not run: {', '.join(left_out)}")
     return lines
 
 

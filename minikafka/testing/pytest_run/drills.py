@@ -8,6 +8,7 @@ import pytest
 from minikafka.testing.awaitable import running_library
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.drill.engine import require_incidents, run_case, skip_case
+from minikafka.testing.drill.incidents import OPTIONAL
 from minikafka.testing.drill.plan import Plan
 from minikafka.testing.drill.verdicts import Verdict, summary
 from minikafka.testing.environment import ignored_addresses
@@ -62,7 +63,7 @@ def summary_lines(cases: Iterable[Any]) -> Iterator[str]:
     for drill, can_hinder_work, fields in cases:
         drills.setdefault((drill, can_hinder_work), []).append(Verdict(*fields))
     for (drill, can_hinder_work), verdicts in sorted(drills.items()):
-        counts, *advice = summary(verdicts, can_hinder_work=can_hinder_work)
+        counts, *advice = summary(verdicts, OPTIONAL, can_hinder_work=can_hinder_work)
         yield f"minikafka: drill {drill}: {counts}"
         for each in verdicts:
             missed = [f"skipped, because {each.reason}"] if each.kind == "unreached" else []

@@ -101,7 +101,8 @@ def test_examples_of_the_test_kit(tmp_path):
     project.write("conftest.py", SLOW_BROKER)
     reads = re.compile(r"Consumer|kafka_consumer|Service\(|\.subscriber")
     files = [name for name, source in projects.examples().items() if reads.search(source)]
-    files.remove("invoicer.py")  # This is no test, but the service that `make drills` runs.
+    for service in ("invoicer.py", "biller.py"):  # These are no tests, and `make drills` runs them.
+        files.remove(service)
     assert files
     cluster = ("--minikafka-brokers=3", "--minikafka-config=num.partitions=3")
     asynchronous = ("-p", "pytest_asyncio.plugin", "--asyncio-mode=auto")

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from minikafka.cli.connecting.arguments import keep_abbreviations
 from minikafka.cli.terminal.help_pages import with_help
-from minikafka.testing.drill.incidents import INCIDENTS
+from minikafka.testing.drill.incidents import INCIDENTS, OPTIONAL
 
 _HELP: Final = """\
 Run your consumer on a temporary cluster, put it through crashes, rebalances
@@ -19,8 +19,13 @@ examples:
       --results-topic invoices --field id -- node billing.js
   minikafka drill orders --group billing --record '{n}' --reset 'rm -f ids' \\
       --results-command 'cat ids' -- ./billing --brokers '{bootstrap}'
+  minikafka drill orders --group billing --record '{"id": {n}}' \\
+      --dependency db=127.0.0.1:5432 --env 'PG=postgresql://{db}/shop' \\
+      --results-command 'psql -At "$PG" -c "SELECT id FROM bills"' -- ./billing
 
-The commands and --env can use {bootstrap}, {host}, {port} and {registry}.
+The commands and --env can use {bootstrap}, {host}, {port} and {registry}, and
+for a dependency db, {db}, {db.host} and {db.port}. In the service's command and
+--env, {drill.instance} is 1, or 2 for the second instance of scale_out.
 The exit status is 1 if an incident failed or none ran. For the incidents, see
 docs/reference/drill.md#incidents.
 """
@@ -62,13 +67,15 @@ def parser() -> ArgumentParser:
     add("--ordered", action="store_true", help="fail if records with equal keys change their order")
     for option, metavar, text in (
         ("--output", "TOPIC", "another topic that gets write faults, but is not checked"),
+        ("--dependency", "NAME=HOST:PORT", "a server that gets outages; pass it on as {NAME}"),
         ("--env", "NAME=VALUE", "set an environment variable for the commands"),
         ("--only", "INCIDENT", f"run only these, separated by commas: {', '.join(INCIDENTS)}"),
-        ("--include", "INCIDENT", "also run this optional incident, such as transactions"),
+        ("--include", "INCIDENT", f"also run these, or all: {', '.join(OPTIONAL)}"),
         ("--skip", "INCIDENT", "leave this incident out"),
     ):
         add(option, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
     add("--timeout", metavar="DURATION", help="how long to wait without progress (default: 90s)")
+    add("--outage-length", metavar="DURATION", help="make outages last at least this long")
     add("--logs", type=Path, metavar="DIR", help="keep each case's output and events here")
     add("--json", action="store_true", help="print the verdicts as JSON")
     keep_abbreviations(found, "--dead-letter-topic", "--d", "--de")

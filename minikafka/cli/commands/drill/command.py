@@ -15,8 +15,8 @@ from minikafka.runtime.children.process_group import HAS_PROCESS_GROUPS
 from minikafka.runtime.printable import printable
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.drill.engine import require_incidents, run_case, skip_case
-from minikafka.testing.drill.incidents import INCIDENTS
-from minikafka.testing.drill.plan import Plan
+from minikafka.testing.drill.incidents import INCIDENTS, OPTIONAL
+from minikafka.testing.drill.plan import INSTANCE, Plan
 from minikafka.testing.drill.verdicts import NEEDS_POSIX, Verdict, summary
 from minikafka.testing.environment import environment, filled, ignored_addresses
 from minikafka.testing.errors import ClusterError
@@ -31,7 +31,7 @@ def run(options: Namespace) -> int:
     verdicts: list[Verdict] = []
     try:
         kafka = Cluster(3)
-        require_incidents(plan := _plan(kafka, options))
+        require_incidents(plan := _plan(kafka, options), _names(options.only))
         if options.logs:
             options.logs.mkdir(parents=True, exist_ok=True)
         for line in ignored_addresses(plan.variables):
@@ -58,6 +58,14 @@ def _plan(kafka: Cluster, options: Namespace) -> Plan:
         raise UsageError("--record or --key must contain {n}, which becomes the record's number")
     if not all(each.find("=") > 0 for each in options.env):
         raise UsageError("--env expects NAME=VALUE")
+    dependencies = dict(each.partition("=")[::2] for each in options.dependency)
+    if len(dependencies) < len(options.dependency) or not all(dependencies.values()):
+        raise UsageError("--dependency expects NAME=HOST:PORT, and each name only once")
+    if any(INSTANCE in (each or "") for each in (options.reset, options.results_command)):
+        raise UsageError(
+            f"--reset and --results-command cannot use {INSTANCE}, because each must cover both "
+            "instances; name both, as in state-1 and state-2"
+        )
 
     def results() -> Iterable[object]:
         if topic is None:
@@ -75,6 +83,8 @@ def _plan(kafka: Cluster, options: Namespace) -> Plan:
         outputs=[each for each in dict.fromkeys([topic, *options.output]) if each is not None],
         dead_letter_topic=options.dead_letter_topic,
         env=dict(each.split("=", 1) for each in options.env),
+        dependencies=dependencies,
+        outage_length=options.outage_length and parse_timeout(options.outage_length),
         once=options.once,
         ordered=options.ordered,
         include=_names([*options.include, *options.only]),
@@ -122,11 +132,12 @@ def _names(arguments: Iterable[str]) -> list[str]:
 
 def _shell(kafka: Cluster, plan: Plan, option: str, command: str) -> str:
     """Return the output of a shell command, or raise ToolError if it fails."""
+    real = plan.dependencies or {}  # No outage may hinder these commands.
     try:
         done = subprocess.run(
-            filled(kafka, command),
+            filled(kafka, plan.fill(command, real)),
             shell=True,
-            env=environment(kafka, plan.variables),
+            env=environment(kafka, plan.filled_variables(real)),
             stdin=subprocess.DEVNULL,
             capture_output=True,
             encoding="utf-8",
@@ -148,7 +159,7 @@ def _print_verdicts(verdicts: list[Verdict], plan: Plan, *, as_json: bool) -> No
         print_json([{key: getattr(each, key) for key in keys} for each in verdicts])
     else:
         print_table(("incident", "verdict", "details"), map(_row, verdicts))
-    for line in summary(verdicts, can_hinder_work=plan.can_hinder_work):
+    for line in summary(verdicts, OPTIONAL, can_hinder_work=plan.can_hinder_work):
         print(line, file=sys.stderr if as_json else sys.stdout)
 
 

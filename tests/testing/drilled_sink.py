@@ -1,0 +1,95 @@
+"""A service that writes `orders` to the store at `STORE`. Its arguments name its bugs."""
+
+import os
+import signal
+import socket
+import sys
+import threading
+import time
+from contextlib import suppress
+
+from confluent_kafka import OFFSET_END, Consumer, KafkaException, Producer
+
+BROKERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+TRAITS, STOP = sys.argv[1:], threading.Event()
+
+
+def ask(request):
+    """Repeat a request until the store answers it. Raises InterruptedError after SIGTERM."""
+    host, port = os.environ["STORE"].split(":")
+    while not STOP.is_set():
+        try:
+            with socket.create_connection((host, int(port)), 2) as store:
+                store.sendall(request + b"\n")
+                if answer := store.recv(16):
+                    return answer
+        except TimeoutError:
+            if "skips_timeouts" in TRAITS:
+                return b""
+        except OSError:
+            if "skips_resets" in TRAITS:
+                return b""
+            if "dies_quietly" in TRAITS:
+                STOP.wait()
+        STOP.wait(0.2)
+    if "commits_at_stop" not in TRAITS:
+        raise InterruptedError
+    return b""
+
+
+def store(value):
+    if "marks_first" not in TRAITS or ask(b"mark " + value) == b"new":
+        ask(b"add " + value)
+
+
+def consume(group, topic, handle):
+    options = {"auto.offset.reset": "earliest", "heartbeat.interval.ms": 500}
+    options |= {"group.instance.id": os.environ.get("STATIC_ID")}
+    consumer = Consumer(BROKERS | options | {"group.id": group, "enable.auto.commit": False})
+    pending, due = [], 0
+
+    def commit(*message):
+        with suppress(KafkaException):
+            consumer.commit(*message, asynchronous=False)
+
+    def assigned(_, partitions):
+        if "starts_at_end" in TRAITS:
+            for each in partitions:
+                each.offset = OFFSET_END
+            consumer.assign(partitions)
+
+    def revoked(*_):
+        pending.clear()
+        if "commits_on_revoke" in TRAITS:
+            commit()
+
+    consumer.subscribe([topic], on_assign=assigned, on_revoke=revoked)
+    with suppress(InterruptedError):
+        while not STOP.is_set():
+            if (message := consumer.poll(0.05)) is not None and not message.error():
+                pending.append(message)
+                due = time.monotonic() + 3 * ("commits_on_revoke" in TRAITS)
+            # With that trait, the latest record waits for the next, so every rebalance finds one.
+            while len(pending) > (time.monotonic() < due):
+                if (message := pending.pop(0)).value():
+                    handle(message.value())
+                commit(message)
+    consumer.close()
+
+
+def main():
+    signal.signal(signal.SIGTERM, lambda *_: STOP.set())
+    if "two_groups" not in TRAITS:
+        return consume("billing", "orders", store)
+    producer = Producer(BROKERS | {"enable.idempotence": True})
+
+    def forward(value):
+        producer.produce("priced", value)
+        producer.flush()
+
+    threading.Thread(target=consume, args=("storing", "priced", store)).start()
+    return consume("billing", "orders", forward)
+
+
+if __name__ == "__main__":
+    main()
