@@ -107,8 +107,8 @@ def test_only_the_chosen_reply_is_lost_and_its_request_arrives(bench):
     assert bench.db.status().hits == 1
 
 
-def test_only_a_refusal_or_an_end_without_any_reply_is_the_servers_own_failure(bench):
-    for requests, failures in ([], 0), ([b"1", b"quit"], 0), ([b"1"], 1):
+def test_the_servers_own_refusals_and_unanswered_requests_are_counted(bench):
+    for requests, drops in ([], 0), ([b"cancel"], 1), ([b"1", b"quit"], 0):
         service, server = bench.connect(), bench.accept()
         for each in requests:
             exchange(service, server, each)
@@ -116,11 +116,11 @@ def test_only_a_refusal_or_an_end_without_any_reply_is_the_servers_own_failure(b
                 exchange(server, service, each)
         server.close()
         assert service.recv(1) == b""
-        assert bench.db.status().failures == failures
+        assert bench.db.status().drops == drops
     bench.server.close()
     with pytest.raises(ConnectionResetError):
         bench.connect().recv(1)
-    assert bench.db.status().failures == 2
+    assert bench.db.status().failures == 1
     assert "cannot connect to the dependency db" in bench.db.connection_error()
 
 

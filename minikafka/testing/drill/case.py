@@ -104,7 +104,7 @@ class Case:
             if error := each.connection_error():
                 return error
             # The user's own outages may have stopped the same server.
-            if not self.plan.outages and each.status().failures:
+            if not self.plan.outages and ((status := each.status()).failures or status.drops):
                 return f"the dependency {each.name} at {each.target} failed by itself"
         return ""
 

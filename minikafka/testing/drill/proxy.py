@@ -36,7 +36,10 @@ class Status:
     hits: int = 0
     """The attempts, and also the open connections that were reset."""
     failures: int = 0
-    """The connections that the dependency itself has refused, or closed without any reply."""
+    """The connections that the dependency itself has refused."""
+    drops: int = 0
+    """The connections that it has closed without a word, as Docker does for a dead container.
+    Any later data resets the count, because PostgreSQL ends a cancel request in the same way."""
     waiting: int = 0
     """The open connections on which the service has sent the latest data."""
 
@@ -172,7 +175,7 @@ class _Proxy:
         dependency = link.dependency = link.dependency or self._connect()
         link.is_waiting |= bool(service.held)
         if dependency.has_ended and not (dependency.is_drained or service.has_ended):
-            status.failures += link.is_waiting and not link.is_answered
+            status.drops += link.is_waiting and not link.is_answered
         dependency.pass_to(service)
         service.pass_to(dependency)
         return service.is_drained and dependency.is_drained
@@ -180,6 +183,7 @@ class _Proxy:
     def _count_reply(self, link: _Link) -> None:
         """Note data from the dependency. Only the first that follows a request is a reply."""
         is_reply, link.is_waiting, link.is_answered = link.is_waiting, False, True
+        self._status.drops = 0
         self._replies_left -= is_reply
         if self._mode == "lose" and is_reply and not self._replies_left:
             self._status.hits += 1
