@@ -19,6 +19,7 @@ from harness.tools.commands import captured
 from minikafka.cli import compatibility, exits
 from minikafka.cli import main as cli
 from minikafka.cli.commands.scripts import names
+from minikafka.runtime.system import INTERRUPT_SIGNALS
 from minikafka.scripts import main as scripts
 from minikafka.scripts.options import Syntax
 from minikafka.server.node import command_line
@@ -31,8 +32,9 @@ _WITHOUT_PARSER = ("kafka-server-start", "kafka-run-class")
 
 def command_lines() -> set[Entry]:
     found = {*_installed(), *_tools(), *_scripts(), *_broker(), *_modules()}
-    statuses = {name: value for name, value in vars(exits).items() if type(value) is int}
-    return found | {Entry(f"status {value} {name}") for name, value in statuses.items()}
+    statuses = {value for value in vars(exits).values() if type(value) is int}
+    statuses |= {128 + number for number in INTERRUPT_SIGNALS}
+    return found | {Entry(f"status {value}") for value in statuses}
 
 
 def _installed() -> Iterator[Entry]:

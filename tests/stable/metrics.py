@@ -8,22 +8,31 @@ from harness.brokers.metrics import Samples
 from harness.project_files import ROOT
 from harness.waiting import WaitTimedOut, wait_until
 
+from minikafka.runtime.memory_watch import MemoryUsage
+from minikafka.server.metrics.exposition import Exposition
+from minikafka.server.metrics.series.memory import write_memory
 from minikafka.testing import Cluster
 from minikafka_client import Service, ShareService, blocking
 from stable.record import Entry, entries
 
 
 def declared_metrics() -> set[Entry]:
-    """Return the metrics whose whole names are in the source. They include all that come late."""
+    """Return the metrics whose whole names are in the source or in the manual.
+
+    They include all that come late.
+    """
     paths = (ROOT / "minikafka/server/metrics").rglob("*.py")
     source = " ".join(path.read_text(encoding="utf-8") for path in paths)
     names = re.findall(r'\.(?:gauge|counter)\(\s*"(\w+)"', source)
+    manual = (ROOT / "docs/reference/monitoring.md").read_text(encoding="utf-8")
+    tables = manual.split("\n## Available metrics")[1].partition("\n#")[0]
+    names += re.findall(r"`((?:mini)?kafka_\w+)`", tables)
     return {Entry(f"metric node {name}") for name in names}
 
 
 def node_metrics(kafka: Cluster, awaited: Collection[Entry]) -> set[Entry]:
     """Scrape the nodes until they have shown their part of `awaited`, or for a limited time."""
-    found: set[Entry] = set()
+    found = _memory_metrics()
 
     def scrape() -> bool:
         for name, labels, _ in Samples(kafka.metrics_addresses.values()).all:
@@ -34,6 +43,13 @@ def node_metrics(kafka: Cluster, awaited: Collection[Entry]) -> set[Entry]:
     with suppress(WaitTimedOut):  # The comparison names what is missing.
         wait_until(scrape, interval_s=0.2)
     return found
+
+
+def _memory_metrics() -> set[Entry]:
+    """Return the metrics that the test kit's nodes lack, because they do not watch their memory."""
+    write_memory(out := Exposition(), MemoryUsage(used_bytes=1, limit_bytes=2))
+    names = re.findall(r"(?m)^\w+", b"".join(out.take_text()).decode())
+    return {Entry(f"metric node {name}") for name in names}
 
 
 def client_metrics(kafka: Cluster) -> set[Entry]:

@@ -4,15 +4,16 @@ import dis
 import inspect
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 from enum import Enum
 from functools import cached_property
 from importlib import import_module
-from typing import Any, is_typeddict
+from typing import Any, Unpack, get_args, get_origin, is_typeddict
 
 from harness.project_files import ROOT
 
 from minikafka.testing import plugin
+from minikafka.testing.drill.plan import Plan
 from stable.record import Entry, argument, entries
 
 _BLOCK = re.compile(r"(?ms)^```\{api\} (\S+)([^\n]*)\n(.*?)^```$")
@@ -23,12 +24,14 @@ _SPECIAL = {f"__{name}__" for name in _PROTOCOLS.split()}
 
 def python_api() -> set[Entry]:
     found: set[Entry] = set()
-    for (module, name), has_constructor in _offered_names().items():
+    offered = _offered_names()
+    names = {name for _, name in offered}
+    for (module, name), has_constructor in offered.items():
         if (member := getattr(import_module(module), name, None)) is None:
             continue
         path = f"python {module}.{name}"
         if inspect.isclass(member):
-            found |= _class(path, member, has_constructor)
+            found |= _class(path, member, has_constructor, names)
         else:
             found |= entries(path, _arguments(member) if inspect.isfunction(member) else ())
     console = import_module("minikafka.console").ConsoleThread
@@ -46,6 +49,7 @@ def pytest_plugin() -> set[Entry]:
             scope = member._fixture_function_marker.scope
             # A fixture can use only those whose scope is at least as wide as its own.
             found |= entries(f"fixture {member.name}", [f"scope {scope}"] * (scope != "function"))
+    found |= entries("fixture kafka_drill call", _arguments(Plan))
     markers = re.findall(r'"markers",\s+"(\w+)', inspect.getsource(plugin))
     return {*found, *(Entry(f"pytest marker {name}") for name in markers)}
 
@@ -75,14 +79,14 @@ def _offered_names() -> dict[tuple[str, str], bool]:
     return found
 
 
-def _class(path: str, cls: type, has_constructor: bool) -> set[Entry]:
+def _class(path: str, cls: type, has_constructor: bool, offered: Set[str]) -> set[Entry]:
     if is_typeddict(cls):
         return entries(path, _keys(cls))
     details = [f"attribute {name}" for name in _attributes(cls)]
     details += [f"field {at} {name}" for at, name in enumerate(getattr(cls, "_fields", ()), 1)]
     if issubclass(cls, BaseException):  # Programs catch it by these names.
-        public = (base for base in cls.__mro__[1:-1] if not base.__name__.startswith("_"))
-        details += [f"base {base.__name__}" for base in public]
+        internal = {base for base in _own_bases(cls) if base.__name__ not in offered}
+        details += [f"base {base.__name__}" for base in cls.__mro__[1:-1] if base not in internal]
     elif has_constructor and not issubclass(cls, Enum):
         details += _arguments(cls)
     found = set()
@@ -157,6 +161,8 @@ def _arguments(function: Any, skipped: int = 0) -> Iterator[str]:
 
 def _keywords(function: Any, annotation: object) -> list[str]:
     """Describe the arguments behind `**options`."""
+    if get_origin(annotation) is Unpack:
+        return _keys(*get_args(annotation))
     unpacked = re.search(r"Unpack\[(?:[\w.]+\.)?(\w+)", str(annotation))
     if unpacked is None:
         return ["other keywords"]

@@ -12,8 +12,10 @@ from minikafka.registry.api import routes
 from minikafka.scripts import topics as kafka_topics
 from minikafka.server.settings.topic import TopicSettings
 from minikafka.testing import Cluster, plugin
+from minikafka.testing.drill.plan import Plan
 from minikafka_client import Admin, ConnectionOptions, Producer, serializers
 from minikafka_client.options import aliases
+from minikafka_client.schema_registry.writing import SerializerOptions
 from stable import declarations, python_api, record
 from stable.command_lines import command_lines
 from stable.present import DECLARED, observed
@@ -89,6 +91,14 @@ def test_command_lines_notice_removed_and_required_flags():
 
 
 PLANTS = {
+    "fixture kafka_drill call: optional once": (
+        python_api.pytest_plugin,
+        lambda patch: patch.setattr(Plan, "__init__", lambda self, command, topic: None),
+    ),
+    "python minikafka_client.schema_registry.avro.AvroSerializer: optional use_latest_version": (
+        python_api.python_api,
+        lambda patch: patch.delitem(SerializerOptions.__annotations__, "use_latest_version"),
+    ),
     "fixture kafka_topic": (python_api.pytest_plugin, lambda p: p.delattr(plugin, "kafka_topic")),
     "pytest flag --minikafka-port": (
         python_api.pytest_plugin,
