@@ -126,13 +126,29 @@ def test_necessary_check_may_exceed_the_memory_budget(codec, rules, header):
 
 @shows(
     "A writer can exhaust a small node's memory",
-    "Keep `max.message.bytes` within the node's budget for one batch.",
+    "Keep `max.message.bytes` within the node's budget for one batch",
 )
 def test_small_maximum_size_keeps_a_necessary_check_within_the_memory_budget():
     sent = memoryview(bytearray(large_batch(Codec.GZIP, bytes(20 << 20))))
     assert peak_of_validation(sent, ProduceRules(**SMALL_NODE, compacted=True)) > 20 << 20
     rules = ProduceRules(decompression_bytes=2 << 20, max_message_bytes=2 << 20, compacted=True)
     assert peak_of_validation(sent, rules) < 3 * rules.decompression_bytes
+
+
+@shows(
+    "A writer can exhaust a small node's memory",
+    "or within half of that budget if the topic's `compression.type` can change the codec.",
+)
+@pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY])
+def test_conversion_needs_half_the_maximum_size_to_stay_within_the_memory_budget(codec):
+    budget = SMALL_NODE["decompression_bytes"]
+
+    def peak_with_largest_batch(limit):
+        sent = memoryview(bytearray(large_batch(codec, Random(0).randbytes(limit - 60_000))))
+        rules = {"decompression_bytes": budget, "max_message_bytes": limit}
+        return peak_of_validation(sent, ProduceRules(**rules, compression_type="lz4"))
+
+    assert peak_with_largest_batch(budget // 2) < 3 * budget < peak_with_largest_batch(budget)
 
 
 def test_only_an_unchecked_batch_keeps_a_maximum_timestamp_that_is_too_low():
