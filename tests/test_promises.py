@@ -84,6 +84,7 @@ def test_quotes_ignore_links_and_line_breaks() -> None:
     ("old", "new", "fault"),
     [
         ("b`. |\n", "b`. |\n| A kill drops it. | Flush first. |\n", "No test shows 'A kill"),
+        ("b`. |\n", "b`. |\n\n| A kill drops it. | Flush first. |\n", "No test shows 'A kill"),
         ("b`. |\n", "b`. |\n| Closing hangs. | Flush first. |\n", "2 rows or sections start"),
         ("b`. |\n", "b`. |\n\n### Clocks\n\nSet them.\n", "No test shows 'Clocks'"),
         (" first,", " last,", "does not say 'Flush first'"),

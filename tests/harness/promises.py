@@ -58,10 +58,10 @@ def statements(page: str, heading: str) -> Iterator[Statement]:
         title, *lines = section.splitlines()
         if prose := plain(" ".join(line for line in lines if not line.startswith("|"))):
             yield Statement(plain(title), prose, is_row=False)
-        for table in re.findall(r"(?m)(?:^\|.*\n?)+", section):
-            for row in table.splitlines()[2:]:
-                first, *_, last = re.split(r"(?<!\\)\|", row)[1:-1]
-                yield Statement(plain(first), plain(last), is_row=True)
+        without_headers = re.sub(r"(?m)^\|.*\n\|[-:| ]+$", "", section)
+        for row in re.findall(r"(?m)^\|.*", without_headers):
+            first, *_, last = re.split(r"(?<!\\)\|", row)[1:-1]
+            yield Statement(plain(first), plain(last), is_row=True)
 
 
 def evidence_in(path: str, source: str) -> Iterator[Evidence]:
