@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from minikafka.doctor.findings import Finding
-from minikafka.doctor.judging.replication import MIN_ISR
+from minikafka.doctor.judging.replication import MIN_ISR, known_brokers
 from minikafka.doctor.judging.wording import some
 from minikafka.doctor.observations import ClusterState
 from minikafka.server.metadata.features import (
@@ -49,8 +49,7 @@ def _steps(state: ClusterState) -> str:
     """Return the steps, with a value only if storing it would change no broker's minimum ISR."""
     if (stored := state.stored_min_isr) is not None:
         return f"{steps_to_enable_elr(stored)}. The value {stored} is already stored."
-    brokers = state.health.overview.brokers
-    values = [state.broker_configs.get(each.node_id, {}).get(MIN_ISR) for each in brokers]
+    values = [state.broker_configs.get(each, {}).get(MIN_ISR) for each in known_brokers(state)]
     known = sorted({int(each) for each in values if each is not None})
     if len(known) > 1:
         return f"{steps_to_enable_elr()}. The brokers have the values {some(known)}, so choose N."

@@ -53,6 +53,15 @@ def test_a_value_is_advised_only_if_it_is_certain(values, stored, advised, remar
     assert remark in note.remedy
 
 
+def test_a_broker_that_the_listener_omits_may_have_another_value():
+    state = cluster(features=OFF)
+    listed = state.health.overview._replace(brokers=state.health.overview.brokers[:2])
+    configs = {id_: state.broker_configs[id_] for id_ in (1, 2)}
+    state = state._replace(health=state.health._replace(overview=listed), broker_configs=configs)
+    (note,) = judge_eligible_leaders(state)
+    assert "min.insync.replicas=N`" in note.remedy
+
+
 @pytest.mark.parametrize("level", [22, 23])
 def test_a_metadata_version_that_is_too_low_is_named(level):
     state = cluster(features=OFF | {"metadata.version": FeatureLevels(7, 33, level)})
