@@ -48,7 +48,8 @@ def _metadata_condition(state: ClusterState) -> str:
 def _steps(state: ClusterState) -> str:
     """Return the steps, with a value only if storing it would change no broker's minimum ISR."""
     if (stored := state.stored_min_isr) is not None:
-        return f"{steps_to_enable_elr(stored)}. The value {stored} is already stored."
+        # A command with this value would undo the remedy of `min-isr-ignored`.
+        return f"{steps_to_enable_elr()}. The value {stored} is already stored, so skip storing."
     values = [state.broker_configs.get(each, {}).get(MIN_ISR) for each in known_brokers(state)]
     known = sorted({int(each) for each in values if each is not None})
     if len(known) > 1:

@@ -39,7 +39,7 @@ def test_only_a_replicated_cluster_that_could_enable_the_feature_gets_the_note(
         ({1: 1, 2: 2, 3: 2}, None, "N", "the values 1 and 2"),
         ({1: 1, 2: 1}, None, "N", "not every broker has reported it"),
         ({}, None, "N", "not every broker has reported it"),
-        ({1: 1, 2: 1, 3: 1}, 2, "2", "already stored"),
+        ({1: 1, 2: 1, 3: 1}, 1, "N", "1 is already stored"),
     ],
 )
 def test_a_value_is_advised_only_if_it_is_certain(values, stored, advised, remark):
