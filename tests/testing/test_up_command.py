@@ -70,7 +70,7 @@ def finish(process, pid):
 
 
 def test_the_command_gets_its_words_variables_streams_and_signals(tmp_path):
-    words = ["-b", "x", "-t", "-5", "--", "", "--help", "{other}", "a b"]
+    words = ["-b", "x", "-t", "-5", "--", "", "--help", "{other}", "a b", "${port}${registry}"]
     other = dict.fromkeys(["MINIKAFKA_COMMAND_CONFIG", "MINIKAFKA_SCHEMA_REGISTRY"], "other")
     command = [sys.executable, "-c", COMMAND, *words, "{host}:{port}"]
     with running(tmp_path, *UP, "--", *command, KAFKA_BOOTSTRAP_SERVERS="other:1", **other) as up:

@@ -7,6 +7,7 @@ there. Forwarding that signal would deliver it twice, and many programs then ski
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 import signal
 import subprocess
@@ -21,10 +22,13 @@ from minikafka.runtime.system import HANGUP, RUNS_BATCH_FILES
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.environment import environment, filled
 from minikafka.testing.http_api import HttpApi
+from minikafka.testing.placeholders import PLACEHOLDER
 
 _NOT_EXECUTABLE: Final = 126
 _NOT_FOUND: Final = 127
 _SIGNALED: Final = 128
+_PLACEHOLDER: Final = re.compile(rf"(?<!\$){PLACEHOLDER.pattern}")
+"""After a dollar sign, a name in braces is a variable of a shell, of Maven or of JavaScript."""
 
 
 def run_command(cluster: Cluster, api: HttpApi, words: Sequence[str], parent: Parent | None) -> int:
@@ -34,7 +38,7 @@ def run_command(cluster: Cluster, api: HttpApi, words: Sequence[str], parent: Pa
     """
     variables = environment(cluster, {"MINIKAFKA_TEST_URL": api.describe()["url"]})
     variables.pop("MINIKAFKA_SCHEMA_REGISTRY", None)  # It belongs to another cluster.
-    command = [filled(cluster, word) for word in words]
+    command = [_PLACEHOLDER.sub(lambda found: filled(cluster, found[0]), word) for word in words]
     status = run_in_new_loop(_supervise(api, command, variables, parent))
     return status if status >= 0 else _SIGNALED - status
 
