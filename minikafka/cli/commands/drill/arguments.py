@@ -19,6 +19,8 @@ examples:
       --results-topic invoices --field id -- node billing.js
   minikafka drill orders --group billing --record '{n}' --reset 'rm -f ids' \\
       --results-command 'cat ids' -- ./billing --brokers '{bootstrap}'
+
+more examples:
   minikafka drill orders --group billing --record '{"id": {n}}' \\
       --dependency db=127.0.0.1:5432 --env 'PG=postgresql://{db}/shop' \\
       --results-command 'psql -At "$PG" -c "SELECT id FROM bills"' -- ./billing
