@@ -16,7 +16,8 @@ def minikafka() -> int:
     """Run the `minikafka` command and return its exit status."""
     try:
         if len(sys.argv) > 1 and sys.argv[1] in SERVER_COMMANDS:
-            exit_on_stop_signal()
+            # A stopped server has done its job, but `up -- COMMAND` has not run its command yet.
+            exit_on_stop_signal(is_failure=sys.argv[1] == "up" and "--" in sys.argv)
         from minikafka.cli.main import main  # noqa: PLC0415  # Ctrl-C may come during imports.
 
         return main()

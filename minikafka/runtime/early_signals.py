@@ -17,10 +17,13 @@ def hold_stop_signals() -> None:
         signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
 
 
-def exit_on_stop_signal() -> None:
-    """Exit at once on SIGTERM or SIGINT, even a held one, until other handlers are installed."""
+def exit_on_stop_signal(*, is_failure: bool = False) -> None:
+    """Exit at once on SIGTERM or SIGINT, even a held one, until other handlers are installed.
+
+    The exit status is 0, or with `is_failure`, 128 plus the signal's number.
+    """
     if sys.platform == "linux" and os.getpid() == 1:
         for number in _STOP_SIGNALS:
             # Python would discard an exception that is raised while a finalizer runs.
-            signal.signal(number, lambda *_: os._exit(0))
+            signal.signal(number, lambda got, _: os._exit(128 + got if is_failure else 0))
         signal.pthread_sigmask(signal.SIG_UNBLOCK, _STOP_SIGNALS)

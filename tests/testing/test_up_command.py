@@ -148,3 +148,15 @@ def test_exit_status(tmp_path, words, status):
 def test_usage_errors(words, message, capfd):
     assert main(["up", *words]) == 2
     assert message in capfd.readouterr().err
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this handler")
+@pytest.mark.parametrize(("words", "status"), [([], 0), (["--", "true"], 143)])
+def test_a_container_that_is_stopped_before_its_command_has_run_fails(words, status):
+    program = (
+        "import os, signal; os.getpid = lambda: 1\n"
+        "from minikafka import commands, runtime\n"
+        "runtime.early_signals.hold_stop_signals(); signal.raise_signal(signal.SIGTERM)\n"
+        "commands.minikafka()"
+    )
+    assert subprocess.call([sys.executable, "-c", program, "up", *words], timeout=60) == status
