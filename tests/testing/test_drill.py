@@ -6,21 +6,24 @@ import shlex
 import signal
 import socket
 import sys
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext
 from functools import partial
 
 import pytest
 from harness.waiting import wait_until
-from testing.drills import BUGS, SERVICE, SINK_BUGS, drill, outage
+from testing.drills import BUGS, SERVICE, SINK_BUGS, arguments, drill, outage
 from testing.projects import Project
 
 from minikafka.cli.commands.drill.arguments import parser
 from minikafka.cli.commands.drill.fields import results_in
 from minikafka.cli.compatibility import normalize_arguments
 from minikafka.cli.main import main
+from minikafka.testing.clients import connect
 from minikafka.testing.drill import case, supervisor
 from minikafka.testing.drill.incidents import INCIDENTS
+from minikafka.testing.drill.plan import Plan
 from minikafka.testing.environment import environment, ignored_addresses
+from minikafka_client import Admin
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="needs process groups")
 
@@ -34,6 +37,19 @@ def test_it(kafka_drill, kafka, command):
     results = lambda: [each.value for each in kafka.records("invoices")]
     kafka_drill(command, "orders", group="billing", record=int, results=results, skip=["rebalance"],
                 env={{"KAFKA_BOOTSTRAP_SERVERS": "other"}})
+"""
+OPEN_TRANSACTION = """
+import signal
+from pathlib import Path
+from confluent_kafka import Producer
+
+producer = Producer({"bootstrap.servers": "{bootstrap}", "transactional.id": "t{drill.instance}"})
+producer.init_transactions()
+producer.begin_transaction()
+producer.produce("invoices", "1")
+producer.flush()
+Path("open{drill.instance}").touch()
+signal.pause()
 """
 
 
@@ -157,6 +173,20 @@ def test_a_service_that_survives_the_kill_stops_the_drill(three, tmp_path, monke
         os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
     assert verdict.stops_drill
     assert "still connected" in verdict.reason
+
+
+def test_only_the_second_instances_transaction_is_aborted_at_its_end(three, tmp_path):
+    three.create_topic("invoices", 1)
+    plan = Plan([sys.executable, "-c", OPEN_TRANSACTION], **arguments(three, tmp_path))
+    with ExitStack() as resources:
+        output = resources.enter_context((tmp_path / "output").open("a+b", buffering=0))
+        service = case.Case(three, plan, output, resources).service
+        service.keep_running(may_exit=False)
+        with service.second_instance():
+            wait_until(lambda: len([*tmp_path.glob("open?")]) == 2)
+        admin = resources.enter_context(connect(Admin, three.bootstrap))
+        still_open = admin.list_transactions(states=["Ongoing"])
+        assert [each.transactional_id for each in still_open] == ["t1"]
 
 
 @pytest.mark.slow
