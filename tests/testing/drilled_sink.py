@@ -38,6 +38,10 @@ def ask(request):
 
 
 def store(value):
+    if "CACHE" in os.environ:
+        host, port = os.environ["CACHE"].split(":")
+        with suppress(OSError):
+            socket.create_connection((host, int(port))).close()
     if "marks_first" not in TRAITS or ask(b"mark " + value) == b"new":
         ask(b"add " + value)
 
@@ -45,7 +49,8 @@ def store(value):
 def consume(group, topic, handle):
     options = {"auto.offset.reset": "earliest", "heartbeat.interval.ms": 500}
     options |= {"group.instance.id": os.environ.get("STATIC_ID")}
-    consumer = Consumer(BROKERS | options | {"group.id": group, "enable.auto.commit": False})
+    is_leisurely = "leisurely" in TRAITS  # It commits every five seconds, and is slow to stop.
+    consumer = Consumer(BROKERS | options | {"group.id": group, "enable.auto.commit": is_leisurely})
     pending, due = [], 0
 
     def commit(*message):
@@ -73,7 +78,9 @@ def consume(group, topic, handle):
             while len(pending) > (time.monotonic() < due):
                 if (message := pending.pop(0)).value():
                     handle(message.value())
-                commit(message)
+                if not is_leisurely:
+                    commit(message)
+    time.sleep(3 * is_leisurely)
     consumer.close()
 
 

@@ -50,6 +50,9 @@ def stop_in_dependency_down(case: Case, outage: Outage) -> None:
         )
         case.service.ask_to_stop()
         is_still_working = not (case.service.ends_within(_BRIEF_S) or has_committed_all())
+        if dependency and is_still_working:
+            # It may only be slow to stop and to commit. A proxy's outage does not affect `results`.
+            is_still_working = bool(case.tally().missing)
     case.note("the outage ends")
     case.service.await_stop()
     require_effect(is_still_working)

@@ -71,6 +71,12 @@ def test_a_bypassed_proxy_is_not_a_pass(kafka_cluster, store):
     assert (verdict.kind, verdict.reason) == ("unreached", "the service never connected to {db}")
 
 
+def test_an_outage_that_leaves_no_work_undone_is_not_a_pass(kafka_cluster, store):
+    env = {"STORE": store.address, "CACHE": "{db}"}
+    verdict = store.drill(kafka_cluster, "stop_in_dependency_down", "leisurely", env=env)
+    assert (verdict.kind, "handled every record" in verdict.reason) == ("unreached", True)
+
+
 def test_a_dependency_that_fails_by_itself_is_an_error(kafka_cluster, store):
     def results():
         if store.added:
