@@ -5,6 +5,9 @@ describes all public names of the module. After MODULE, `no-constructor` marks c
 never create, and `no-members` those that only mirror another class. `example-first` moves the start
 of the docstring, through its first example, above the signature, which for a client fills a screen.
 The build fails if no page describes a public name.
+
+The tables below each block are for readers of the repository, and the site leaves them out.
+tests/harness/api_tables.py writes them.
 """
 
 import inspect
@@ -24,6 +27,7 @@ from sphinx.util import logging
 from sphinx.util.typing import stringify_annotation
 
 BLOCK = re.compile(r"(?ms)^```\{api\} (\S+)([^\n]*)\n(.*?)^```$")
+TABLES = re.compile(r"(?ms)^<!-- make format generates .*?^<!-- end of generated tables -->$")
 MEMBERS = [":members:", ":inherited-members: object, tuple, dict, int, BaseException, OSError"]
 EXAMPLE = re.compile(r"(?m)^(\S.*\n\n)(?=    )")
 INTRODUCTION = re.compile(r"(?s)\A.*?\n\n    .*?(?:\n\n(?=\S)|\Z)")
@@ -103,7 +107,7 @@ def expand_blocks(app: Sphinx, page: str, source: list[str]) -> None:
             described.insert(0, introduction(module, name))
         return "\n".join(["```{eval-rst}", f".. currentmodule:: {module}\n", *described, "```"])
 
-    source[0] = BLOCK.sub(expand, source[0])
+    source[0] = BLOCK.sub(expand, TABLES.sub("", source[0]))
 
 
 def to_rst(docstring: str) -> str:
