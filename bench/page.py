@@ -9,7 +9,15 @@ from bench.comparison import Results
 from bench.scenario import ReportedScenario
 from minikafka.experiments.answer import Bars
 from minikafka.experiments.lab.meters import describe_machine, is_busy
-from minikafka.experiments.report.page import Block, Code, Heading, Notice, Page, load_notices
+from minikafka.experiments.report.page import (
+    Block,
+    Code,
+    Heading,
+    Notice,
+    Page,
+    caption,
+    load_notices,
+)
 from minikafka.experiments.table import Row, Table
 
 
@@ -48,16 +56,16 @@ def comparison_page(
         f"{method}`bench/README.md` describes the scenarios.",
     ]
     was_busy = is_busy(other_load_cores)
+    origin = (
+        f"Measured on {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}. "
+        f"Machine: {describe_machine()}."
+    )
+    chart_caption = caption(f"This shows {' and '.join(names)}. {origin}", other_load_cores)
     for section in sections:
         blocks += [Heading(section.title), section.introduction]
         blocks.append(report.table(section.scenarios, results, names, was_busy=was_busy))
-        blocks += _cpu_charts(section.scenarios, results)
-    blocks += [
-        Heading("Reproducing the results"),
-        Code(command, "sh"),
-        f"Measured on {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}. "
-        f"Machine: {describe_machine()}.",
-    ]
+        blocks += _cpu_charts(section.scenarios, results, chart_caption)
+    blocks += [Heading("Reproducing the results"), Code(command, "sh"), origin]
     if len(names) == 1:
         summary = (
             "Only one Kafka implementation was measured. If Java and Maven are installed, "
@@ -71,7 +79,9 @@ def comparison_page(
     return Page("comparison", f"How does {names[0]} compare with {names[1]}?", summary, blocks)
 
 
-def _cpu_charts(scenarios: Sequence[ReportedScenario], results: Results) -> list[Bars]:
+def _cpu_charts(
+    scenarios: Sequence[ReportedScenario], results: Results, chart_caption: str
+) -> list[Bars]:
     by_unit: dict[str, list[Row]] = {}
     for scenario in scenarios:
         for figure in scenario.figures:
@@ -92,6 +102,7 @@ def _cpu_charts(scenarios: Sequence[ReportedScenario], results: Results) -> list
             "scenario",
             "cpu",
             "broker",
+            chart_caption,
         )
         for unit, rows in by_unit.items()
     ]

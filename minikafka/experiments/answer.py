@@ -57,6 +57,7 @@ class Bars:
     category: str
     value: str
     series: str | None = None
+    caption: str = ""
 
 
 @dataclass(frozen=True)
@@ -70,6 +71,7 @@ class Lines:
     series: str | None = None
     log_x: bool = False
     steps: bool = False
+    caption: str = ""
 
 
 @dataclass(frozen=True)
@@ -82,6 +84,7 @@ class SequenceDiagram:
 
     title: str
     table: Table
+    caption: str = ""
 
 
 TRANSCRIPT = {"ms": "time (ms)", "sender": "from", "receiver": "to", "message": "message"}
@@ -97,11 +100,13 @@ class PathDiagram:
 
     title: str
     table: Table
+    caption: str = ""
 
 
 MOVES = {"method": "method", "source": "from", "target": "to", "how": "moved by"}
 
 Chart = Bars | Lines | SequenceDiagram | PathDiagram
+"""A picture on a report page. The page sets its `caption`, which is drawn into the picture."""
 
 
 @dataclass(frozen=True)

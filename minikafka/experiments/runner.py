@@ -13,7 +13,7 @@ from typing import TextIO
 from minikafka import __version__
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.experiment import Environment, Experiment, Measurement, Options
-from minikafka.experiments.lab.meters import OtherLoad, describe_machine, now_s
+from minikafka.experiments.lab.meters import OtherLoad, OtherLoadInPauses, describe_machine, now_s
 from minikafka.experiments.results import Result, Run
 from minikafka.experiments.table import Row, median_rows
 from minikafka.runtime.clock import WallClock
@@ -83,14 +83,24 @@ def run_experiment(experiment: Experiment, options: Options, on_row: Callable[[]
 
     Raises `ExperimentError`, or the exception of a client or cluster that failed.
     """
-    started_s, other_load = now_s(), OtherLoad()
+    started_s = now_s()
+    other_load = OtherLoad() if options.bootstrap is None else OtherLoadInPauses()
+
+    def pause() -> None:
+        if isinstance(other_load, OtherLoadInPauses):
+            asyncio.run(other_load.pause())
+
+    pause()
     rows = {}
     for each in experiment.measurements:
         # Keep the clients' warnings for an existing cluster, where no faults are injected.
         is_given = options.bootstrap is not None and each.environment is Environment.ANY_CLUSTER
-        with nullcontext() if is_given else _without_logging():
-            rounds = [_round(each, options, on_row) for _ in range(each.round_count(options.full))]
-            rows[each.name] = median_rows(rounds)
+        rounds = []
+        for _ in range(each.round_count(options.full)):
+            with nullcontext() if is_given else _without_logging():
+                rounds.append(_round(each, options, on_row))
+            pause()
+        rows[each.name] = median_rows(rounds)
     run = Run(
         date=f"{datetime.fromtimestamp(WallClock().now_ms() / 1000, UTC):%Y-%m-%d %H:%M} UTC",
         machine=describe_machine(),

@@ -55,6 +55,19 @@ def test_an_existing_cluster_keeps_no_topic_after_success_or_failure(cluster, ca
     assert "TOPIC_AUTHORIZATION_FAILED" in printed.err
 
 
+@pytest.mark.parametrize("action", [[], ["run", "batching"]])
+def test_the_ignored_settings_of_a_file_are_named(cluster, tmp_path, capfd, action):
+    (path := tmp_path / "client.properties").write_text(
+        "client.id=mine\nlinger.ms=2000\nfetch.min.bytes=9\nretries=3\n"
+    )
+    # This ends the command before its load, and shows that it has applied the client id.
+    with cluster.faults.error("DeleteTopics", "TOPIC_DELETION_DISABLED", client="mine"):
+        assert main(["bench", "-b", cluster.bootstrap, "-F", str(path), *action]) == 1
+    printed = capfd.readouterr().err
+    assert f"ignores these in {path}: linger.ms, fetch.min.bytes. To measure" in printed
+    assert "retries is ignored" in printed
+
+
 def test_a_signal_does_not_abandon_the_deletion_of_the_topic(cluster):
     # The first request only checks that the cluster allows deletions.
     fault = cluster.faults.error("DeleteTopics", "NOT_CONTROLLER", skip=1)

@@ -13,7 +13,7 @@ from harness.console_answers import generated
 
 from minikafka.cli.main import main
 from minikafka.console.what_if.runner import ANSWERS
-from minikafka.experiments.answer import Claim, SequenceDiagram
+from minikafka.experiments.answer import Bars, Claim, SequenceDiagram
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.report.flame_graph import broker_stacks, flame_graph_svg
 from minikafka.experiments.report.markdown import index_markdown, page_markdown
@@ -146,6 +146,26 @@ def test_the_html_page_is_self_contained(tmp_path: Path) -> None:
         text for each in sources for text in ElementTree.fromstring(b64decode(each)).itertext()
     }
     assert {"time (s)", "records per batch", "B: MESSAGE_TOO_LARGE"} <= labels
+
+
+def test_an_exported_chart_names_its_subject_and_keeps_the_warning(tmp_path: Path) -> None:
+    keys = STORED["null-keys"]
+    replace(keys, run=replace(keys.run, bootstrap="$a_$:9092", other_load_cores=1.5)).save(tmp_path)
+    assert main(["bench", "report", f"--results={tmp_path}", f"--markdown={tmp_path}"]) == 0
+    picture = ElementTree.parse(tmp_path / "pictures/null-keys-1.svg").getroot()
+    text = " ".join("".join(picture.itertext()).split())
+    assert "The experiment null-keys measured the cluster at $a_$:9092" in text
+    assert keys.run.machine in text
+    assert "The machine was busy: other programs used 1.5 cores." in text
+
+
+def test_a_chart_names_only_its_own_measurement() -> None:
+    captions = [each.caption for each in page_of(STORED["acks"]).blocks if isinstance(each, Bars)]
+    assert {("simulation" in each, "one machine" in each) for each in captions} == {
+        (True, False),
+        (False, True),
+    }
+    assert "busy" not in "".join(captions)
 
 
 @pytest.mark.parametrize("content", ["", "[]", '{"run": {}, "rows": {}}'])

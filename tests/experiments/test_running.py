@@ -6,7 +6,7 @@ import os
 import signal
 import sys
 import tempfile
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,6 +17,7 @@ from minikafka.cli.main import main
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.experiment import Environment, Options, measurement
+from minikafka.experiments.lab import meters
 from minikafka.experiments.lab.group import PROTOCOLS, Group
 from minikafka.experiments.lab.loads import consume_bulk, produce_bulk
 from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
@@ -24,7 +25,7 @@ from minikafka.experiments.lab.target import open_target
 from minikafka.experiments.questions.cluster.controller import measure_controller
 from minikafka.experiments.questions.producing.ordering import count_anomalies
 from minikafka.experiments.results import load_results
-from minikafka.experiments.runner import interrupt_on_termination, run_all
+from minikafka.experiments.runner import interrupt_on_termination, run_all, run_experiment
 from minikafka.experiments.table import Row
 from minikafka.testing import Cluster
 from minikafka_client import BrokerError
@@ -57,6 +58,27 @@ def test_experiment_leaves_an_existing_cluster_unchanged(
         # The experiment provokes this error on purpose, so it must not be logged.
         assert "INVALID_RECORD" not in printed.err + caplog.text
         assert list(kafka.topics()) == ["minikafka-bench-of-a-colleague"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux measures other processes")
+@pytest.mark.parametrize(
+    ("bootstrap", "later_cores", "is_busy"),
+    [("127.0.0.1:1", 0, False), ("127.0.0.1:1", 100, True), (None, 0, True)],
+)
+def test_the_brokers_under_test_are_not_counted_as_other_programs(
+    bootstrap: str | None, later_cores: int, is_busy: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Other processes work during the round, and `later_cores` stay busy after it."""
+    monkeypatch.setattr(meters, "_others_cpu_s", lambda: 0)
+
+    @measurement(Environment.ANY_CLUSTER, {})
+    def load(options: Options) -> Iterator[Row]:
+        monkeypatch.setattr(meters, "_others_cpu_s", lambda: 1000 + later_cores * meters.now_s())
+        yield {}
+
+    experiment = replace(EXPERIMENTS[0], measurements=[load])
+    result = run_experiment(experiment, Options(bootstrap=bootstrap), lambda: None)
+    assert result.was_disturbed == is_busy
 
 
 async def test_failures_of_unawaited_records_raise_a_single_error(

@@ -4,6 +4,7 @@ Other processes can be measured on Linux only. On other systems, their process i
 callers pass an empty list of ids and the measured value is NaN.
 """
 
+import asyncio
 import math
 import mmap
 import os
@@ -17,6 +18,7 @@ from typing import Final, NamedTuple
 _HAS_PROC: Final = sys.platform == "linux"
 _CPUCLOCK_SCHED: Final = 2
 _BUSY_CORES: Final = 0.3
+_PAUSE_S: Final = 0.5
 # These are indexes into the fields that follow the command name in /proc/PID/stat.
 _PARENT, _MINOR_FAULTS, _USER_TICKS, _SYSTEM_TICKS = 1, 7, 11, 12
 
@@ -146,6 +148,28 @@ class OtherLoad:
         if self._before_s is None:
             return None
         return round(max(0.0, _others_cpu_s() - self._before_s) / (now_s() - self._started_s), 2)
+
+
+class OtherLoadInPauses:
+    """Measures the CPU use of other programs in the pauses between loads on an existing cluster.
+
+    That cluster's brokers may run on this machine, for example in containers. Under load, they
+    could not be told apart from other programs.
+    """
+
+    def __init__(self) -> None:
+        self._samples: list[float] = []
+
+    async def pause(self) -> None:
+        """Wait for half a second, and measure the load meanwhile."""
+        other_load = OtherLoad()
+        await asyncio.sleep(_PAUSE_S)
+        if (cores := other_load.cores()) is not None:
+            self._samples.append(cores)
+
+    def cores(self) -> float | None:
+        """Return the average of all pauses, or None on systems other than Linux."""
+        return round(sum(self._samples) / len(self._samples), 2) if self._samples else None
 
 
 def is_busy(other_load_cores: float | None) -> bool:

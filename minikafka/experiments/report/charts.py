@@ -10,6 +10,7 @@ from typing import Any, Final
 import matplotlib
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
+from matplotlib.transforms import Bbox
 
 from minikafka.experiments.answer import Bars, Chart, Lines, PathDiagram, SequenceDiagram
 from minikafka.experiments.table import Table, cell_text
@@ -43,12 +44,24 @@ def to_svg(chart: Chart) -> str:
             case PathDiagram():
                 height = _draw_paths(axes, chart.table)
         figure.set_size_inches(_WIDTH_INCHES, height)
-        output = io.StringIO()
-        figure.savefig(
-            output, format="svg", metadata=dict.fromkeys(("Date", "Creator", "Format", "Type"))
-        )
+        area = Bbox.from_extents(0, -_draw_caption(figure, chart.caption), _WIDTH_INCHES, height)
+        output, metadata = io.StringIO(), dict.fromkeys(("Date", "Creator", "Format", "Type"))
+        figure.savefig(output, format="svg", bbox_inches=area, metadata=metadata)
     svg = output.getvalue()
     return re.sub(r"\s+", " ", svg[svg.index("<svg") :]).strip() + "\n"
+
+
+def _draw_caption(figure: Figure, caption: str) -> float:
+    """Draw a caption below the figure, and return the caption's height in inches."""
+    # A legend would move down into the caption unless it is anchored, but the layout leaves no room
+    # for an anchored one. The layout must therefore be final first.
+    figure.draw_without_rendering()
+    figure.set_layout_engine("none")
+    for legend in figure.legends:
+        legend.set_bbox_to_anchor((0, 0, 1, 1), figure.transFigure)
+    lines = [line for each in caption.splitlines() for line in textwrap.wrap(each, 74)]
+    figure.text(0.02, -0.01, "\n".join(lines), va="top", fontsize=7, parse_math=False)
+    return 0.1 + 0.12 * len(lines) if lines else 0
 
 
 def _series(chart: Bars | Lines) -> dict[str, Table]:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from minikafka.experiments.answer import Answer, Bars, Chart, Lines
+from minikafka.experiments.answer import Answer, Bars, Chart, Lines, PathDiagram
 from minikafka.experiments.experiment import Environment, Measurement
 from minikafka.experiments.lab.meters import is_busy
 from minikafka.experiments.results import Result, Run
@@ -89,6 +89,42 @@ def load_notices(other_load_cores: float | None) -> list[Notice]:
     ]
 
 
+def caption(subject: str, busy_cores: float | None) -> str:
+    """Return the text under a chart, which people copy without its page.
+
+    `subject` says what was measured. A warning follows if `busy_cores` disturb a measurement.
+    """
+    if not is_busy(busy_cores):
+        return subject
+    return (
+        f"{subject}\nThe machine was busy: other programs used {busy_cores:.1f} cores. Results "
+        "that were measured in real time are unreliable."
+    )
+
+
+def _caption(result: Result, chart: Chart) -> str:
+    if isinstance(chart, PathDiagram):
+        return ""
+    run, measurements = result.run, result.experiment.measurements
+    sources = [each for each in measurements if each.columns == chart.table.columns]
+    subjects = dict.fromkeys(_subject(each, run) for each in sources or measurements)
+    return caption(
+        f"The experiment {result.experiment.name} measured {', and '.join(subjects)}. {run.date}.",
+        run.other_load_cores if result.was_disturbed else None,
+    )
+
+
+def _subject(measurement: Measurement, run: Run) -> str:
+    if measurement.environment is Environment.SIMULATION:
+        return f"minikafka {run.version} in its simulation"
+    if run.bootstrap and measurement.environment is Environment.ANY_CLUSTER:
+        return (
+            f"the cluster at {run.bootstrap} with the Python SDK of minikafka {run.version}, "
+            f"from this machine: {run.machine}"
+        )
+    return f"minikafka {run.version} on one machine: {run.machine}"
+
+
 def _answer(result: Result, answer: Answer) -> Iterator[Block]:
     for claim in result.refuted():
         yield Notice(f"The results of this run contradict the following claim. {claim}")
@@ -100,7 +136,11 @@ def _answer(result: Result, answer: Answer) -> Iterator[Block]:
             "local brokers on Linux, and measuring replication requires three brokers."
         )
     charts = [
-        replace(chart, table=chart.table.relabeled(result.experiment.labels))
+        replace(
+            chart,
+            table=chart.table.relabeled(result.experiment.labels),
+            caption=_caption(result, chart),
+        )
         for chart in answer.charts
         if not isinstance(chart, Bars | Lines) or not math.isnan(chart.table.largest(chart.value))
     ]

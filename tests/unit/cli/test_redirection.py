@@ -192,4 +192,4 @@ def test_credentials_are_traced_to_the_environment(
 ) -> None:
     file.write_text("\n".join([f"bootstrap.servers={PRODUCTION}", *settings.split()]))
     options = parsed(f"console {words.format(file)}")
-    assert configured_settings(options, {**ADMIN, **REGISTRY})[1:] == expected
+    assert configured_settings(options, {**ADMIN, **REGISTRY})[1:3] == expected

@@ -70,7 +70,7 @@ def parser() -> ArgumentParser:
         action="store_true",
         help="run the full experiments, which take longer and measure more rounds and sizes",
     )
-    _add_cluster(run, default=SUPPRESS)  # A default would replace an address before the action.
+    _add_cluster(run, default=SUPPRESS)  # A default would replace an option before the action.
 
     report = actions.add_parser("report", help="create an HTML report from the stored results")
     form = report.add_mutually_exclusive_group()
@@ -120,7 +120,7 @@ def _add_cluster(parser: ArgumentParser, default: str | None) -> None:
         help="run the workload against this cluster, using temporary topics (default: start local "
         "brokers)",
     )
-    add_client_settings(group)
+    add_client_settings(group, is_repeated=default == SUPPRESS)
 
 
 def _add_benchmark(parser: ArgumentParser) -> None:

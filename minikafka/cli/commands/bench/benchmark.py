@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import math
 import os
 import sys
@@ -14,13 +13,12 @@ from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.output import print_json, print_message, print_table
 from minikafka.experiments.benchmark import PARTITIONS, Benchmark, LoadResult, Plan, limit_warnings
 from minikafka.experiments.experiment import Options
-from minikafka.experiments.lab.meters import OtherLoad, describe_machine
+from minikafka.experiments.lab.meters import OtherLoad, OtherLoadInPauses, describe_machine
 from minikafka.experiments.lab.target import open_target
 from minikafka.experiments.report.page import load_notices
 from minikafka.experiments.table import cell_text
 from minikafka.text.wording import counted
 
-_LOAD_SAMPLE_S: Final = 0.5
 _COLUMNS: Final = {
     "brokers": "BROKERS",
     "load": "LOAD",
@@ -66,17 +64,14 @@ async def _on_local(benchmark: Benchmark, where: Options) -> float | None:
 
 
 async def _on_given(benchmark: Benchmark, where: Options) -> float | None:
-    """Measure an existing cluster. Return the number of cores that other programs used before.
-
-    During the loads, brokers on this machine could not be told apart from other programs.
-    """
+    """Measure an existing cluster. Return the number of cores that other programs used."""
     print_message(f"Measuring {where.bootstrap} on temporary topics named minikafka-bench-*")
-    other_load = OtherLoad()
-    await asyncio.sleep(_LOAD_SAMPLE_S)
-    other_cores = other_load.cores()
+    other_load = OtherLoadInPauses()
+    await other_load.pause()
     async with open_target(where) as target:
         await benchmark.measure(target, is_local=False)
-    return other_cores
+    await other_load.pause()
+    return other_load.cores()
 
 
 def _measured(result: LoadResult) -> dict[str, str | float | None]:

@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from minikafka.cli.commands.bench.arguments import COMPARISON_HINT
 from minikafka.cli.commands.bench.benchmark import run_benchmark
-from minikafka.cli.connecting.client_configs import CONNECTION, configured_arguments
+from minikafka.cli.connecting.client_configs import CONNECTION, configured_settings
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.output import print_message
@@ -61,10 +61,17 @@ def _list(options: Namespace) -> int:
 
 
 def _cluster_options(options: Namespace) -> Options:
-    client_options = configured_arguments(options, CONNECTION)
+    settings = configured_settings(options, CONNECTION)
+    client_options = settings.arguments
     bootstrap = client_options.pop("bootstrap", options.bootstrap_server)
     if bootstrap is None and (client_options or options.command_config):
         raise UsageError("-X and -F can only be used with --bootstrap-server")
+    if settings.unused_keys:
+        print_message(
+            "The benchmark chooses its own producer and consumer settings, and ignores these in "
+            f"{options.command_config}: {', '.join(settings.unused_keys)}. To measure their "
+            "effect, use kafka-producer-perf-test or kafka-consumer-perf-test."
+        )
     return Options(bootstrap=bootstrap, client_options=client_options)
 
 
