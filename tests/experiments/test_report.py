@@ -168,6 +168,11 @@ def test_a_chart_names_only_its_own_measurement() -> None:
     assert "busy" not in "".join(captions)
 
 
+def test_a_chart_of_system_calls_is_not_attributed_to_the_broker() -> None:
+    charts = [each for each in page_of(STORED["zero-copy"]).blocks if isinstance(each, Bars)]
+    assert {"minikafka" in each.caption for each in charts} == {False}
+
+
 @pytest.mark.parametrize("content", ["", "[]", '{"run": {}, "rows": {}}'])
 def test_damaged_result_file_is_reported_with_the_command_to_rerun(
     content: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]

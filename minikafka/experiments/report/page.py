@@ -117,6 +117,8 @@ def _caption(result: Result, chart: Chart) -> str:
 def _subject(measurement: Measurement, run: Run) -> str:
     if measurement.environment is Environment.SIMULATION:
         return f"minikafka {run.version} in its simulation"
+    if measurement.environment is Environment.THIS_MACHINE:
+        return f"transfers between processes on one machine: {run.machine}"
     if run.bootstrap and measurement.environment is Environment.ANY_CLUSTER:
         return (
             f"the cluster at {run.bootstrap} with the Python SDK of minikafka {run.version}, "
