@@ -23,9 +23,9 @@ from harness.hosts.machines import (
 from harness.hosts.small_disk import small_disk
 from harness.project_files import ROOT
 
-PAGE = "operating/upgrading.md"
+PAGE = "operating/backups.md"
 BACKUP, RESTORE = shell_blocks(PAGE, "Back up and restore")
-GUIDE_OF_0_10_0 = f"13802709:docs/{PAGE}"
+GUIDE_OF_0_10_0 = "13802709:docs/operating/upgrading.md"
 BIN = "/opt/minikafka/bin"
 
 

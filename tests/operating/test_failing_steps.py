@@ -21,9 +21,9 @@ from harness.hosts.machines import (
 )
 from harness.project_files import ROOT
 
-PAGE = "operating/upgrading.md"
+PAGE = "operating/backups.md"
 BACKUP, RESTORE = shell_blocks(PAGE, "Back up and restore")
-UPGRADE = shell_blocks(PAGE, "Upgrade")[0]
+UPGRADE = shell_blocks("operating/upgrading.md", "Upgrade")[0]
 ADD_DISK, REPLACE_DISK = shell_blocks("operating/disks.md", "Add or replace a disk")
 SHELLS = {"script": "bash", "script-with-set-e": "bash -e", "terminal": "bash --norc -i"}
 CHANGES_DATA = re.compile(

@@ -14,7 +14,7 @@ from harness.documents import shell_blocks
 from harness.hosts.machines import FORMAT, SETTINGS, Machine, machines
 from harness.waiting import wait_until
 
-BACKUP, RESTORE = map(str.strip, shell_blocks("operating/upgrading.md", "Back up and restore"))
+BACKUP, RESTORE = map(str.strip, shell_blocks("operating/backups.md", "Back up and restore"))
 ARCHIVE, DATA = "var/backups/minikafka.tar.gz", "var/lib/minikafka/data"
 PAUSING = """#!/bin/bash
 if [[ $PAUSE_AT && " ${{0##*/}} $* " == *" $PAUSE_AT "* ]]; then

@@ -30,7 +30,7 @@ def lose_the_last_batch(machine: Machine) -> None:
 @pytest.mark.parametrize("recovery", ["repair", "restore"])
 def test_lost_schemas_get_their_ids_back(recovery: str) -> None:
     """The repair comes after an export, and the restore surprises the running registry."""
-    saving, restoring = shell_blocks("operating/upgrading.md", "Back up and restore")
+    saving, restoring = shell_blocks("operating/backups.md", "Back up and restore")
     with machines(1) as (machine,):
         machine.set_up()
         with registry_on(machine) as registry:

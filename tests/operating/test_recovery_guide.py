@@ -136,7 +136,7 @@ async def test_another_brokers_copy_of_the_metadata_keeps_everything(loss: str) 
 @pytest.mark.parametrize(("loss", "is_restored"), [("corrupt", True), ("gone", False)])
 async def test_newer_records_are_exported_from_a_copy(loss: str, is_restored: bool) -> None:
     """The first case has a dynamic quorum, and the second has a static one."""
-    saving, restoring = shell_blocks("operating/upgrading.md", "Back up and restore")
+    saving, restoring = shell_blocks("operating/backups.md", "Back up and restore")
     ports = {"19092": str(free_port()), "19093": str(free_port())}
     copying, starting, exporting, importing = (
         re.sub("1909[23]", lambda port: ports[port[0]], each.text)

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.own_broker
 
 @pytest.mark.slow
 async def test_node_run_by_systemd_is_backed_up_and_restored() -> None:
-    saving, restoring = shell_blocks("operating/upgrading.md", "Back up and restore")
+    saving, restoring = shell_blocks("operating/backups.md", "Back up and restore")
     with machines(1) as (machine,):
         machine.set_up()
         await write_orders(machine, b"saved")
