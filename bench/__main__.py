@@ -1,5 +1,5 @@
 """Compare minikafka with Apache Kafka, print tables with ratios, and save all
-rounds as JSON. By default, the suites `everyday` and `micro` run five rounds.
+rounds as JSON. By default, the suites `everyday`, `calm` and `micro` run five rounds.
 """
 
 import argparse
@@ -8,10 +8,20 @@ import textwrap
 from collections.abc import Sequence
 from functools import partial
 
-from bench.catalogue import EVERYDAY, MAIN, MICRO, SUITES, Selection, Suite, UnknownName, select
+from bench.catalogue import (
+    CALM,
+    EVERYDAY,
+    MAIN,
+    MICRO,
+    SUITES,
+    Selection,
+    Suite,
+    UnknownName,
+    select,
+)
 from bench.command_line import INSTALL, SHARED_OPTIONS, add_shared_option, exit_status, run_main
 
-DEFAULT = (EVERYDAY.name, MICRO.name)
+DEFAULT = (EVERYDAY.name, CALM.name, MICRO.name)
 QUICK = ("orders-plain", "confluent-orders", "bulk-librdkafka", "micro/start")
 
 
@@ -40,7 +50,9 @@ def parser() -> argparse.ArgumentParser:
     )
     for name in SHARED_OPTIONS:
         add_shared_option(found, name)
-    main_only = found.add_argument_group("options of the suites everyday, micro and tls")
+    main_only = found.add_argument_group(
+        "options of the suites everyday, calm, micro, tls and variants"
+    )
     main_only.add_argument(
         "--warm-up",
         type=float,

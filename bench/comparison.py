@@ -8,7 +8,7 @@ import sys
 import time
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 from typing import Generic
@@ -38,6 +38,7 @@ FIRST_WARM_UP_FACTOR = 3
 
 The first scenario needs longer because a JIT compiler has not compiled any code yet.
 """
+_FASTER_PART_OF_WARM_UP = 0.8
 SETTINGS = {
     "num.partitions": "1",
     "auto.create.topics.enable": "false",
@@ -147,31 +148,42 @@ class Comparison(ABC, Generic[Brokers]):
         """Run the scenario's warm-up rounds, whose results are not reported.
 
         A broker with a JIT compiler runs additional rounds until it is warm or a time limit passes.
-        Only a JVM shows that it is warm, because it compiles in separate threads.
+        Only a JVM shows that it is warm, because it compiles in separate threads. If the scenario
+        has a faster round, that comes first. The ordinary rounds must still follow, because their
+        other timing makes the compiler discard some of its code.
         """
         if not scenario.warm_up_rounds:
             return
-        factor = FIRST_WARM_UP_FACTOR if is_first else 1
-        until = time.perf_counter() + factor * scenario.warm_up_at_most_s
-        shares = [self._unreported_round(scenario, brokers) for _ in range(scenario.warm_up_rounds)]
         contestant = self.contestants[name]
-        if not contestant.has_jit:
-            return
         is_jvm = contestant.software is Software.APACHE
-        while not (is_jvm and is_warm(shares)) and time.perf_counter() < until:
-            shares.append(self._unreported_round(scenario, brokers))
-        done = f"warm-up done after {len(shares)} round(s)"
-        if is_jvm:
-            done += "; JIT share of CPU per round: " + " ".join(f"{each:.0%}" for each in shares)
-        self._print_progress(scenario, name, done)
+        limit_s = scenario.warm_up_at_most_s * (FIRST_WARM_UP_FACTOR if is_first else 1)
+        started_s = time.perf_counter()
 
-    def _unreported_round(self, scenario: BaseScenario[Brokers], brokers: Brokers) -> float:
+        def repeat(run: Callable[[Brokers], Figures], at_least: int, until_s: float) -> None:
+            shares = [self._unreported_round(scenario, run, brokers) for _ in range(at_least)]
+            if not contestant.has_jit:
+                return
+            while not (is_jvm and is_warm(shares)) and time.perf_counter() < started_s + until_s:
+                shares.append(self._unreported_round(scenario, run, brokers))
+            kind = "faster " if run is scenario.run_faster else ""
+            done = f"{len(shares)} {kind}warm-up round(s) done"
+            if is_jvm:
+                done += "; JIT share of CPU per round: " + " ".join(f"{x:.0%}" for x in shares)
+            self._print_progress(scenario, name, done)
+
+        if scenario.run_faster is not None:
+            repeat(scenario.run_faster, 0, limit_s * _FASTER_PART_OF_WARM_UP)
+        repeat(scenario.run, scenario.warm_up_rounds, limit_s)
+
+    def _unreported_round(
+        self, scenario: BaseScenario[Brokers], run: Callable[[Brokers], Figures], brokers: Brokers
+    ) -> float:
         """Run one warm-up round of a benchmark scenario, and return the fraction of the brokers'
         CPU time that was spent on JIT compilation.
         """
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         watch = Stopwatch(self._pids(brokers))
-        scenario.run(brokers)
+        run(brokers)
         usage = watch.read()
         return usage.compiling_s / usage.broker_cpu_s
 

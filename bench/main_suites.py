@@ -1,4 +1,4 @@
-"""Runs the suites `everyday`, `variants`, `tls` and `micro`, which share one report."""
+"""Runs the suites `everyday`, `calm`, `variants`, `tls` and `micro`, which share one report."""
 
 import argparse
 import shlex
@@ -9,17 +9,19 @@ from importlib.util import find_spec
 from harness.brokers.broker import Software
 
 from bench import RESULTS, everyday
-from bench.catalogue import MICRO, TLS, VARIANTS, Selection
+from bench.catalogue import CALM, MICRO, TLS, VARIANTS, Selection
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import not_installed
 from bench.comparison import FIRST_WARM_UP_FACTOR, BrokerComparison
 from bench.contestants import Contestants, contestants
+from bench.everyday.calm import calm_loads
 from bench.everyday.load import Load, cold_notices, runnable
 from bench.everyday.secured import TlsComparison
 from bench.everyday.variants import variant_loads
 from bench.machine_awake import machine_awake
 from bench.page import Section, comparison_page
 from bench.running import Run, measuring
+from bench.saturation import legend
 from bench.scenario import Scenario
 from bench.scenarios import all_scenarios
 from minikafka.experiments.catalogue import EXPERIMENTS
@@ -34,14 +36,20 @@ from minikafka.experiments.runner import (
 )
 
 PAGE = RESULTS / "report.html"
-# These are estimates of one round's duration on two idle cores, for an everyday load and for a
-# scenario. The estimate for a scenario includes its share of the warm-up.
+# These are estimates of one round's duration on two idle cores, for an everyday load, a calm
+# load and a scenario. The estimate for a scenario includes its share of the warm-up.
 LOAD_ROUND_S = 4.0
+CALM_ROUND_S = 6.5
 ROUND_S = {Software.MINIKAFKA: 2.0, Software.APACHE: 5.0}
 LOADS = (
     "Everyday loads",
     "These loads come from real clients: franz-go, confluent-kafka, aiokafka and "
     "kafka-producer-perf-test. The benchmark checks that no record is lost or duplicated.",
+)
+CALM_LOADS = (
+    "Calm loads",
+    "These loads of real clients are meant to leave the machine at least half idle. Nearly every "
+    "record then has its own request, so they show the cost of a request.",
 )
 SINGLE_COSTS = (
     "Startup, memory and microbenchmarks",
@@ -53,6 +61,8 @@ SINGLE_COSTS = (
 def scenarios_of(suite_name: str) -> Sequence[Load | Scenario]:
     if suite_name == MICRO.name:
         return all_scenarios()
+    if suite_name == CALM.name:
+        return calm_loads()
     if suite_name == VARIANTS.name:
         return variant_loads()
     return everyday.secured_loads(TLS.name) if suite_name == TLS.name else everyday.all_loads()
@@ -70,6 +80,12 @@ def selected(selection: Selection) -> tuple[list[Load], list[Scenario]]:
     return loads, [each for each in chosen if isinstance(each, Scenario)]
 
 
+def _split_calm(loads: Sequence[Load]) -> tuple[list[Load], list[Load]]:
+    """Return the loads that are not in the suite `calm`, and those that are."""
+    calm = [load for load in loads if load.name.startswith(CALM.name)]
+    return [load for load in loads if load not in calm], calm
+
+
 def announce(
     options: argparse.Namespace,
     competing: Contestants,
@@ -81,11 +97,12 @@ def announce(
     seconds = 0.0
     for contestant in competing.values():
         seconds += scenario_count * options.rounds * ROUND_S[contestant.software]
-        seconds += len(loads) * (options.rounds + Load.warm_up_rounds) * LOAD_ROUND_S
-        if contestant.has_jit:
-            seconds += sum(load.warm_up_at_most_s for load in loads)
-            firsts = {load.node_count: load.warm_up_at_most_s for load in reversed(loads)}
-            seconds += (FIRST_WARM_UP_FACTOR - 1) * sum(firsts.values())
+        for group, round_s in zip(_split_calm(loads), (LOAD_ROUND_S, CALM_ROUND_S), strict=True):
+            seconds += len(group) * (options.rounds + Load.warm_up_rounds) * round_s
+            if contestant.has_jit:
+                seconds += sum(load.warm_up_at_most_s for load in group)
+                firsts = {load.node_count: load.warm_up_at_most_s for load in reversed(group)}
+                seconds += (FIRST_WARM_UP_FACTOR - 1) * sum(firsts.values())
     lines = [
         f"Running {len(loads) + scenario_count} scenario(s) with {options.rounds} round(s) each "
         f"on {', '.join(competing)}. This takes about {duration_text(seconds)}."
@@ -101,8 +118,11 @@ def announce(
 def compare(run: Run, loads: Sequence[Load], scenarios: Sequence[Scenario]) -> None:
     # The everyday loads run without `machine_awake`. In production a broker also sleeps between
     # requests under such a load, so waking it is part of the cost.
+    loads, calm = _split_calm(loads)
     with_tls = [load for load in loads if load.name.startswith(TLS.name)]
     run.measure(ClusterComparison, [load for load in loads if load not in with_tls])
+    # The calm loads get new brokers, so that their results do not depend on the other suites.
+    run.measure(ClusterComparison, calm)
     run.measure(TlsComparison, with_tls)
     with machine_awake():
         run.measure(BrokerComparison, scenarios)
@@ -113,12 +133,14 @@ def print_and_save(run: Run, skipped: Sequence[str]) -> tuple[list[Section], lis
     saved = run.save()  # Save first, because the terminal may be gone.
     loads = [each for each in run.finished if isinstance(each, Load)]
     scenarios = [each for each in run.finished if isinstance(each, Scenario)]
-    both = (Section(*LOADS, loads), Section(*SINGLE_COSTS, scenarios))
-    sections = [section for section in both if section.scenarios]
+    others, calm = _split_calm(loads)
+    kinds = (Section(*LOADS, others), Section(*CALM_LOADS, calm), Section(*SINGLE_COSTS, scenarios))
+    sections = [section for section in kinds if section.scenarios]
     for section in sections:
         print(f"\n{section.title}\n\n{run.markdown(section.scenarios)}")
     notices = [*skipped, *run.failures, *cold_notices(loads, run.results)]
-    print("", *notices, saved, sep="\n", flush=True)
+    explanation = [legend(run.names)] if loads else []
+    print("", *explanation, *notices, saved, sep="\n", flush=True)
     return sections, notices
 
 

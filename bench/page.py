@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from bench import report
 from bench.comparison import Results
+from bench.saturation import SATURATED, legend, machine_use
 from bench.scenario import ReportedScenario
 from minikafka.experiments.answer import Bars
 from minikafka.experiments.lab.meters import describe_machine, is_busy
@@ -55,6 +56,8 @@ def comparison_page(
         *map(Notice, notices),
         f"{method}`bench/README.md` describes the scenarios.",
     ]
+    if any(machine_use(results[scenario.name]) for scenario in scenarios):
+        blocks.append(legend(names))
     was_busy = is_busy(other_load_cores)
     origin = (
         f"Measured on {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}. "
@@ -84,11 +87,13 @@ def _cpu_charts(
 ) -> list[Bars]:
     by_unit: dict[str, list[Row]] = {}
     for scenario in scenarios:
+        states = {use.state for use in machine_use(results[scenario.name]).values()}
+        label = f"{scenario.name} ({SATURATED})" if SATURATED in states else scenario.name
         for figure in scenario.figures:
             if figure.label.startswith("broker CPU"):
                 by_unit.setdefault(figure.unit, []).extend(
                     {
-                        "scenario": scenario.name,
+                        "scenario": label,
                         "broker": name,
                         "cpu": report.median(rounds, figure.key),
                     }

@@ -17,12 +17,14 @@ from bench import RESULTS
 from bench.bounds import RATIO_BOUNDS
 from bench.comparison import FLOOR, Results
 from bench.contestants import NAMES
+from bench.saturation import machine_use
 from bench.scenario import Figure, Figures, ReportedScenario
 from minikafka.experiments.lab.meters import cpu_model
 from minikafka.experiments.table import Table, text_table
 
 # Programs that were written for earlier releases read these JSON fields.
 _ALWAYS_NULL = dict.fromkeys(("ratio_at_most", "ratio_below", "ratio_at_least"))
+_MACHINE = "machine busy"
 
 
 def median(rounds: list[dict[str, float]], key: str) -> float:
@@ -94,6 +96,11 @@ def _cells(
     return cells
 
 
+def _machine_cell(rounds: dict[str, list[Figures]], names: Sequence[str]) -> str:
+    use = machine_use(rounds)
+    return ", ".join(str(use[name]) for name in names if name in use)
+
+
 def table(
     scenarios: Sequence[ReportedScenario],
     results: Results,
@@ -110,10 +117,11 @@ def table(
     rows = [
         {"scenario": "" if index else scenario.name}
         | _cells(scenario.name, figure, results[scenario.name], names, was_busy)
+        | {_MACHINE: "" if index else _machine_cell(results[scenario.name], names)}
         for scenario in scenarios
         for index, figure in enumerate(scenario.figures)
     ]
-    for heading, empty in ((FLOOR, _show(None)), ("bound", "")):
+    for heading, empty in ((FLOOR, _show(None)), ("bound", ""), (_MACHINE, "")):
         if all(row[heading] == empty for row in rows):
             for row in rows:
                 del row[heading]
@@ -198,6 +206,9 @@ def write_json(
                         },
                     }
                     for figure in scenario.figures
+                },
+                "machine": {
+                    name: use._asdict() for name, use in machine_use(results[scenario.name]).items()
                 },
                 "rounds": dict(results[scenario.name]),
             }

@@ -3,6 +3,7 @@ measure.
 """
 
 from abc import ABC, abstractmethod
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import ClassVar, Generic, Protocol, TypeVar
@@ -57,6 +58,8 @@ class BaseScenario(ABC, Generic[Brokers]):
     # `warm_up_at_most_s`.
     warm_up_rounds: ClassVar[int] = 0
     warm_up_at_most_s: float = 15
+    # A scenario that would warm up a JIT compiler slowly provides a round at a higher rate.
+    run_faster: Callable[[Brokers], Figures] | None = None
 
     def prepare(self, brokers: Brokers, /) -> None:
         """Create the topics and data that the scenario needs before its first round."""

@@ -86,6 +86,7 @@ class FranzGo:
     share_group: str = ""
     job_ms: int = 0
     timestamp_step_ms: int = 0
+    transaction_ms: int = 0
 
     @property
     def has_consumers(self) -> bool:
@@ -121,8 +122,8 @@ class PythonClients:
     """Benchmark producers and consumers that use a Python client library.
 
     `module_name` is "confluent_kafka" or "aiokafka". The records are like those of the franz-go
-    load (`FranzGo`), but have random values. The fields are passed to the client program as a
-    `Plan` (see python_clients/plan.py).
+    load (`FranzGo`), but have random values unless `lz4` is set, which needs confluent-kafka. The
+    fields are passed to the client program as a `Plan` (see python_clients/plan.py).
     """
 
     module_name: str
@@ -133,6 +134,7 @@ class PythonClients:
     seconds: float = 3.0
     warm_up_s: float = 0.6
     fetch_min_bytes: int = 1
+    lz4: bool = False
     has_consumers = True
 
     @property

@@ -2,7 +2,9 @@
 checks the record counts.
 """
 
+import os
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from itertools import count
 from typing import ClassVar
 
@@ -12,7 +14,15 @@ from bench import report
 from bench.cluster.scenario import ClusterScenario, delete_topics
 from bench.comparison import Results
 from bench.everyday.clients import Client
-from bench.everyday.rounds import LoadFailed, Outcome, end_offsets, record_count, records_per_batch
+from bench.everyday.rounds import (
+    EndOffsets,
+    LoadFailed,
+    Outcome,
+    end_offsets,
+    record_count,
+    records_per_batch,
+)
+from bench.saturation import BUSY_SHARE
 from bench.scenario import Figure, Figures
 
 # A JVM that spends more than this share of its CPU compiling also runs much unoptimized code.
@@ -34,6 +44,7 @@ class Load(ClusterScenario):
         name: str,
         client: Client,
         *,
+        faster: Client | None = None,
         topic_count: int = 1,
         partition_count: int = 12,
         topic_configs: Mapping[str, str] | None = None,
@@ -44,10 +55,12 @@ class Load(ClusterScenario):
 
         The broker's CPU time is compared per record. If the load has consumers, the CPU usage is
         also shown as a fraction of a core. A load that sends no records is compared only by that
-        fraction.
+        fraction. `faster` generates the same load at a higher rate, to warm up a JIT compiler.
         """
         self.name = name
         self.client = client
+        if faster is not None:
+            self.run_faster = partial(self._run_client, faster)
         self.node_count = node_count
         self.warm_up_at_most_s = warm_up_at_most_s
         self.new_memory_bytes = client.written_bytes * node_count * 3 // 2
@@ -82,11 +95,14 @@ class Load(ClusterScenario):
 
         Raises `LoadFailed` if a client fails, or if records were lost or duplicated.
         """
+        return self._run_client(self.client, cluster)
+
+    def _run_client(self, client: Client, cluster: RunningCluster) -> Figures:
         topics = self._reused_topics.get(cluster) or self._create_topics(cluster)
         before = end_offsets(cluster, topics)
         try:
-            outcome = self.client.run(cluster, before)
-            outcome.verify(record_count(end_offsets(cluster, topics)) - record_count(before))
+            outcome = client.run(cluster, before)
+            self._verify(cluster, before, outcome)
         except LoadFailed as error:
             node = cluster.nodes[0]
             where = f"{self.name} on {node.software.value} ({node.directory.parent.name})"
@@ -95,6 +111,9 @@ class Load(ClusterScenario):
         if cluster not in self._reused_topics:
             delete_topics(cluster, *topics)
         return figures_of(outcome) | {"records_per_batch": batch_size}
+
+    def _verify(self, cluster: RunningCluster, before: EndOffsets, outcome: Outcome) -> None:
+        outcome.verify(record_count(end_offsets(cluster, list(before))) - record_count(before))
 
     def finish(self, cluster: RunningCluster) -> None:
         if topics := self._reused_topics.pop(cluster, None):
@@ -118,6 +137,7 @@ def figures_of(outcome: Outcome) -> Figures:
         "cpu_us": cpu_s / outcome.measured * 1e6 if outcome.measured else 0.0,
         "cores": cpu_s / usage.elapsed_s,
         "compiling_share": usage.compiling_s / usage.broker_cpu_s,
+        BUSY_SHARE: min(usage.machine_cpu_s / usage.elapsed_s / (os.cpu_count() or 1), 1.0),
         "records_per_s": outcome.measured / usage.elapsed_s,
         "p50_ms": outcome.p50_ms,
         "p99_ms": outcome.p99_ms,

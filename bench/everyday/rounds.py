@@ -95,18 +95,23 @@ def record_count(offsets: EndOffsets) -> int:
 
 
 def records_per_batch(log_dir: Path, before: EndOffsets) -> float:
-    """Return the mean size of the batches that were stored from the offsets `before` on, or 0.
+    """Return the mean size of the batches that were stored from the offsets `before` on, or 0."""
+    counts = batch_sizes(log_dir, before)
+    return sum(counts) / len(counts) if counts else 0.0
 
-    The size is read from the segment files, which works for every client and for both brokers.
+
+def batch_sizes(log_dir: Path, before: EndOffsets) -> list[int]:
+    """Return the record count of each batch from the offsets `before` on, except for markers.
+
+    The counts are read from the segment files, which works for every client and for both brokers.
     """
-    counts = [
+    return [
         count
         for topic, offsets in before.items()
         for index, offset in enumerate(offsets)
         for segment in (log_dir / f"{topic}-{index}").glob("*.log")
         for count in _record_counts(segment, offset)
     ]
-    return sum(counts) / len(counts) if counts else 0.0
 
 
 def _record_counts(segment: Path, first_offset: int) -> list[int]:
@@ -117,7 +122,11 @@ def _record_counts(segment: Path, first_offset: int) -> list[int]:
         mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as mapped,
         memoryview(mapped) as batches,
     ):
-        return [each.record_count for _, each in walk(batches) if each.base_offset >= first_offset]
+        return [
+            each.record_count
+            for _, each in walk(batches)
+            if each.base_offset >= first_offset and not each.is_control
+        ]
 
 
 @dataclass(frozen=True)

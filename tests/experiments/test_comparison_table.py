@@ -62,7 +62,9 @@ def test_jvm_is_warm_only_after_two_rounds_with_little_compilation(shares, warm)
 
 
 def test_bounds_name_real_figures_and_cover_every_load():
-    loads = [*scenarios_of("everyday"), *scenarios_of("variants"), *scenarios_of("tls")]
+    loads = [
+        each for suite in ("everyday", "calm", "variants", "tls") for each in scenarios_of(suite)
+    ]
     scenarios = [*loads, *scenarios_of("micro")]
     figures = {(each.name, figure.key) for each in scenarios for figure in each.figures}
     assert {(each.name, each.figures[0].key) for each in loads} <= set(RATIO_BOUNDS) <= figures

@@ -86,7 +86,7 @@ class CountingWarmUp(BrokerComparison):
     def _running(self, name, directory, scenarios):
         return nullcontext()
 
-    def _unreported_round(self, scenario, brokers):
+    def _unreported_round(self, scenario, run, brokers):
         self.warm_up_count += 1
         return 0.0
 

@@ -38,6 +38,10 @@ func startConsumers(work plan, book *ledger) *consumers {
 	all := &consumers{work: work, owned: make([]atomic.Int64, work.Consumers)}
 	topics := work.topics()
 	round := time.Now().UnixMilli()
+	isolation := kgo.ReadUncommitted()
+	if work.TransactionMs > 0 {
+		isolation = kgo.ReadCommitted()
+	}
 	for index := range work.Consumers {
 		topic := topics[index%len(topics)]
 		owned := &all.owned[index]
@@ -47,6 +51,7 @@ func startConsumers(work plan, book *ledger) *consumers {
 			kgo.ConsumerGroup(fmt.Sprintf("%s-%d", topic, round)),
 			// An eager assignor needs one rebalance, whereas the cooperative assignor needs two.
 			kgo.Balancers(kgo.RangeBalancer()),
+			kgo.FetchIsolationLevel(isolation),
 			kgo.FetchMaxWait(fetchMaxWait),
 			kgo.HeartbeatInterval(heartbeatInterval),
 			kgo.AutoCommitInterval(commitInterval),

@@ -41,6 +41,9 @@ type plan struct {
 	// If ShareGroup is set, the consumers are instead its workers, and take JobMs for each record.
 	ShareGroup string `json:"share_group"`
 	JobMs      int    `json:"job_ms"`
+	// If TransactionMs is set, the producers write to the first of two topics and the consumers read
+	// the second. A processor copies the records, and commits a transaction at that interval.
+	TransactionMs int `json:"transaction_ms"`
 	// If TimestampStepMs is set, the records' timestamps are that far apart, from a year ago on.
 	TimestampStepMs int `json:"timestamp_step_ms"`
 	// The rate is the total of all producers. If it is set, the round lasts Seconds after "begin".
@@ -60,8 +63,20 @@ func (p plan) topics() []string {
 	return slices.Sorted(maps.Keys(p.EndOffsets))
 }
 
+// onlyTopic returns the same plan for just one of its topics.
+func (p plan) onlyTopic(index int) plan {
+	topic := p.topics()[index]
+	p.EndOffsets = map[string][]int64{topic: p.EndOffsets[topic]}
+	return p
+}
+
 // newClient creates the producer or consumer with the given index.
 func (p plan) newClient(index int, options ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(p.withConnection(index, options...)...)
+}
+
+// withConnection adds the addresses and the credentials of the client with the given index.
+func (p plan) withConnection(index int, options ...kgo.Opt) []kgo.Opt {
 	options = append(options, kgo.SeedBrokers(p.Brokers...))
 	if p.Authority != "" {
 		trusted := x509.NewCertPool()
@@ -72,7 +87,7 @@ func (p plan) newClient(index int, options ...kgo.Opt) (*kgo.Client, error) {
 		login := plain.Auth{User: p.Users[index%len(p.Users)], Pass: p.Password}
 		options = append(options, kgo.SASL(login.AsMechanism()))
 	}
-	return kgo.NewClient(options...)
+	return options
 }
 
 func main() {
@@ -83,6 +98,13 @@ func main() {
 	var work plan
 	must(json.Unmarshal([]byte(os.Args[1]), &work))
 
+	input, output := work, work
+	if work.TransactionMs > 0 {
+		input, output = work.onlyTopic(0), work.onlyTopic(1)
+		loop := startProcessor(input, output)
+		defer loop.close()
+		waitFor("the processor's group to assign its partitions", loop.assigned.Load)
+	}
 	book := newLedger(work.Consumers > 0)
 	var readers interface {
 		settled() bool
@@ -91,11 +113,11 @@ func main() {
 	if work.ShareGroup != "" {
 		readers = startWorkers(work, book)
 	} else {
-		readers = startConsumers(work, book)
+		readers = startConsumers(output, book)
 	}
 	waitFor("the groups to assign their partitions", readers.settled)
 	tailers := startTailers(work)
-	writers := startProducers(work, book)
+	writers := startProducers(input, book)
 	waitFor("every producer's first acknowledgement", writers.connected)
 	if work.RecordsPerSecond > 0 {
 		// Skip the backlog that built up while the producers were connecting.

@@ -44,6 +44,7 @@ class Plan:
     end_offsets: dict[str, list[int]]
     warm_up_s: float = 0.0
     fetch_min_bytes: int = 1
+    lz4: bool = False
 
     def group_of(self, consumer: int) -> str:
         return f"{self.name}-{consumer % self.groups}"
@@ -71,6 +72,14 @@ def random_values(random: Random) -> list[bytes]:
     return [random.randbytes(min(_MAX_VALUE_BYTES, round(size))) for size in sizes]
 
 
+def _json_order(random: Random, size: int) -> bytes:
+    """Generate a JSON order of about `size` bytes, like those of franz/producers.go."""
+    value = b'{"id":"%016x","lines":[' % random.getrandbits(64)
+    while len(value) < size:
+        value += b'{"part":%d,"qty":%d},' % (random.randrange(100_000), random.randint(1, 9))
+    return value[:-1] + b"]}"
+
+
 def poisson_records(plan: Plan) -> Iterator[Record]:
     """Yield an endless sequence of records, each with the time at which it must be sent.
 
@@ -78,6 +87,9 @@ def poisson_records(plan: Plan) -> Iterator[Record]:
     """
     random, topics = Random(0), sorted(plan.end_offsets)
     values = random_values(random)
+    if plan.lz4:
+        # librdkafka sends a batch uncompressed if compression does not make it smaller.
+        values = [_json_order(random, len(value)) for value in values]
     due_s = time.monotonic()
     for number in count():
         due_s += random.expovariate(plan.records_per_s)

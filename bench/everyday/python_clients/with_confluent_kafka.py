@@ -27,6 +27,7 @@ def produce(plan: Plan, records: Iterable[Record]) -> None:
     settings = {
         "bootstrap.servers": plan.bootstrap,
         "enable.idempotence": True,
+        "compression.type": "lz4" if plan.lz4 else "none",
         "on_delivery": exit_on_error,
         "delivery.report.only.error": True,
     }
