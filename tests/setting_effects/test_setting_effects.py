@@ -161,7 +161,7 @@ def test_every_dynamic_setting_is_altered_on_processes():
         k for k in settings_of(ALL_PROBES.values()) if BrokerSettings.declarations[k].dynamic
     }
     altered = settings_of(each for each in chain(*ALTERED_CLUSTERS.values()) if each.is_dynamic)
-    assert dynamic - altered == {"config.providers"}  # See docs/reference/compatibility.md.
+    assert dynamic - altered == {"config.providers"}  # See docs/reference/differences.md.
 
 
 def settings_of(probes):
