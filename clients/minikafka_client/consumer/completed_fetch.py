@@ -11,7 +11,6 @@ from contextlib import suppress
 
 from minikafka.protocol.messages.fetch import PartitionData
 from minikafka.records.batch import (
-    ATTRIBUTES_AT,
     CODEC_MASK,
     CONTROL_BIT,
     LOG_APPEND_TIME,
@@ -20,7 +19,6 @@ from minikafka.records.batch import (
     has_valid_crc,
     walk,
 )
-from minikafka.records.crc import crc32c
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import BatchLimits
 from minikafka.runtime.tasks import yield_to_loop
@@ -84,7 +82,7 @@ def _runs(
 ) -> Iterator[Members]:
     """Advance the fetch offset, and yield the visible batches in the groups that are buffered.
 
-    The loop avoids function calls and properties. It is measured by bench/sdk/services.py.
+    The loop runs for each batch. It is measured by bench/sdk/services.py.
     """
     run: Members = []
     last_epoch = None
@@ -97,7 +95,7 @@ def _runs(
             base_offset, count = header.base_offset, header.record_count
             stop = at + LOG_OVERHEAD_BYTES + header.batch_length
             end = base_offset + header.last_offset_delta + 1
-            if check_crcs and crc32c(view[at + ATTRIBUTES_AT : stop]) != header.crc:
+            if check_crcs and not has_valid_crc(view[at:stop]):
                 raise CorruptRecordError(
                     f"wrong CRC of the batch at offset {base_offset}; seek to {end} to skip it"
                 )
