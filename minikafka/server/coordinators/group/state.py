@@ -155,6 +155,10 @@ class GroupsState:
         stored, is_deleted = self.offsets.get(group_id, {}).get(topic, {}), self.topics.is_deleted
         return {index: value for index, value in stored.items() if not is_deleted(value.topic_id)}
 
+    def find_any(self, group_id: str) -> ClassicGroup | ModernGroup[Any] | None:
+        """Return the group with this id, whatever its type, or None."""
+        return self.modern_groups.get(group_id) or self.groups.get(group_id)
+
     def has(self, group_id: str) -> bool:
         return group_id in self.groups or group_id in self.modern_groups
 

@@ -54,8 +54,7 @@ class GroupSeries:
                 *state.groups,
                 *(g for g in state.modern_groups if g not in state.groups),
             ]:
-                group = state.modern_groups.get(group_id) or state.groups.get(group_id)
-                if group is not None:
+                if (group := state.find_any(group_id)) is not None:
                     members.add(len(group.members), label("consumergroup", group_id))
                 yield
 

@@ -186,7 +186,7 @@ def delete(
 
     Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     """
-    group = state.modern_groups.get(request.group_id) or state.groups.get(request.group_id)
+    group = state.find_any(request.group_id)
     if group is None:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
     if not isinstance(group, ClassicGroup):

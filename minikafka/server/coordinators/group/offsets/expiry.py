@@ -124,7 +124,7 @@ def _retained_since(group: ClassicGroup, topic: str, value: OffsetCommitValue) -
 
 def delete_group(state: GroupsState, group_id: str, decision: Decision) -> None:
     """Delete an empty group and its offsets. Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND."""
-    group = state.modern_groups.get(group_id) or state.groups.get(group_id)
+    group = state.find_any(group_id)
     if group is None:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
     if group.members or (isinstance(group, ClassicGroup) and group.state is not GroupState.EMPTY):
