@@ -24,8 +24,8 @@ from simulation.tools.exports import (
 )
 
 from minikafka.cli.commands.consume import command
-from minikafka.cli.connecting.interrupts import Interrupts
 from minikafka.cli.exits import ToolError
+from minikafka.cli.interrupts import Interrupts
 from minikafka_client import (
     Admin,
     ClientError,

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 from simulation.sdk_world import simulated
 
-from minikafka.cli.connecting.interrupts import Interrupts
 from minikafka.cli.connecting.running import connected
+from minikafka.cli.interrupts import Interrupts
 
 
 class SlowClient:
