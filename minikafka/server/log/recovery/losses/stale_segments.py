@@ -3,9 +3,28 @@
 A backup that is copied over an older one keeps such segments beside their replacement, which
 reaches past their base offsets. A segment also seems to do that if the base offset of its last
 batch is wrong, which the CRC does not show. So that one offset alone never makes a segment stale.
-The preceding batch or the covered segment must confirm it. If Kafka's compaction has ended the
-segment early, only a copy of that batch with records confirms it. If the later segment neither
-confirms nor contradicts the offset, only the operator can decide.
+
+A later segment is *covered* if it begins before the end of that last batch, and *stale* if it has
+really been replaced. The first row that fits decides. The last covered segment is the witness.
+
+    Case          Evidence                                                 The covered segment is
+    certain       It would still be covered if the last batch followed     stale
+                  the preceding one without a gap.
+    active        The witness is the active segment.                       kept
+    confirmed     The witness has the last batch's records at the same     stale
+                  offsets, and that batch does not repeat the preceding
+                  one. If a segment begins where it ends, the weaker
+                  evidence in `_confirms` counts too.
+    contradicted  The witness has a batch at or after the last batch's     kept
+                  last offset, and the first such is not its original.
+    doubtful      There is no evidence either way.                         left to the operator
+
+There is one exception if none is doubtful. A segment that has a record for each of its offsets, and
+is followed by a loss or by nothing but stale segments, may only overlap the last stale one. That
+one is then kept if it may reach further.
+
+The broker sets stale segments aside only if their `Replacement` is intact, which it never is with
+doubtful ones. `storage repair` handles the others.
 
 See docs/design/replication.md#restored-backups.
 """
