@@ -108,7 +108,7 @@ class PlanRun:
 
     async def _start(self, planned: list[Move]) -> list[Move]:
         """Start a round, end the throttle of the one before it, and return the started moves."""
-        moves = planned if self.round_number == 1 else await self._still_valid(planned)
+        moves = planned if self.round_number == 1 else await self._replan(planned)
         earlier = self._throttled
         await start_with_throttle(self._survey, moves, self._bytes_per_s, self._warn, earlier)
         self.running = moves
@@ -122,8 +122,12 @@ class PlanRun:
                 await remove_throttles(survey, finished, [*earlier, *moves], keep_rates=True)
         return moves
 
-    async def _still_valid(self, planned: list[Move]) -> list[Move]:
-        """Return the moves of a round that have not been overtaken by changes to the cluster."""
+    async def _replan(self, planned: list[Move]) -> list[Move]:
+        """Return the moves of a round that have not been overtaken by changes to the cluster.
+
+        A partition of a deleted topic is added to `moved_count`, and one whose replicas somebody
+        else has changed becomes a gap in the survey.
+        """
         survey = self._survey
         moving = await running_moves(survey)
         # Only a move that adds no replica can leave a partition without an intact one.
@@ -154,7 +158,8 @@ class PlanRun:
             self.running, self.moved_count = left, moved_before + len(moves) - len(left)
             await on_poll()
 
-        if await await_moves(self._survey, [move.topic_partition for move in moves], note):
+        blocked = await await_moves(self._survey, [move.topic_partition for move in moves], note)
+        if blocked:
             return False
         undone = await self._undone(moves)
         for move in undone:

@@ -35,6 +35,9 @@ class Job:
         self.ended: asyncio.Future[None] = self.outcome.get_loop().create_future()
         """The loop thread's view of `has_ended`. Unlike `outcome`, it is never cancelled."""
         self._claim: dict[None, object] = {}
+        """Holds the attempt that runs the job, under the key None. `setdefault` tests and sets it
+        in one step, so only one thread wins, and an interrupted one can see whether it had won.
+        """
 
     @property
     def has_begun(self) -> bool:

@@ -3,7 +3,7 @@
 import inspect
 import logging
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
@@ -17,21 +17,32 @@ _METHODS: Final = {
         "produce": "use post(), or send() to wait for the result",
         "send_and_wait": "use send()",
         "poll": "remove the call, because delivery and on_failure need none; flush() waits",
-        "produce_batch send_batch create_batch": "use send_many()",
-        "partitions_for list_topics": "use partitions() or Admin.list_topics()",
+        "produce_batch": "use send_many()",
+        "send_batch": "use send_many()",
+        "create_batch": "use send_many()",
+        "partitions_for": "use partitions() or Admin.list_topics()",
+        "list_topics": "use partitions() or Admin.list_topics()",
         "init_transactions": "remove the call, because start() initializes transactions",
         "send_offsets_to_transaction": "use send_offsets(consumer) or transaction(consumer)",
         "stop": "use close()",
     },
     "Consumer": {
         "consume": "use poll(max_records=..., timeout_ms=..., fill=True)",
-        "getmany getone": "use poll(max_records=..., timeout_ms=...)",
+        "getmany": "use poll(max_records=..., timeout_ms=...)",
+        "getone": "use poll(max_records=..., timeout_ms=...)",
         "seek_to_beginning": "use seek_to_start()",
-        "commit_async store_offsets": "use commit(), or rely on auto_commit_ms",
-        "get_watermark_offsets highwater": "use beginning_offsets() and end_offsets()",
-        "partitions_for_topic list_topics topics": "use partitions() or Admin.list_topics()",
-        "consumer_group_metadata memberid": "use group_metadata()",
-        "unassign incremental_assign incremental_unassign": "use assign()",
+        "commit_async": "use commit(), or rely on auto_commit_ms",
+        "store_offsets": "use commit(), or rely on auto_commit_ms",
+        "get_watermark_offsets": "use beginning_offsets() and end_offsets()",
+        "highwater": "use beginning_offsets() and end_offsets()",
+        "partitions_for_topic": "use partitions() or Admin.list_topics()",
+        "list_topics": "use partitions() or Admin.list_topics()",
+        "topics": "use partitions() or Admin.list_topics()",
+        "consumer_group_metadata": "use group_metadata()",
+        "memberid": "use group_metadata()",
+        "unassign": "use assign()",
+        "incremental_assign": "use assign()",
+        "incremental_unassign": "use assign()",
     },
     "ShareConsumer": {
         "poll": "use next_batch()",
@@ -51,17 +62,15 @@ _METHODS: Final = {
 _KEYWORDS: Final = {
     "timeout": "pass timeout_ms, in milliseconds",
     "num_messages": "pass max_records",
-    "message asynchronous": "call commit() or commit(offsets), which wait for the broker",
-    "listener on_assign on_revoke on_lost": (
-        "pass on_assigned, on_revoked and on_lost to the constructor"
-    ),
+    "message": "call commit() or commit(offsets), which wait for the broker",
+    "asynchronous": "call commit() or commit(offsets), which wait for the broker",
+    "listener": "pass on_assigned, on_revoked and on_lost to the constructor",
+    "on_assign": "pass on_assigned, on_revoked and on_lost to the constructor",
+    "on_revoke": "pass on_assigned, on_revoked and on_lost to the constructor",
+    "on_lost": "pass on_assigned, on_revoked and on_lost to the constructor",
     "topics": "pass the topics as positional arguments",
     "autocommit": "pass auto_commit_ms to the constructor",
 }
-
-
-def _advice(table: Mapping[str, str], name: str) -> str | None:
-    return next((advice for names, advice in table.items() if name in names.split()), None)
 
 
 class ExplainsMethods:
@@ -71,7 +80,7 @@ class ExplainsMethods:
 
         def __getattr__(self, name):
             for client in type(self).__mro__:
-                if advice := _advice(_METHODS.get(client.__name__, {}), name):
+                if advice := _METHODS.get(client.__name__, {}).get(name):
                     raise AttributeError(f"{client.__name__} has no method {name}(): {advice}")
             return object.__getattribute__(self, name)
 
@@ -98,11 +107,11 @@ def _check_arguments(
         signature.bind(*arguments, **keywords)
     except TypeError as error:
         _, *parameters = signature.parameters.values()
-        usage = ", ".join(p.name + "=..." * (p.kind is p.KEYWORD_ONLY) for p in parameters)
-        known = filter(
-            None, (_advice(_KEYWORDS, each) for each in keywords if repr(each) in str(error))
+        usage = ", ".join(
+            f"{p.name}=..." if p.kind is p.KEYWORD_ONLY else p.name for p in parameters
         )
-        advice = next(known, f"call {method.__name__}({usage})")
+        known = [each for each in keywords if each in _KEYWORDS and repr(each) in str(error)]
+        advice = _KEYWORDS[known[0]] if known else f"call {method.__name__}({usage})"
         raise TypeError(f"{method.__qualname__}(): {error}: {advice}") from None
 
 

@@ -38,12 +38,12 @@ class _Readership(NamedTuple):
     """Records which groups consume each topic.
 
     For each topic, `first` holds the first few groups that have offsets in the topic, and `counts`
-    holds the total number of such groups. `cost_s` is the time for which to cache this.
+    holds the total number of such groups. `ttl_s` is the time for which to cache this.
     """
 
     first: dict[str, list[GroupListing]]
     counts: Counter[str]
-    cost_s: float
+    ttl_s: float
     missing: list[str]
 
 
@@ -51,7 +51,7 @@ class _Readers(NamedTuple):
     """The groups that a topic's page shows, and the time for which to cache them."""
 
     shown: Json
-    cost_s: float
+    ttl_s: float
 
 
 def _shown(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPartition], Json]:
@@ -74,7 +74,8 @@ async def partitions(session: Session, arguments: Arguments) -> Json:
     readers = await session.cache.get_briefly(_readers_query(session, topic_partitions))
     rows = await describe_partitions(session, topology, topic_partitions, known)
     rate = session.history.topics.get((name, paging["page"]), Rate)
-    session.cache.peek(session.cache.follow(_rate_query(session, topic_partitions, rate)))
+    sampling = session.cache.follow(_rate_query(session, topic_partitions, rate))
+    session.cache.peek(sampling)  # This starts a sample if one is due, which is added to `rate`.
     minimum = settings.get("min.insync.replicas")
     return {
         "rows": rows,
@@ -124,9 +125,9 @@ def _readers_query(session: Session, topic_partitions: list[TopicPartition]) -> 
             "total": known_total(readership.counts[topic_partitions[0].topic], readership.missing),
             "missing": readership.missing or describe_gaps(survey.gaps),
         }
-        return _Readers(shown, _cost_s(offsets))
+        return _Readers(shown, _ttl_s(offsets))
 
-    return Query(("positions", *topic_partitions), ask, lambda found: max(0.4, found.cost_s))
+    return Query(("positions", *topic_partitions), ask, lambda found: max(0.4, found.ttl_s))
 
 
 def _readership_query(session: Session) -> Query[_Readership]:
@@ -140,22 +141,22 @@ def _readership_query(session: Session) -> Query[_Readership]:
         survey = await session.survey()
         first: dict[str, list[GroupListing]] = {}
         counts: Counter[str] = Counter()
-        cost_s = len(groups) / _GROUPS_A_SECOND
+        ttl_s = len(groups) / _GROUPS_A_SECOND
         for start in range(0, len(groups), _GROUPS_A_REQUEST):
             some = groups[start : start + _GROUPS_A_REQUEST]
             offsets = await _offsets_of(survey, some)
-            cost_s += _cost_s(offsets)
+            ttl_s += _ttl_s(offsets)
             for group in some:
                 for topic in {each.topic for each in offsets.get(group.group_id, ())}:
                     counts[topic] += 1
                     if counts[topic] <= _READERS_SHOWN:
                         first.setdefault(topic, []).append(group)
-        return _Readership(first, counts, cost_s, missing or describe_gaps(survey.gaps))
+        return _Readership(first, counts, ttl_s, missing or describe_gaps(survey.gaps))
 
-    return Query("readers", ask, lambda found: max(3, found.cost_s))
+    return Query("readers", ask, lambda found: max(3, found.ttl_s))
 
 
-def _cost_s(offsets: _Offsets) -> float:
+def _ttl_s(offsets: _Offsets) -> float:
     """Return the number of seconds for which to cache a result that needed these offsets."""
     return sum(map(len, offsets.values())) / _OFFSETS_A_SECOND
 

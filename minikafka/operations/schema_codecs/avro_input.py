@@ -28,6 +28,8 @@ limit, the message can double in length at each level of nesting.
 class PlainReader:
     """Reads plain JSON. `may_be_standard` becomes true at a value that could mean something else in
     Avro's standard encoding.
+
+    This class walks the document. The other readers override only `best_branch` and `typed_scalar`.
     """
 
     def __init__(self, checks: Checks) -> None:
@@ -49,9 +51,9 @@ class PlainReader:
             case "map", dict():
                 return {key: self.typed(of.members[0], each) for key, each in value.items()}
             case "union", _:
-                return self._typed_branch(of, value)
+                return self.typed_branch(of, value)
             case _:
-                return self._typed_scalar(of, value)
+                return self.typed_scalar(of, value)
 
     def _typed_record(self, of: AvroType, value: dict[str, Any]) -> dict[str, Any]:
         types = {name: each.type for each in of.fields for name in each.names}
@@ -66,25 +68,27 @@ class PlainReader:
                 raise ValueError(f"{of.name}.{name}: {error}") from None
         return typed
 
-    def _typed_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
-        """Choose the branch of `union` that best fits a JSON value. Return the name of that branch,
-        and the value converted to the branch's type.
+    def typed_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
+        """Return the name of the best branch of `union` for a JSON value, and the converted value.
 
         Each enclosing union converts a nested value once per branch. The outcome is kept for the
         current document, because the time would otherwise grow exponentially with the depth.
         """
         if not isinstance(value, dict | list):
-            return self._best_branch(union, value)
+            return self.best_branch(union, value)
         if (key := (union, id(value))) not in self._chosen:
             try:
-                self._chosen[key] = value, self._best_branch(union, value)
+                self._chosen[key] = value, self.best_branch(union, value)
             except ValueError as error:
                 self._chosen[key] = value, str(error)[:_REASONS_CHARACTERS]
         if isinstance(outcome := self._chosen[key][1], str):
             raise ValueError(outcome)  # The string is the reason for the failure.
         return outcome
 
-    def _best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
+    def best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
+        """Return the first branch that fits and is named by the value or stores it unchanged, or
+        else the one that changes it least. Raises ValueError if no branch fits.
+        """
         if value is None and any(each.kind == "null" for each in union.members):
             return "null", None
         branches = branches_of(union)
@@ -96,7 +100,7 @@ class PlainReader:
             candidates = named + candidates if len(branches) > 1 else candidates + named
         fitting, reasons = [], []
         for branch, inner in candidates:
-            losses: list[int] = []
+            losses: list[int] = []  # The check adds a penalty for each change to the value.
             try:
                 self._checks.of(branch)(typed := self.typed(branch, inner), losses)
             except ValueError as error:
@@ -109,7 +113,7 @@ class PlainReader:
             raise ValueError("; ".join(reasons) or "expected null")
         return min(fitting, key=lambda each: each[0])[1]
 
-    def _typed_scalar(self, of: AvroType, value: Any) -> Any:
+    def typed_scalar(self, of: AvroType, value: Any) -> Any:
         logical = (of.logical_type or "") if to_underlying(of) else ""
         if value is None and of.kind != "null":
             raise ValueError(f"expected {logical or of.name}, not null")
@@ -141,15 +145,15 @@ class LenientReader(PlainReader):
         super().__init__(checks)
         self._exact = PlainReader(checks)
 
-    def _best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
+    def best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
         try:
-            return self._exact._typed_branch(union, value)
+            return self._exact.typed_branch(union, value)
         except ValueError:
-            return super()._best_branch(union, value)
+            return super().best_branch(union, value)
         finally:
             self.may_be_standard |= self._exact.may_be_standard
 
-    def _typed_scalar(self, of: AvroType, value: Any) -> Any:
+    def typed_scalar(self, of: AvroType, value: Any) -> Any:
         match of.kind, value:
             case "int" | "long", Decimal() if value.adjusted() < 20 and value == int(value):
                 return int(value)
@@ -158,7 +162,7 @@ class LenientReader(PlainReader):
             case "long", str() if of.logical_type == "local-timestamp-nanos":
                 return _nanoseconds(datetime.fromisoformat(value).replace(tzinfo=UTC), value)
             case _:
-                return super()._typed_scalar(of, value)
+                return super().typed_scalar(of, value)
 
 
 class StandardReader(PlainReader):
@@ -166,7 +170,7 @@ class StandardReader(PlainReader):
     a binary value is one byte, and a logical type is written as its underlying type.
     """
 
-    def _best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
+    def best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
         named = {"null": None} if value is None else value
         for each in union.members:
             if isinstance(named, dict) and named.keys() == {each.name}:
@@ -174,10 +178,10 @@ class StandardReader(PlainReader):
         names = ", ".join(each.name for each in union.members)
         raise ValueError(f'expected {{"BRANCH": value}} with one of the branches {names}')
 
-    def _typed_scalar(self, of: AvroType, value: Any) -> Any:
+    def typed_scalar(self, of: AvroType, value: Any) -> Any:
         if of.kind not in ("bytes", "fixed") or not isinstance(value, str):
             if of.kind in ("float", "double"):
-                return super()._typed_scalar(of, value)
+                return super().typed_scalar(of, value)
             return float(value) if isinstance(value, Decimal) else value
         data = value.encode("latin-1")
         if of.logical_type == "decimal" and (to_decimal := from_underlying(of)):

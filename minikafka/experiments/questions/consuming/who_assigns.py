@@ -113,10 +113,15 @@ def _describe_response(response: Message) -> str:
             return ""
 
 
+def _lists_partitions(row: Row) -> bool:
+    message = str(row["message"])
+    return message.startswith(("you get", "I own")) and not message.endswith("[]")
+
+
 def explain(classic: Table, modern: Table) -> Answer:
     plans = classic.where(message="SyncGroup with plan").distinct("sender")
     joiners = classic.where(message="JoinGroup").distinct("sender")
-    steps = [(row["sender"], row["receiver"]) for row in modern.rows if "," in str(row["message"])]
+    steps = [(row["sender"], row["receiver"]) for row in modern.rows if _lists_partitions(row)]
     handover = [(_COORDINATOR, "A"), ("A", _COORDINATOR), (_COORDINATOR, "B")]
     return Answer(
         summary="""The classic protocol lets applications use their own assignment strategy without
@@ -168,6 +173,7 @@ EXPERIMENT: Final = Experiment(
     explain=explain,
     quick_s=1,
     full_s=1,
+    # Saved results contain the texts on the left, so only the pages can use better ones.
     labels={
         "rejoin": "REBALANCE_IN_PROGRESS",
         "you follow": "joined as follower",
