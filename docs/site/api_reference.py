@@ -18,6 +18,7 @@ from enum import Enum
 from importlib import import_module
 from typing import Any
 
+from api_blocks import BLOCK, TABLES, is_fixture, public_names
 from docutils import nodes
 from sphinx.addnodes import pending_xref
 from sphinx.application import Sphinx
@@ -26,8 +27,6 @@ from sphinx.pycode import ModuleAnalyzer
 from sphinx.util import logging
 from sphinx.util.typing import stringify_annotation
 
-BLOCK = re.compile(r"(?ms)^```\{api\} (\S+)([^\n]*)\n(.*?)^```$")
-TABLES = re.compile(r"(?ms)^<!-- make format generates .*?^<!-- end of generated tables -->$")
 MEMBERS = [":members:", ":inherited-members: object, tuple, dict, int, BaseException, OSError"]
 EXAMPLE = re.compile(r"(?m)^(\S.*\n\n)(?=    )")
 INTRODUCTION = re.compile(r"(?s)\A.*?\n\n    .*?(?:\n\n(?=\S)|\Z)")
@@ -37,17 +36,6 @@ INTERNAL = re.compile(r"internal\s+use")
 CALLABLE_REPR = re.compile(r"<(?:function |class ')(?:[\w.]+\.)?(\w+)'?>")
 TYPE_VARIABLE = re.compile(r"^minikafka[\w.]+\.([A-Z])$")
 ARGUMENTS = re.compile(r"(?ms)^Args:\n.*?(?=^\S|\Z)")
-
-
-def public_names(module: str) -> list[str]:
-    """Return the module's `__all__`, or else its pytest fixtures."""
-    members = vars(import_module(module))
-    fixtures = (name for name, member in members.items() if is_fixture(member))
-    return members.get("__all__") or [name for name in fixtures if not name.startswith("_")]
-
-
-def is_fixture(member: object) -> bool:
-    return type(member).__name__ == "FixtureFunctionDefinition"
 
 
 def directive(module: str, name: str, flags: list[str]) -> str:

@@ -18,15 +18,13 @@ from importlib import import_module
 from itertools import pairwise
 from pathlib import Path
 
+from docs.site.api_blocks import BEGIN, BLOCK, END, TABLES, public_names
 from harness.project_files import ROOT
 
 PAGES = ROOT / "docs/reference/api"
 CLIENTS = {"Producer", "Consumer", "ShareConsumer", "Service", "ShareService"}
 SHARED_OPTIONS = {"ConnectionOptions", "CallOptions", "SecurityOptions", "TlsOptions"}
 
-_BEGIN, _END = "<!-- make format generates these tables -->", "<!-- end of generated tables -->"
-_GENERATED = re.compile(rf"(?s)\n\n{_BEGIN}\n.*?{_END}")
-_BLOCK = re.compile(r"(?ms)^```\{api\} (\S+)[^\n]*\n(.*?)^```$")
 _OPTIONS = re.compile(r"(?ms)^(?:Args|Attributes):\n(.*?)(?=^\S|\Z)")
 _OPTION = re.compile(r"(?m)^    ([*\w]+): (.*(?:\n     .*)*)")
 _PAGE = re.compile(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?")
@@ -36,11 +34,11 @@ def refreshed(text: str) -> str:
     """Return the text of a page of the API reference with current tables."""
 
     def with_tables(block: re.Match[str]) -> str:
-        module, names = block[1], block[2].split()
-        tables = _tables(module, names or _public_names(module))
-        return "\n\n".join([block[0], _BEGIN, *tables, _END])
+        module, names = block[1], block[3].split()
+        tables = _tables(module, names or public_names(module))
+        return "\n\n".join([block[0], BEGIN, *tables, END])
 
-    return _BLOCK.sub(with_tables, _GENERATED.sub("", text))
+    return BLOCK.sub(with_tables, TABLES.sub("", text))
 
 
 def _tables(module: str, names: Sequence[str]) -> Iterator[str]:
@@ -58,16 +56,6 @@ def _tables(module: str, names: Sequence[str]) -> Iterator[str]:
             client = getattr(import_module(module), name)
             columns = (f"Option of `{name}`", "Default", "Description")
             yield _table(columns, _arguments(client, _options(docstring)))
-
-
-def _public_names(module: str) -> list[str]:
-    """Return the module's `__all__`, or else its pytest fixtures."""
-    members = vars(import_module(module))
-    return members.get("__all__") or [
-        name
-        for name, member in members.items()
-        if type(member).__name__ == "FixtureFunctionDefinition" and not name.startswith("_")
-    ]
 
 
 @cache

@@ -12,12 +12,11 @@ from typing import Any, Unpack, get_args, get_origin, is_typeddict
 
 from harness.project_files import ROOT
 
+from docs.site.api_blocks import BLOCK, is_fixture
 from minikafka.testing import plugin
 from minikafka.testing.drill.plan import Plan
 from stable.record import Entry, argument, entries
 
-_BLOCK = re.compile(r"(?ms)^```\{api\} (\S+)([^\n]*)\n(.*?)^```$")
-"""The blocks that docs/site/api_reference.py expands."""
 _PROTOCOLS = "aenter aexit aiter anext await call contains enter exit getitem iter len next"
 _SPECIAL = {f"__{name}__" for name in _PROTOCOLS.split()}
 
@@ -45,7 +44,7 @@ def pytest_plugin() -> set[Entry]:
     found = _Options()
     plugin.pytest_addoption(found)  # type: ignore[arg-type]
     for name, member in vars(plugin).items():
-        if type(member).__name__ == "FixtureFunctionDefinition" and not name.startswith("_"):
+        if is_fixture(member) and not name.startswith("_"):
             scope = member._fixture_function_marker.scope
             # A fixture can use only those whose scope is at least as wide as its own.
             found |= entries(f"fixture {member.name}", [f"scope {scope}"] * (scope != "function"))
@@ -71,7 +70,7 @@ def _offered_names() -> dict[tuple[str, str], bool]:
     """Return each module and name that the manual offers, and whether users call a constructor."""
     found = {("minikafka.console", "open_console"): True}
     for page in (ROOT / "docs/reference/api").glob("*.md"):
-        for module, flags, names in _BLOCK.findall(page.read_text(encoding="utf-8")):
+        for module, flags, names in BLOCK.findall(page.read_text(encoding="utf-8")):
             for name in getattr(import_module(module), "__all__", ()):
                 found.setdefault((module, name), True)
             for name in names.split() or getattr(import_module(module), "__all__", ()):
