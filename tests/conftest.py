@@ -24,6 +24,8 @@ pytest_plugins = [
 
 LASTING_FILES_MAX = 2
 """A module may be the first to open the port reservations or the lock of a shared cluster."""
+KEEPING_A_CLUSTER = ("tests/long_runs/drills/", "tests/long_runs/hosts/")
+"""These tests leave files open, because the kit's plugin keeps its cluster until the run ends."""
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -93,7 +95,7 @@ def no_leaked_files(request):
     before = open_files()
     yield
     leaked = len(open_files() - before)
-    assert leaked <= LASTING_FILES_MAX, (
+    assert leaked <= LASTING_FILES_MAX or request.node.nodeid.startswith(KEEPING_A_CLUSTER), (
         f"{request.node.nodeid} left {leaked} files open; "
         "close them or use the fixture abandoned_files"
     )
