@@ -109,6 +109,24 @@ async def test_a_refused_renewal_changes_no_result(world, monkeypatch, caplog, c
         assert not (await admin.describe_group("g")).members
 
 
+@simulated(1)
+async def test_a_last_renewal_keeps_a_reset_between_its_requests(world, monkeypatch):
+    async def reset(_):
+        world.network.cut("app", "b1")
+        await asyncio.sleep(10)  # The member's session expires.
+        world.network.heal("app", "b1")
+        await admin.alter_group_offsets("g", {INPUT: 0})
+
+    await write(world, b"1")
+    await export(world, "in")
+    options = {"auto_commit_ms": 5000, "session_timeout_ms": 6000, "close_timeout_ms": 60_000}
+    async with Admin(world.bootstrap) as admin:
+        async with member(world, until="end", **options) as consumer:
+            assert [each async for each in consumer] == []
+            waiting = intercept(monkeypatch, OffsetFetchResponse, reset)
+        assert (await admin.list_group_offsets("g"), waiting) == ({INPUT: 0}, [])
+
+
 @pytest.mark.parametrize("stall_s", [3, 30])
 @simulated(3)
 async def test_a_stalled_renewal_leaves_time_to_leave_the_group(world, stall_s):

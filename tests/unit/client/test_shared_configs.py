@@ -69,6 +69,14 @@ def test_a_jaas_line_names_its_own_account(line):
     assert login(line) == {"sasl_username": "alice", "sasl_password": "a//b"}
 
 
+@pytest.mark.parametrize("quote", ['"', "'"])
+@pytest.mark.parametrize("text", ["//a", "/*a", "*/a", "user_a=b", "Endpoint=sb://a/;Key=b//c="])
+def test_quotes_protect_credentials_that_look_like_a_comment_or_an_account(quote, text):
+    value = f"{quote}{text}{quote}"
+    line = f"{MODULE}\nusername={value}\npassword={value} /* a */;\n"
+    assert login(line) == {"sasl_username": text, "sasl_password": text}
+
+
 @pytest.mark.parametrize(
     "options",
     [
