@@ -56,7 +56,7 @@ def calm_loads() -> list[Load]:
     lz4 = PythonClients("confluent_kafka", 4, 3, records_per_s=300, seconds=_ROUND_S, lz4=True)
     faster_lz4 = replace(lz4, records_per_s=3_000, seconds=_FASTER_ROUND_S)
     replicated = replace(plain, records_per_s=200)
-    loop = FranzGo(1, 1, records_per_s=50, seconds=_ROUND_S, transaction_ms=100)
+    loop = FranzGo(1, 1, records_per_s=50, seconds=_ROUND_S, warm_up_s=0.5, transaction_ms=100)
     return [
         Load("calm-plain", plain, faster=_faster(plain), warm_up_at_most_s=30),
         Load("calm-lz4", lz4, faster=faster_lz4, warm_up_at_most_s=40),

@@ -105,3 +105,37 @@ def test_jit_interpreter_warms_up_for_the_whole_limit(tmp_path, monkeypatch, con
     monkeypatch.setattr(comparison, "time", second_per_round)
     compared.run([Idle()])
     assert compared.warm_up_count == rounds
+
+
+class Compiling(CountingWarmUp):
+    """A comparison without brokers, whose warm-up rounds show the given shares of compilation."""
+
+    def __init__(self, contestant, shares, directory):
+        super().__init__({"broker": contestant}, 1, directory)
+        self.shares, self.kinds = iter(shares), ""
+
+    def _unreported_round(self, scenario, run, brokers):
+        self.warm_up_count += 1
+        self.kinds += "F" if run is scenario.run_faster else "o"
+        return next(self.shares)
+
+
+@pytest.mark.parametrize(
+    ("contestant", "shares", "kinds"),
+    [
+        (Contestant(), [0], "o"),
+        # The ordinary rounds must show by themselves that the JVM is warm.
+        (Contestant(Software.APACHE), [0.5, 0.04, 0.03, 0.02, 0.2, 0.01, 0.01], "FFFoooo"),
+        (Contestant(Software.APACHE), [0.5] * 12, "FFFFFFFFFFoo"),
+    ],
+)
+def test_jvm_gets_faster_rounds_and_then_ordinary_ones(
+    tmp_path, monkeypatch, contestant, shares, kinds
+):
+    compared = Compiling(contestant, shares, tmp_path)
+    second_per_round = SimpleNamespace(perf_counter=lambda: compared.warm_up_count)
+    monkeypatch.setattr(comparison, "time", second_per_round)
+    scenario = Idle()
+    scenario.run_faster = lambda broker: {}
+    compared.run([scenario])
+    assert compared.kinds == kinds

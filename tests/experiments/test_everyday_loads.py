@@ -1,20 +1,27 @@
 """Tests how the benchmark selects and runs the everyday loads, and how it counts their records."""
 
+import json
+import os
+from types import SimpleNamespace
+
 import pytest
 from harness.brokers.broker import PROJECT
 from harness.protocol.peer import batch_of
 
+from bench import report
 from bench.__main__ import DEFAULT
 from bench.acls.bindings import all_acls
 from bench.catalogue import select
 from bench.cluster.comparison import ClusterComparison
 from bench.contestants import contestants
 from bench.everyday import all_loads
+from bench.everyday.calm import Pipeline
 from bench.everyday.clients import FranzGo, Librdkafka
 from bench.everyday.load import Load, cold_notices, figures_of, runnable
 from bench.everyday.rounds import LoadFailed, Outcome, records_per_batch, running
 from bench.main_suites import selected
 from bench.page import Section, comparison_page
+from minikafka.experiments.answer import Bars
 from minikafka.experiments.lab.meters import Usage
 from minikafka.experiments.report.page import Notice
 from minikafka.experiments.table import Table
@@ -36,6 +43,49 @@ def test_tls_loads_run_only_when_selected():
     loads, others = selected(select(["tls"]))
     assert (names(loads), others) == (["tls-orders", "tls-services", "tls-bulk"], [])
     assert not set(names(loads)) & set(names(selected(select(DEFAULT))[0]))
+
+
+def test_calm_loads_run_by_default_and_show_cpu_and_latency():
+    loads, _ = selected(select(["calm"]))
+    assert names(loads) == ["calm-plain", "calm-lz4", "calm-rf3", "calm-transactions"]
+    assert set(names(loads)) < set(names(selected(select(DEFAULT))[0]))
+    for load in loads:
+        assert {"cpu_us", "p50_ms", "p99_ms"} <= {figure.key for figure in load.figures}
+
+
+@pytest.mark.parametrize(
+    ("busy_cores", "cell", "state", "label"),
+    [
+        (2.0, "25%, 50%", "calm", "orders"),
+        (2.2, "25%, 55% not calm", "not calm", "orders"),
+        (3.0, "25%, 75% saturated", "saturated", "orders (saturated)"),
+    ],
+)
+def test_report_marks_the_implementation_that_saturated_the_machine(
+    tmp_path, monkeypatch, busy_cores, cell, state, label
+):
+    def round_with(cores):
+        usage = Usage(5.0, 0.0, 1.0, compiling_s=0.0, machine_cpu_s=5.0 * cores)
+        return figures_of(Outcome(usage, 10, 10)) | {"records_per_batch": 1}
+
+    monkeypatch.setattr(os, "cpu_count", lambda: 4)
+    monkeypatch.setattr(report, "RESULTS", tmp_path)
+    loads = [Load("orders", FranzGo(1, 1, records_per_s=2))]
+    # One disturbed round does not cause a mark.
+    own = [round_with(1), round_with(4), round_with(1)]
+    results = {"orders": {"other": [round_with(busy_cores)] * 3, "own": own}}
+    columns = ["own", "other"]
+
+    page = comparison_page([Section("Loads", "", loads)], results, columns, "", None, [])
+    (table,) = (block for block in page.blocks if isinstance(block, Table))
+    assert table.rows[0]["machine busy"] == cell
+    charts = [block for block in page.blocks if isinstance(block, Bars)]
+    assert {row["scenario"] for chart in charts for row in chart.table.rows} == {label}
+    saved = json.loads(report.write_json(loads, results, columns, None).read_text())
+    assert saved["scenarios"]["orders"]["machine"] == {
+        "own": {"busy_share": 0.25, "state": "calm"},
+        "other": {"busy_share": busy_cores / 4, "state": state},
+    }
 
 
 def test_acl_benchmark_defines_1000_distinct_acls():
@@ -81,6 +131,16 @@ def test_batch_size_counts_only_the_batches_of_the_round(tmp_path):
         (tmp_path / f"orders-{index}" / "0.log").write_bytes(batches)
     assert records_per_batch(tmp_path, {"orders": [9, 0, 0]}) == 3
     assert records_per_batch(tmp_path, {"orders": [11, 4, 0]}) == 0
+
+
+def test_transactional_load_finds_a_stored_duplicate_that_no_consumer_has_read(tmp_path):
+    for topic, count in (("input", 3), ("output", 4)):
+        (tmp_path / f"{topic}-0").mkdir()
+        (tmp_path / f"{topic}-0" / "0.log").write_bytes(batch_of(*[b"order"] * count))
+    cluster = SimpleNamespace(nodes=[SimpleNamespace(log_dir=tmp_path)])
+    load = Pipeline("loop", FranzGo(1, 1), None, warm_up_at_most_s=0)
+    with pytest.raises(LoadFailed, match="3 records were acknowledged and 4 stored"):
+        load._verify(cluster, {"input": [0], "output": [0]}, Outcome(Usage(0, 0, 0), 3, 3))
 
 
 def test_cold_jvm_causes_a_warning():

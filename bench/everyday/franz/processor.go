@@ -29,6 +29,8 @@ func startProcessor(input, output plan) *processor {
 		kgo.DefaultProduceTopic(output.topics()[0]),
 		kgo.ProducerLinger(time.Duration(input.LingerMs)*time.Millisecond),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		// After CONCURRENT_TRANSACTIONS, franz-go retries only with new metadata, by default after 5 s.
+		kgo.MetadataMinAge(100*time.Millisecond),
 		kgo.ConsumeTopics(topic),
 		kgo.ConsumerGroup(name),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
