@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
 from minikafka.runtime.printable import printable
 
 Rows = Iterable[Sequence[object]]
+
+_CONTROL: Final = re.compile(rb"\xc2([\x80-\x9f])")
+"""A C1 control character in UTF-8. Its second byte is also its code point."""
 
 
 def print_json(document: Any) -> None:
@@ -18,6 +22,19 @@ def print_json(document: Any) -> None:
         if not line.isprintable():
             line = "".join(c if c.isprintable() else json.dumps(c)[1:-1] for c in line)
         sys.stdout.write(line + "\n")
+
+
+def json_line(document: str) -> bytes:
+    """Encode one line of JSON, and escape the control characters that JSON allows in strings.
+
+    Terminals obey some of them. Escaping all that `print_json` does would slow down an export.
+    """
+    line = document.encode()
+    if 0x7F in line:
+        line = line.replace(b"\x7f", rb"\u007f")
+    if 0xC2 in line:
+        line = _CONTROL.sub(lambda found: rb"\u%04x" % found[1][0], line)
+    return line + b"\n"
 
 
 def print_rows(columns: Mapping[str, str], rows: Rows, *, as_json: bool) -> None:

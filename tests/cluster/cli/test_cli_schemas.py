@@ -161,6 +161,15 @@ def test_json_document_keeps_its_digits_and_takes_one_line(cli, topic):
     assert cli.run("consume", topic, "-e").out == f'{document}\n{{"a":1}}\n'
 
 
+def test_control_characters_of_a_decoded_document_are_escaped(cli, topic):
+    schema_id = cli.register("any", '{"type": "object"}')
+    document = '{"a":"\x7e\x7f\x80\x9f\xa0\\\\\x9b"}'
+    cli.write_raw(topic, {"value": framed(schema_id.to_bytes(5) + document.encode())})
+    printed = cli.run("consume", topic, "-eJ").out
+    assert '{"a":"~\\u007f\\u0080\\u009f\xa0\\\\\\u009b"}' in printed
+    assert json.loads(printed)["value"] == json.loads(document)
+
+
 def test_data_that_cannot_be_decoded_is_printed_unchanged(cli, topic):
     head = cli.register(f"{topic}-value", order(ID)).to_bytes(5)
     cli.write_raw(topic, {"value": "text"}, {"value": framed(head + b"\2")})

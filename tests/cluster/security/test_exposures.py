@@ -206,10 +206,9 @@ def test_console_lends_its_credentials_unless_it_has_a_token(kafka, tmp_path):
 
 @shows(
     "`minikafka consume` prints a record's escape",
-    "Pipe the output through `cat -v`. `--json` escapes the escape character, but not "
-    "controls such as U+009B, which some terminals also obey.",
+    "Pass `--json`, which escapes every control character, or pipe the output through `cat -v`.",
 )
-def test_only_cat_hides_all_escape_sequences(kafka):
+def test_json_and_cat_hide_all_escape_sequences(kafka):
     commands, text = Commands(kafka.bootstraps["OPEN"]), "\x1b]0;title\x07\x9b2J\x7f"
     with blocking.Producer(commands.bootstrap) as producer:
         data = text.encode()
@@ -217,11 +216,10 @@ def test_only_cat_hides_all_escape_sequences(kafka):
     words = ("consume", "orders", "-n", 1, "-o", "beginning")
     plain, as_json = commands.run(*words).out, commands.run(*words, "--json").out
     assert text in plain
-    assert "\x1b" not in as_json
-    assert "\x9b" in as_json
-    for printed in (plain, as_json):
-        shown = subprocess.check_output(["cat", "-v"], input=printed.encode())
-        assert shown.decode().removesuffix("\n").isprintable()
+    found = json.loads(as_json)
+    assert (found["key"], found["value"], found["headers"]) == (text, text, [[text, text]])
+    for shown in (as_json, subprocess.check_output(["cat", "-v"], input=plain.encode()).decode()):
+        assert shown.removesuffix("\n").isprintable()
 
 
 @shows(

@@ -15,7 +15,7 @@ from minikafka.cli.connecting.schema_registry import explained, new_registry
 from minikafka.cli.exits import ToolError
 from minikafka.cli.notation.decoded_records import decoded_json
 from minikafka.cli.notation.record_format import Format
-from minikafka.cli.terminal.output import print_message
+from minikafka.cli.terminal.output import json_line, print_message
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
 from minikafka.operations.schema_codecs.records import SchemaLookups, framed_part, subject_of
@@ -57,7 +57,7 @@ class Decoder:
     def format(self, record: ConsumerRecord, documents: Mapping[Part, Document]) -> bytes:
         """Format a record with JSON text in place of its encoded key and value."""
         if self._as_json:
-            return decoded_json(record, documents).encode() + b"\n"
+            return json_line(decoded_json(record, documents))
         texts = {name: each.text.encode() for name, each in documents.items()}
         key, value = texts.get("key", record.key), texts.get("value", record.value)
         return self._show(record._replace(key=key, value=value))
