@@ -34,6 +34,21 @@ def discard_stdout() -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
+def write_stderr(text: str) -> None:
+    """Write a message. If that fails, discard it and all later ones, as `2>&-` would.
+
+    Raises the error only if stderr is stdout's broken pipe, so that `2>&1 | head` stops a command.
+    """
+    try:
+        sys.stderr.write(text)
+    except OSError as error:
+        fd = sys.stderr.fileno()
+        is_output_broken = is_broken_stdout(error) and os.path.sameopenfile(fd, sys.stdout.fileno())
+        os.dup2(os.open(os.devnull, os.O_WRONLY), fd)
+        if is_output_broken:
+            raise
+
+
 def finish_stdout() -> list[OSError]:
     """Flush a command's last output. Return any error, unless the reader has merely exited."""
     try:

@@ -177,6 +177,32 @@ def test_help_or_version_that_cannot_be_written(tools, line, errors):
 
 
 @pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /dev/full")
+def test_a_message_that_cannot_be_written_changes_no_status(tools, tmp_path):
+    (path := tmp_path / "client.properties").write_text("no.such.key=1")
+    assert b"is ignored" in tools.shell(f"minikafka topics list -F {path}").stderr
+    assert tools.shell(f"minikafka topics list -F {path} 2>/dev/full").returncode == 0
+    assert tools.shell("minikafka topics list -X no.such.key=1 2>/dev/full").returncode == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("is_shared", "status"), [(False, 0), (True, 141)])
+def test_a_broken_stderr_stops_a_command_only_if_it_is_also_stdout(tmp_path, is_shared, status):
+    (path := tmp_path / "unknown.txt").touch()
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing, "wb") as pipe:
+        done = subprocess.run(
+            [*COMMAND, "dump-log", "--json", path],  # It prints only a warning.
+            stdout=pipe if is_shared else subprocess.DEVNULL,
+            stderr=pipe,
+            env=os.environ | {"PYTHONUNBUFFERED": ""},
+            check=False,
+        )
+    assert done.returncode == status
+
+
+@pytest.mark.slow
 def test_a_closed_stream_neither_loses_records_nor_counts_as_empty(tools):
     tools.run("topics", "create", "cli-closed", "-P", "1")
     tools.run("produce", "cli-closed", stdin=b"a\n")

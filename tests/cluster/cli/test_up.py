@@ -279,6 +279,19 @@ def test_variables_are_named_and_yield_to_overrides(start, tmp_path, monkeypatch
     assert len(answer.topics[0].partitions) == 2
 
 
+def test_a_warning_that_cannot_be_written_does_not_prevent_the_start(monkeypatch):
+    monkeypatch.setenv("KAFKA_NUM_PARTITIONS", "5")
+    words = "-m minikafka up --dev --brokers 1 --port 0 --exit-with-stdin"
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with (
+        open(os.devnull, "rb") as read_only,
+        subprocess.Popen([sys.executable, *words.split()], stderr=read_only, **pipes) as up,
+    ):
+        assert b"1 broker listens" in up.stdout.readline()
+        up.communicate()
+    assert up.returncode == 0
+
+
 def test_a_variable_that_stops_the_brokers_is_named(start, monkeypatch):
     monkeypatch.setenv("KAFKA_COMPRESSION_TYPE", "none")
     up = start("--dev", "--brokers", "1", "--port", "0")

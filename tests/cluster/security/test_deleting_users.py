@@ -2,6 +2,9 @@
 
 import asyncio
 import json
+import os
+import subprocess
+import sys
 from base64 import b64encode
 
 import pytest
@@ -82,6 +85,17 @@ def test_warning_names_the_owned_and_requested_tokens_without_their_secrets(kafk
     for token in tokens:
         assert b64encode(token.hmac).decode() not in warning
         assert token.hmac.hex() not in warning
+
+
+def test_warning_that_cannot_be_written_changes_nothing(kafka, tokens):
+    commands = as_bank(kafka)
+    wait_until(lambda: tokens[0].token_id in delete_shop(commands))
+    commands.run("users", "set", "shop", "-m", SHA_256, stdin=b"secret\n")
+    wait_until(lambda: "shop" in commands.run("users", "list").out)
+    words = ("users", "delete", "shop", "-b", kafka.bootstrap, *commands.options)
+    with open(os.devnull, "rb") as read_only:
+        subprocess.run([sys.executable, "-m", "minikafka", *words], stderr=read_only, check=True)
+    wait_until(lambda: "shop" not in commands.run("users", "list").out)
 
 
 @pytest.mark.usefixtures("tokens")
