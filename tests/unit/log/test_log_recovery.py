@@ -436,7 +436,7 @@ def test_old_message_formats_are_rejected_and_not_truncated(directory: Path, ver
     directory.mkdir()
     path = directory / f"{0:020d}.log"
     path.write_bytes(message)
-    with pytest.raises(CorruptLogError, match=f"message format v{version}"):
+    with pytest.raises(CorruptLogError, match=f"message format v{version}.*keep the file"):
         open_log(directory)
     assert path.read_bytes() == message
 

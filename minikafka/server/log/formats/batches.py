@@ -170,7 +170,11 @@ def scan_batches(
         header = read_header(chunk, at)
         if header.magic != MAGIC and _is_legacy(file, position, header):
             raise CorruptLogError(
-                path, position, f"message format v{header.magic} is not supported, only v2 is"
+                path,
+                position,
+                f"message format v{header.magic} is not supported, only v2 is; keep the file, "
+                "because Apache Kafka can still read it, and see "
+                "docs/operating/migrating.md#move-an-existing-kafka-cluster-to-minikafka",
             )
         check_header(header, position, end)
         header = with_max_timestamp(header)
