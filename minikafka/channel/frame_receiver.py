@@ -101,7 +101,8 @@ class FrameReceiver(asyncio.BufferedProtocol):
             self._spare = None
             self.frame_received(bytes(scratch[start:position]))
         self._part = end - position
-        scratch[: self._part] = bytes(scratch[position:end])
+        if self._part:
+            scratch[: self._part] = bytes(scratch[position:end])
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Free the buffers, because an owner or a traceback may keep this object for long."""

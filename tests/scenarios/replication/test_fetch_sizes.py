@@ -17,7 +17,7 @@ ONE_BY_ONE = [1, 2, 3, 4, 5, 6]
     ("size", "settings", "configs", "expected"),
     [
         (600_000, {}, {}, [1, 5, 6]),
-        (200_000, {}, {}, [5, 6]),
+        (200_000, {}, {}, [5, 10, 11]),
         (1_500_000, {}, {"max_message_bytes": "2000000"}, [1, 3, 5, 6]),
         (600_000, {"replica_fetch_max_bytes": "1048576"}, {}, ONE_BY_ONE),
         (600_000, {"replica_fetch_response_max_bytes": "1048576"}, {}, ONE_BY_ONE),
@@ -30,11 +30,11 @@ def test_log_end_offsets_of_a_new_replica(size, settings, configs, expected):
         await start_cluster(world, 1)
         world.configure(TOPIC_CONFIGS, TOPIC, **configs)
         await asyncio.sleep(1)
-        for _ in range(6):
+        for _ in range(expected[-1]):
             await world.produce(1, bytes(size))
         world.change(replicas=[1, 3], adding_replicas=[3])
         leader, ends = world.nodes[1].partition(), set()
-        while 6 not in ends:
+        while expected[-1] not in ends:
             await asyncio.sleep(0.00005)
             ends |= {follower.log_end_offset for follower in leader.followers.values()}
         assert sorted(end for end in ends if end > 0) == expected

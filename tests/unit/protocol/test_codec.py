@@ -7,10 +7,11 @@ from uuid import UUID
 
 import pytest
 
-from minikafka.protocol.codec import decode, decoder, encode, encode_parts, encoder
+from minikafka.protocol.codec import decode, decoder, encode, encode_parts, encoder, limited_decoder
 from minikafka.protocol.errors import (
     MalformedMessage,
     ProtocolError,
+    TooManyElements,
     UnencodableMessage,
     UnsupportedVersion,
 )
@@ -243,6 +244,15 @@ def test_unknown_tags_are_kept_at_the_top_level() -> None:
     assert end == len(data)
     assert request.unknown_tags == ((5, b"z"), (7, b""))
     assert encode(request, 3) == data
+
+
+@pytest.mark.parametrize("count", [1, 127, 128, 256])
+def test_each_tagged_field_counts_as_an_element(count: int) -> None:
+    request = FetchRequest(unknown_tags=tuple((9 + n, bytes(n)) for n in range(count)))
+    data = encode(request, 12)
+    assert limited_decoder(FetchRequest, 12, count)(data, 0) == (request, len(data))
+    with pytest.raises(TooManyElements):
+        limited_decoder(FetchRequest, 12, count - 1)(data, 0)
 
 
 def test_unknown_tags_among_known_ones() -> None:

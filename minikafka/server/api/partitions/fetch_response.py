@@ -60,7 +60,8 @@ def fetch_response(
                 traffic.fetched(result.size, partitions.replica_id == CONSUMER)
         if data.error_code:
             failed.append((fetch, data))
-    response = FetchResponse(session_id=partitions.session_id)
+    response = FetchResponse()
+    response.session_id = partitions.session_id
     if failed and context.version >= _VERSION_OF_LEADER_HINTS:
         endpoints = add_leader_hints(context, failed, LeaderIdAndEpoch, NodeEndpoint)
         if partitions.replica_id == CONSUMER:  # Followers find leaders in the metadata log.
@@ -93,10 +94,10 @@ def by_topic(
         if key not in open_topics:
             if in_order:
                 open_topics.clear()
-            array = open_topics[key] = new_array()
-            topics.append(
-                FetchableTopicResponse(topic=fetch.topic, topic_id=fetch.topic_id, partitions=array)
-            )
+            topic = FetchableTopicResponse()
+            topic.topic, topic.topic_id = fetch.topic, fetch.topic_id
+            topic.partitions = open_topics[key] = new_array()
+            topics.append(topic)
         open_topics[key].append(data)
     return topics
 
@@ -184,7 +185,7 @@ def _encode(topic: SessionTopic) -> bytes:
 
 def partition_data(index: int, result: PartitionRead | KafkaError) -> PartitionData:
     """Build the response for one partition from its read result or error."""
-    if isinstance(result, KafkaError):
+    if not isinstance(result, PartitionRead):
         return PartitionData(
             partition_index=index,
             error_code=int(result.code),

@@ -61,10 +61,11 @@ class UnstableTransactions:
         Return None if there is no such transaction.
         """
         self.forget_ended_below(high_watermark)
-        firsts = [] if (oldest := self.oldest_open) is None else [oldest]
-        if self.ended:
-            firsts.append(self.ended[0][1])
-        return min(firsts, default=None)
+        oldest = self.oldest_open
+        if not self.ended:
+            return oldest
+        first_ended = self.ended[0][1]
+        return first_ended if oldest is None else min(oldest, first_ended)
 
     def aborted_entry(self, transaction: CompletedTransaction) -> AbortedTransaction:
         """Build the transaction index entry for a transaction that was just aborted.

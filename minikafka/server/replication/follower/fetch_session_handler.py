@@ -61,11 +61,11 @@ class FetchSessionHandler:
         self._epoch = INITIAL_EPOCH
 
     def fill(self, request: FetchRequest, max_bytes: int) -> None:
-        """Fill in a Fetch request with the session id, the session epoch, and the partitions that
-        were added, changed or removed.
+        """Fill in a new Fetch request with the session id, the session epoch, and the partitions
+        that were added, changed or removed.
 
         The first request of a session lists all partitions. The caller must send the request.
-        `max_bytes` is the size limit per partition, unless a partition's `wanted_bytes` is larger.
+        `max_bytes` is the size limit per partition, unless a partition has its own `wanted_bytes`.
         """
         request.session_id = self._session_id
         request.session_epoch = self._epoch
@@ -76,18 +76,19 @@ class FetchSessionHandler:
             fetch_state.is_requested = True
             partition = fetch_state.partition
             log, topic = partition.log, topics.get(key[0])
-            if topic is None:
-                topic = topics[key[0]] = FetchTopic(topic_id=partition.topic_id, partitions=[])
             # Assigning the fields is faster than passing keyword arguments.
+            if topic is None:
+                topic = topics[key[0]] = FetchTopic()
+                topic.topic_id = partition.topic_id
+                request.topics.append(topic)
             wanted = FetchPartition()
             wanted.partition = partition.index
             wanted.current_leader_epoch = fetch_state.leader_epoch
             wanted.fetch_offset = log.log_end_offset
             wanted.last_fetched_epoch = log.leader_epochs.latest
             wanted.log_start_offset = log.log_start_offset
-            wanted.partition_max_bytes = max(max_bytes, fetch_state.wanted_bytes)
+            wanted.partition_max_bytes = fetch_state.wanted_bytes or max_bytes
             topic.partitions.append(wanted)
-        request.topics = list(topics.values())
         self._changed.clear()
         if len(self._in_session) > len(self.partitions):
             forgotten = [key for key, is_fetched in self._in_session.items() if not is_fetched]

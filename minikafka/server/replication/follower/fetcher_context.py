@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from random import Random
-from typing import NamedTuple
 
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
@@ -17,7 +17,8 @@ from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.server.settings.broker import BrokerSettings
 
 
-class FetcherContext(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class FetcherContext:
     """The broker components that replica fetchers use.
 
     `storage_failed` is called when a log cannot be written. `quota` counts the bytes fetched for

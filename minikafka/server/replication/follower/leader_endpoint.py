@@ -105,16 +105,13 @@ class LeaderEndpoint:
         """
         channel, settings = self._channel, self._context.settings
         assert channel is not None
-        request = FetchRequest(
-            replica_state=ReplicaState(
-                replica_id=settings.node_id, replica_epoch=self._context.broker_epoch()
-            ),
-            max_wait_ms=max_wait_ms,
-            min_bytes=settings.replica_fetch_min_bytes,
-            max_bytes=settings.replica_fetch_response_max_bytes,
-            topics=[],
-            forgotten_topics_data=[],
-        )
+        request = FetchRequest()  # Assigning the fields is faster than passing keyword arguments.
+        request.replica_state = state = ReplicaState()
+        state.replica_id = settings.node_id
+        state.replica_epoch = self._context.broker_epoch()
+        request.max_wait_ms = max_wait_ms
+        request.min_bytes = settings.replica_fetch_min_bytes
+        request.max_bytes = settings.replica_fetch_response_max_bytes
         self.session.fill(request, settings.replica_fetch_max_bytes)
         response = await channel.call(request, FetchResponse, self._timeout_s)
         self.session.handle_response(response)

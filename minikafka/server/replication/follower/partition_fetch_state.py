@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from minikafka.records.batch import read_header
+
 if TYPE_CHECKING:
     from asyncio import Future
 
+    from minikafka.protocol.types import Buffer
     from minikafka.server.replication.partition import Partition
 
 PartitionKey = tuple[int, int]
@@ -58,7 +61,7 @@ class PartitionFetchState:
         self.resume_ms = 0
         # If the partition has outrun the disk, this completes when it may be fetched again.
         self.disk_turn: Future[None] | None = None
-        # This raises the size limit of the next fetch if the partition has large batches.
+        # The size limit of the next fetch if the partition has large batches, or else 0.
         self.wanted_bytes = 0
 
     def __repr__(self) -> str:
@@ -96,18 +99,24 @@ class PartitionFetchState:
         """
         return 1 if self.failures else _BATCHES_PER_APPEND
 
-    def expect_batches_of(self, size_bytes: int) -> None:
-        """Raise the partition's fetch size limit so that four batches of `size_bytes` fit into a
-        response, up to 4 MiB.
+    def expect_batches_like(self, records: Buffer, limit_bytes: int) -> None:
+        """Raise the partition's fetch size limit above `limit_bytes`, so that four batches like the
+        first of `records` fit into a response, up to 4 MiB.
 
         If replication of the partition is throttled, the configured fetch size applies instead.
 
         See docs/design/replication.md#fetch-sizes.
         """
         partition = self.partition
-        leaders = partition.log.settings.leader_replication_throttled_replicas
-        is_throttled = partition.throttled_as_follower or leaders
-        self.wanted_bytes = 0 if is_throttled else min(_BATCHES * size_bytes, _MAX_WANTED_BYTES)
+        if (
+            _BATCHES * len(records) <= limit_bytes
+            or partition.throttled_as_follower
+            or partition.log.settings.leader_replication_throttled_replicas
+        ):
+            self.wanted_bytes = 0
+        else:
+            wanted_bytes = min(_BATCHES * read_header(records).size_bytes, _MAX_WANTED_BYTES)
+            self.wanted_bytes = max(wanted_bytes, limit_bytes)
 
     def pause(self, now_ms: int, first_ms: int, longest_ms: int) -> None:
         """Set the time at which the follower fetches this partition again after an error.

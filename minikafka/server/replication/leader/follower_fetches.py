@@ -82,7 +82,7 @@ class FollowerFetches:
             # This comes first, so that the former session can still vouch for its idle time.
             _report_again(partition, follower)
             follower.reported_by = fetch
-        self._waits.fetched(partition, replica_id)
+            self._waits.fetched(partition, replica_id)
         high_watermark_moved = partition.follower_fetched(
             replica_id,
             fetch.fetch_offset,

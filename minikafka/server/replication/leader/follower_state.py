@@ -53,7 +53,8 @@ class Follower:
         was last caught up with the leader.
         """
         if fetch_offset >= leader_end_offset:
-            self.last_caught_up_ms = max(self.last_caught_up_ms, now_ms)
+            if self.last_caught_up_ms < now_ms:
+                self.last_caught_up_ms = now_ms
         elif 0 <= self.last_fetch_leader_end_offset <= fetch_offset:
             self.last_caught_up_ms = max(self.last_caught_up_ms, self.last_fetch_ms)
         self.log_end_offset = fetch_offset
