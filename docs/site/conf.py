@@ -31,8 +31,6 @@ root_doc = "README"
 source_suffix = {".md": "markdown"}
 include_patterns = ["*.md", "docs/**.md", "bench/README.md", "tests/README.md"]
 exclude_patterns = [".*", "build", "data*", "dist", "**/node_modules", "**/__pycache__"]
-# These pages only say where a page has moved, so they would clutter the search.
-exclude_patterns += ["docs/[a-z]*.md"]
 myst_heading_anchors = 6
 myst_all_links_external = True  # links.py resolves them.
 smartquotes = False
