@@ -31,7 +31,11 @@ def discard_stdout() -> None:
 
     The interpreter flushes stdout again at exit, and would otherwise report the same error.
     """
-    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+    _discard(sys.stdout)
+
+
+def _discard(stream: TextIO) -> None:
+    os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
 
 
 def write_stderr(text: str) -> None:
@@ -44,9 +48,18 @@ def write_stderr(text: str) -> None:
     except OSError as error:
         fd = sys.stderr.fileno()
         is_output_broken = is_broken_stdout(error) and os.path.sameopenfile(fd, sys.stdout.fileno())
-        os.dup2(os.open(os.devnull, os.O_WRONLY), fd)
+        _discard(sys.stderr)
         if is_output_broken:
             raise
+
+
+def finish_stderr() -> None:
+    """Discard what argparse or logging could not write, or else Python exits with status 120."""
+    try:
+        if sys.stderr is not None:
+            sys.stderr.flush()
+    except OSError:
+        _discard(sys.stderr)
 
 
 def finish_stdout() -> list[OSError]:

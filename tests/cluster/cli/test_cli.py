@@ -183,6 +183,9 @@ def test_a_message_that_cannot_be_written_changes_no_status(tools, tmp_path):
     assert b"is ignored" in tools.shell(f"minikafka topics list -F {path}").stderr
     assert tools.shell(f"minikafka topics list -F {path} 2>/dev/full").returncode == 0
     assert tools.shell("minikafka topics list -X no.such.key=1 2>/dev/full").returncode == 2
+    assert tools.shell("minikafka topics list --no-such-option 2>/dev/full").returncode == 2
+    up = "minikafka up --dev --faults --brokers 1 --console --console-port 0 -- true"
+    assert tools.shell(f"{up} 2>/dev/full").returncode == 0
 
 
 @pytest.mark.slow

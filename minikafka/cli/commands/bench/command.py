@@ -33,6 +33,7 @@ from minikafka.experiments.runner import (
     interrupt_on_termination,
     run_all,
 )
+from minikafka.runtime.streams import write_stderr
 from minikafka_client import Admin
 
 T = TypeVar("T")
@@ -108,17 +109,14 @@ def _run(options: Namespace) -> int:
     experiments = _select(options.names, by_address=how.bootstrap is not None)
     if how.bootstrap is not None and (code := run_async(_check_cluster(how))):
         return code
-    print(describe_plan(experiments, how), file=sys.stderr)
+    write_stderr(describe_plan(experiments, how) + "\n")
     with interrupt_on_termination():
         results = run_all(experiments, how, options.results, sys.stderr)
     for page in map(page_of, results):
         print(page_markdown(page) if len(experiments) == 1 else f"{page.title}\n  {page.summary}")
     if results:
         where = shlex.quote(str(options.results))
-        print(
-            f"For a report with charts, run: minikafka bench report --results {where}",
-            file=sys.stderr,
-        )
+        write_stderr(f"For a report with charts, run: minikafka bench report --results {where}\n")
     return FAILED if len(results) < len(experiments) else _exit_status(results, options)
 
 
@@ -150,9 +148,8 @@ def _report(options: Namespace) -> int:
         print(output)
     for result in results:
         for claim in result.refuted():
-            print(
-                f"{result.experiment.name}: this claim is contradicted by the results: {claim}",
-                file=sys.stderr,
+            write_stderr(
+                f"{result.experiment.name}: this claim is contradicted by the results: {claim}\n"
             )
     return _exit_status(results, options)
 
@@ -167,7 +164,7 @@ def _profile(options: Namespace) -> int:
     output.parent.mkdir(parents=True, exist_ok=True)
 
     async def work() -> int:
-        print(f"Sampling for {options.seconds} s: {load.description}", file=sys.stderr)
+        write_stderr(f"Sampling for {options.seconds} s: {load.description}\n")
         output.write_text(await profile(load, options.seconds), encoding="utf-8", newline="\n")
         print(output)
         return OK
@@ -188,9 +185,8 @@ def _exit_status(results: Sequence[Result], options: Namespace) -> int:
     deviating = [each for each in results if each.answer().refuted]
     for result in deviating:
         if result.was_disturbed:
-            print(
+            write_stderr(
                 f"{result.experiment.name}: some results differ from the claims, but the machine "
-                "was busy; repeat the run when it is idle",
-                file=sys.stderr,
+                "was busy; repeat the run when it is idle\n"
             )
     return FAILED if deviating else OK

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Container
 from contextlib import suppress
 from pathlib import Path
+
+from minikafka.runtime.streams import write_stderr
 
 
 def _samples() -> dict[str, str]:
@@ -46,6 +47,6 @@ def write_samples(directory: Path) -> None:
                 file.write(text)
                 written.append(name)
     except OSError as error:
-        print(f"minikafka: the sample settings could not be written: {error}", file=sys.stderr)
+        write_stderr(f"minikafka: the sample settings could not be written: {error}\n")
     if written:
-        print(f"Wrote {', '.join(written)} to {directory}.", file=sys.stderr)
+        write_stderr(f"Wrote {', '.join(written)} to {directory}.\n")
