@@ -118,7 +118,7 @@ def _summaries_query(
         survey, summaries, ttl_s = await session.survey(), {}, 0.0
         for start in range(0, len(groups), _GROUPS_AT_ONCE):
             found = await lags_of_listed(survey, groups[start : start + _GROUPS_AT_ONCE])
-            ttl_s += cost_s(*found)
+            ttl_s += ttl_of(*found)
             for each in found:
                 summaries[each.group.group_id] = _summary(each)
                 # Groups without members are fetched in batches, which is cheaper.
@@ -166,7 +166,7 @@ def known_lag(group: GroupLag) -> int | None:
     return None if says_nothing else group.shown_lag
 
 
-def cost_s(*groups: GroupLag) -> float:
+def ttl_of(*groups: GroupLag) -> float:
     """Return the number of seconds for which to cache groups that were described together.
 
     Groups with more partitions and members are more expensive to describe, so they are cached for

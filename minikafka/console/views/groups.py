@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from minikafka.console.arguments import Arguments, Json, RequestError, long
-from minikafka.console.views.group_list import cost_s, known_lag, listing_query
+from minikafka.console.views.group_list import known_lag, listing_query, ttl_of
 from minikafka.console.views.lag_causes import Cause, lag_causes, trend_of
 from minikafka.console.watching.logs import leader_offsets
 from minikafka.console.watching.query_cache import Query
@@ -44,7 +44,7 @@ async def single(session: Session, arguments: Arguments) -> Json:
     query = Query(
         ("group", name),
         lambda: _observe(session, name, history),
-        lambda found: max(0.3, cost_s(found[0])),
+        lambda found: max(0.3, ttl_of(found[0])),
     )
     found, causes, missing = await session.cache.get(session.cache.follow(query))
     group, partitions = found.group, found.partitions
@@ -89,7 +89,7 @@ async def _observe(
     """
     survey = await session.survey()
     for found in await group_lags(survey, [name]):
-        now_ms, every_s, trend = session.now_ms(), cost_s(found), None
+        now_ms, every_s, trend = session.now_ms(), ttl_of(found), None
         history.poll(now_ms, found.group, every_s)
         if any(each.lag is not None for each in found.partitions) and not survey.gaps:
             history.lags.add(now_ms, found.total_lag, every_s)

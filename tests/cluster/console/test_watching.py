@@ -13,7 +13,7 @@ from harness.waiting import wait_until
 from minikafka.console import ConsoleOptions, ConsoleThread, open_console
 from minikafka.console.routes import VIEWS
 from minikafka.console.views import topics
-from minikafka.console.views.group_list import cost_s
+from minikafka.console.views.group_list import ttl_of
 from minikafka.console.watching.session import History, Session
 from minikafka.operations import Survey, group_lags
 from minikafka.testing import Cluster, connect
@@ -101,8 +101,8 @@ async def test_groups_are_cached_for_as_long_as_their_empty_partitions_cost(thre
         first, second = await group_lags(Survey(admin, PATIENCE_S), ["first", "second"])
     assert len(first.partitions) == 1
     full = first._replace(partitions=30 * first.partitions, partition_counts={})
-    assert cost_s(first) == cost_s(full)
-    assert cost_s(first, second) == cost_s(first)  # Their topic is queried only once.
+    assert ttl_of(first) == ttl_of(full)
+    assert ttl_of(first, second) == ttl_of(first)  # Their topic is queried only once.
 
 
 async def test_readers_of_a_topic_are_cached_longer_if_they_have_more_offsets(three, monkeypatch):
