@@ -5,7 +5,7 @@ reaches past their base offsets. A segment also seems to do that if the base off
 batch is wrong, which the CRC does not show. So that one offset alone never makes a segment stale.
 
 A later segment is *covered* if it begins before the end of that last batch, and *stale* if it has
-really been replaced. The first row that fits decides. The last covered segment is the witness.
+really been replaced. The last covered segment is the *witness*. The first row that fits decides.
 
     Case          Evidence                                                 The covered segment is
     certain       It would still be covered if the last batch followed     stale
@@ -13,15 +13,16 @@ really been replaced. The first row that fits decides. The last covered segment 
     active        The witness is the active segment.                       kept
     confirmed     The witness has the last batch's records at the same     stale
                   offsets, and that batch does not repeat the preceding
-                  one. If a segment begins where it ends, the weaker
-                  evidence in `_confirms` counts too.
-    contradicted  The witness has a batch at or after the last batch's     kept
-                  last offset, and the first such is not its original.
-    doubtful      There is no evidence either way.                         left to the operator
+                  one. If a segment begins where the last batch ends,
+                  the weaker evidence in `_confirms` counts too, and an
+                  emptied batch can be confirmed only by that.
+    contradicted  The last batch cannot have come from the witness's       kept
+                  first batch that reaches its last offset.
+    doubtful      Neither is proved, for example because of damage.        left to the operator
 
-There is one exception if none is doubtful. A segment that has a record for each of its offsets, and
-is followed by a loss or by nothing but stale segments, may only overlap the last stale one. That
-one is then kept if it may reach further.
+There is one exception, which applies only if no segment is doubtful. If the covering segment has a
+record for each of its offsets, and is followed by a loss or by nothing but stale segments, it may
+merely overlap the last stale segment. That segment is then kept if it may reach further.
 
 The broker sets stale segments aside only if their `Replacement` is intact, which it never is with
 doubtful ones. `storage repair` handles the others.
