@@ -61,7 +61,7 @@ class PartitionFetchState:
         self.resume_ms = 0
         # If the partition has outrun the disk, this completes when it may be fetched again.
         self.disk_turn: Future[None] | None = None
-        # The size limit of the next fetch if the partition has large batches, or else 0.
+        # The size limit of the next fetch. 0 stands for `replica.fetch.max.bytes`.
         self.wanted_bytes = 0
 
     def __repr__(self) -> str:
@@ -100,8 +100,8 @@ class PartitionFetchState:
         return 1 if self.failures else _BATCHES_PER_APPEND
 
     def expect_batches_like(self, records: Buffer, limit_bytes: int) -> None:
-        """Raise the partition's fetch size limit above `limit_bytes`, so that four batches like the
-        first of `records` fit into a response, up to 4 MiB.
+        """Set the partition's fetch size limit so that four batches like the first of `records` fit
+        into a response. The limit is at least `limit_bytes`, and is raised to at most 4 MiB.
 
         If replication of the partition is throttled, the configured fetch size applies instead.
 
@@ -109,7 +109,7 @@ class PartitionFetchState:
         """
         partition = self.partition
         if (
-            _BATCHES * len(records) <= limit_bytes
+            _BATCHES * len(records) <= limit_bytes  # This saves parsing a small batch's header.
             or partition.throttled_as_follower
             or partition.log.settings.leader_replication_throttled_replicas
         ):
