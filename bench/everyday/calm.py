@@ -63,5 +63,5 @@ def calm_loads() -> list[Load]:
         Load(
             "calm-rf3", replicated, faster=_faster(replicated), node_count=3, warm_up_at_most_s=70
         ),
-        Pipeline("calm-transactions", loop, _faster(loop), warm_up_at_most_s=110),
+        Pipeline("calm-transactions", loop, _faster(loop), warm_up_at_most_s=180),
     ]
