@@ -49,7 +49,7 @@ LOADS = (
 CALM_LOADS = (
     "Calm loads",
     "These loads of real clients are meant to leave the machine at least half idle. Nearly every "
-    "record then has its own request, so they show the cost of a request.",
+    "record is then produced in its own request. The CPU time includes the broker's idle work.",
 )
 SINGLE_COSTS = (
     "Startup, memory and microbenchmarks",

@@ -10,6 +10,7 @@ from harness.brokers.cluster import RunningCluster
 from bench.everyday.clients import FranzGo, PythonClients
 from bench.everyday.load import Load
 from bench.everyday.rounds import EndOffsets, Outcome, batch_sizes
+from bench.scenario import Figure
 
 # Linux counts the time of the machine and of a JVM's compiler threads in ticks of 10 ms.
 _ROUND_S = 5.0
@@ -33,6 +34,8 @@ class Pipeline(Load):
             node_count=3,
             warm_up_at_most_s=warm_up_at_most_s,
         )
+        # A broker that commits late gets fewer transactions, which lowers its CPU time per record.
+        self.figures = (*self.figures, Figure("transactions_per_s", "commits", "transactions/s"))
 
     def _verify(self, cluster: RunningCluster, before: EndOffsets, outcome: Outcome) -> None:
         # The end offsets would also count the transaction markers.
@@ -41,7 +44,7 @@ class Pipeline(Load):
 
 
 def _faster(client: FranzGo) -> FranzGo:
-    """Return a client that sends the same kinds of requests about ten times as often."""
+    """Return a client that sends the same kinds of requests up to ten times as often."""
     return replace(
         client,
         records_per_s=client.records_per_s * 10,

@@ -139,6 +139,7 @@ def figures_of(outcome: Outcome) -> Figures:
         "compiling_share": usage.compiling_s / usage.broker_cpu_s,
         BUSY_SHARE: min(usage.machine_cpu_s / usage.elapsed_s / (os.cpu_count() or 1), 1.0),
         "records_per_s": outcome.measured / usage.elapsed_s,
+        "transactions_per_s": outcome.transactions / usage.elapsed_s,
         "p50_ms": outcome.p50_ms,
         "p99_ms": outcome.p99_ms,
         "first_p99_ms": outcome.first_p99_ms,

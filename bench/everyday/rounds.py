@@ -37,7 +37,8 @@ class Outcome:
     `usage` covers only the measured part of the round, and `measured` is the number of acknowledged
     records in that part. `unread` counts records that never reached a consumer. `surplus` counts
     records that a consumer received twice or that were never sent. `first_p99_ms` is the latency
-    before the measured part, while the producers connect.
+    before the measured part, while the producers connect. `transactions` counts the commits in the
+    measured part.
     """
 
     usage: Usage
@@ -48,6 +49,7 @@ class Outcome:
     p50_ms: float = 0.0
     p99_ms: float = 0.0
     first_p99_ms: float = 0.0
+    transactions: int = 0
 
     def verify(self, stored: int) -> None:
         """Raise `LoadFailed` unless each acknowledged record was stored exactly once.

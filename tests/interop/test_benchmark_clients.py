@@ -87,8 +87,10 @@ def run_pipeline(directory: Path) -> dict[str, float]:
     return comparison.results["loop"]["broker"][0]
 
 
-def test_the_transactional_loop_passes_its_check(tmp_path: Path) -> None:
-    assert run_pipeline(tmp_path)["p50_ms"] > 0
+def test_the_transactional_loop_passes_its_check_and_counts_its_commits(tmp_path: Path) -> None:
+    figures = run_pipeline(tmp_path)
+    assert figures["p50_ms"] > 0
+    assert figures["transactions_per_s"] > 0
 
 
 @pytest.mark.parametrize(

@@ -26,6 +26,8 @@ type outcome struct {
 	P99Ms   float64 `json:"p99_ms"`
 	// FirstP99Ms covers the records that were sent before "begin", while the producers connected.
 	FirstP99Ms float64 `json:"first_p99_ms"`
+	// Transactions is the number of transactions that were committed after "begin".
+	Transactions int64 `json:"transactions,omitempty"`
 }
 
 // timing holds the times at which a record was sent and read, relative to the ledger's origin.
@@ -37,6 +39,7 @@ type ledger struct {
 	hasReaders   bool
 	sent         atomic.Uint64
 	acknowledged atomic.Int64
+	transactions atomic.Int64
 
 	began              time.Duration
 	acknowledgedBefore int64
@@ -60,6 +63,7 @@ func (l *ledger) stamp() []byte {
 func (l *ledger) begin() {
 	l.began = time.Since(l.origin)
 	l.acknowledgedBefore = l.acknowledged.Load()
+	l.transactions.Store(0)
 }
 
 func (l *ledger) read(records []*kgo.Record) {
@@ -97,6 +101,7 @@ func (l *ledger) allRead() bool { return l.unread() == 0 }
 func (l *ledger) outcome(timeFirstRecords bool) outcome {
 	result := outcome{Acknowledged: l.acknowledged.Load(), Unread: l.unread(), Surplus: l.surplus}
 	result.Measured = result.Acknowledged - l.acknowledgedBefore
+	result.Transactions = l.transactions.Load()
 	var latenciesMs, firstMs []float64
 	for _, each := range l.timings {
 		latencyMs := (each.read - each.sent).Seconds() * 1000

@@ -98,14 +98,14 @@ func main() {
 	var work plan
 	must(json.Unmarshal([]byte(os.Args[1]), &work))
 
+	book := newLedger(work.Consumers > 0)
 	input, output := work, work
 	if work.TransactionMs > 0 {
 		input, output = work.onlyTopic(0), work.onlyTopic(1)
-		loop := startProcessor(input, output)
+		loop := startProcessor(input, output, book)
 		defer loop.close()
 		waitFor("the processor's group to assign its partitions", loop.assigned.Load)
 	}
-	book := newLedger(work.Consumers > 0)
 	var readers interface {
 		settled() bool
 		close()

@@ -19,7 +19,7 @@ type processor struct {
 	running  sync.WaitGroup
 }
 
-func startProcessor(input, output plan) *processor {
+func startProcessor(input, output plan, book *ledger) *processor {
 	loop := &processor{}
 	topic := input.topics()[0]
 	name := fmt.Sprintf("%s-%d", topic, time.Now().UnixMilli())
@@ -54,6 +54,7 @@ func startProcessor(input, output plan) *processor {
 		for round.Err() == nil {
 			if records := session.PollFetches(round).Records(); len(records) > 0 {
 				loop.transact(records, time.Duration(input.TransactionMs)*time.Millisecond)
+				book.transactions.Add(1)
 			}
 		}
 	})
@@ -61,7 +62,8 @@ func startProcessor(input, output plan) *processor {
 }
 
 // transact copies the records and those that follow, and commits them with the consumed offsets.
-// It commits at a multiple of the interval, so that a slower broker gets as many transactions.
+// It commits at a multiple of the interval, so that only a commit that takes longer than the
+// interval lowers the number of transactions.
 func (p *processor) transact(records []*kgo.Record, interval time.Duration) {
 	open, cancel := context.WithDeadline(context.Background(), time.Now().Truncate(interval).Add(interval))
 	defer cancel()
