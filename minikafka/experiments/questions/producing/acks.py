@@ -118,7 +118,7 @@ def explain(speed: Table, loss: Table) -> Answer:
             An acknowledgement takes {one.p50_ms} ms with acks=1 and {acks_all.p50_ms} ms with
             acks=all. Throughput is {one.mb_s} MB/s with acks=1 and {acks_all.mb_s} MB/s with
             acks=all. Both are measured until consumers can read the records, so both include the
-            time for replication.""",
+            time for replication, and a small difference between them is noise.""",
         advice="""Use acks=all, three replicas and `min.insync.replicas=2` for any data that you
             cannot send again. `min.insync.replicas` is not a quorum size. The leader always waits
             for every in-sync replica, and the setting only makes it reject writes when too few

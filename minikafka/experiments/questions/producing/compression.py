@@ -101,8 +101,8 @@ def explain(codecs: Table) -> Answer:
             raises throughput only if the network or the disk is the bottleneck, which is rare on a
             single machine.
 
-            Do not compress to save the broker's CPU. Like Apache Kafka, minikafka decompresses each
-            batch to check its records, which costs least with lz4 and snappy, and most with
+            Compression saves the broker little or no CPU. Like Apache Kafka, minikafka decompresses
+            each batch to check its records, which costs least with lz4 and snappy, and most with
             gzip.""",
         charts=[
             Bars("Compression ratio by kind of data", at_producer, "data", "ratio", "codec"),

@@ -114,8 +114,8 @@ def explain(skew: Table, growth: Table) -> Answer:
             the average load. With a Zipf distribution, it gets {hot.skew} times the average. That
             is {hot.busiest}% of all records, whereas the busiest of 12 partitions gets
             {skew.row("Zipf", 12).busiest}%. Records without a key stay on one partition for one
-            batch ({null.run} records). Their load evens out over time, and the busiest partition
-            gets {null.skew} times the average.
+            batch ({null.run} records). Their load evens out over time, so the ratio of the busiest
+            partition's load to the average is {null.skew}.
 
             Growing the topic from 12 to 13 partitions moves {one_more.moved}% of the keys. Doubling
             the partition count moves {doubled.moved}%. After the doubling, a consumer with a
