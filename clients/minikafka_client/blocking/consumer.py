@@ -48,9 +48,9 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
                 print(record.key, record.value)
 
     Args:
-        max_poll_interval_ms: How long the application may take between two reads. After that, the
-            consumer leaves its group, and `commit` raises BrokerError until the next read, which
-            calls `on_lost` and joins again.
+        max_poll_interval_ms: How long the application may take between two reads, five minutes by
+            default. After that, the consumer leaves its group, and `commit` raises BrokerError
+            until the next read, which calls `on_lost` and joins again.
         rebalance_timeout_ms: Defaults to `max_poll_interval_ms`.
         drain_timeout_ms: How long a rebalance waits for the next read before it revokes partitions.
             By default only `max_poll_interval_ms` limits that wait.
