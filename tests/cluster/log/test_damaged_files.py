@@ -15,6 +15,16 @@ from harness.brokers.broker import RunningBroker, wait_for_output
 from harness.brokers.cluster import RunningCluster
 from harness.protocol.peer import Peer, Topic
 from harness.third_party.clients import READ_TIMEOUT_S, ConfluentKafka, Keyed
+from harness.tools.advice import (
+    EAGER_CHECK,
+    PER_SEGMENT,
+    RECORD_COUNT,
+    fill,
+    old_message,
+    readable_offsets,
+)
+
+from minikafka.cli.main import main
 
 pytestmark = [pytest.mark.slow, pytest.mark.own_broker]
 
@@ -113,3 +123,26 @@ def test_only_replica_reports_a_lost_segment_and_serves_the_rest(
     with closing(consume(own_broker.bootstrap, topic, end)) as messages:
         assert [next(messages).key() for _ in RECORDS[end:]] == [key for key, _ in RECORDS[end:]]
     wait_for_output(own_broker, f"offsets {start} to {end - 1} are missing")
+
+
+@pytest.mark.parametrize("magic", [0, 1])
+async def test_the_log_and_the_repair_say_to_keep_records_in_an_old_format(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str], magic: int
+) -> None:
+    """The repair loses them, as docs/operating/migrating.md warns."""
+    advice = f"message format v{magic} is not supported, only v2 is; keep the file"
+    with RunningBroker(tmp_path, EAGER_CHECK) as node:
+        await fill(node.bootstrap, 1)
+        node.stop()
+        sealed = segments(node, "orders")[0]
+        sealed.write_bytes(old_message(magic, 100 * b"old"))
+        node.start()
+        wait_for_output(node, "no other in-sync replica has an intact copy")
+        node.stop()
+        assert node.output_file.read_text().count(advice) == 2
+        assert "storage repair" not in node.output_file.read_text()
+
+        assert main(["storage", "repair", "--yes", str(sealed.parent)]) == 0
+        assert advice in capfd.readouterr().out
+        node.start()
+        assert await readable_offsets(node.bootstrap) == list(range(PER_SEGMENT, RECORD_COUNT))

@@ -2,8 +2,11 @@
 
 import os
 import re
+import struct
 import subprocess
 import sys
+import time
+import zlib
 from pathlib import Path
 
 from harness.brokers.broker import PROJECT
@@ -41,6 +44,13 @@ async def readable_offsets(bootstrap: str) -> list[int]:
 def flip_bit(path: Path, position: int) -> None:
     with path.open("r+b") as file:
         os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, position)[0] ^ 1]), position)
+
+
+def old_message(magic: int, value: bytes) -> bytes:
+    """Return a message at offset 0 in the format v0 or v1."""
+    timestamp = struct.pack(">q", int(time.time() * 1000)) * magic
+    body = bytes([magic, 0]) + timestamp + struct.pack(">ii", -1, len(value)) + value
+    return struct.pack(">qiI", 0, 4 + len(body), zlib.crc32(body)) + body
 
 
 def follow_advice(finding: Finding) -> str:

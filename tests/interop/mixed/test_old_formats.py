@@ -1,22 +1,13 @@
 """Tests the move of a topic whose records have a message format from before Kafka 0.11."""
 
-import struct
-import time
-import zlib
-
 import pytest
 from harness.brokers.broker import BrokerDied, RunningBroker, Software
 from harness.promises import shows
 from harness.third_party.java import tool
+from harness.tools.advice import old_message
 
 from minikafka_client import NewTopic
 from minikafka_client.blocking import Admin, Consumer
-
-
-def old_message(magic: int, value: bytes) -> bytes:
-    timestamp = struct.pack(">q", int(time.time() * 1000)) * magic
-    body = bytes([magic, 0]) + timestamp + struct.pack(">ii", -1, len(value)) + value
-    return struct.pack(">qiI", 0, 4 + len(body), zlib.crc32(body)) + body
 
 
 def stored(bootstrap: str, topic: str) -> list[bytes]:

@@ -12,10 +12,17 @@ from itertools import chain, groupby, pairwise
 from typing import NamedTuple
 
 from minikafka.protocol.ids import NO_EPOCH
-from minikafka.records.batch import NO_PRODUCER_ID, NO_TIMESTAMP, BatchHeader
+from minikafka.records.batch import (
+    HEADER_BYTES,
+    NO_PRODUCER_ID,
+    NO_TIMESTAMP,
+    BatchHeader,
+    read_header,
+)
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.formats.batches import old_format_reason
 from minikafka.server.log.formats.placeholders import placeholder
 from minikafka.server.log.formats.segment_files import (
     CHECKSUM_SUFFIX,
@@ -227,6 +234,10 @@ class LogRepair:
             intact = run_to_completion(
                 examine_range(read, damage.position, end, segment.base_offset)
             )
+            header = read_header(read(HEADER_BYTES, damage.position).ljust(HEADER_BYTES))
+            if header.size_bytes <= damage.size:
+                reason = old_format_reason(read, damage.position, header)
+                damage = damage._replace(reason=reason or damage.reason)
         return Loss(segment, damage, offsets.start, offsets.stop, producers, replacement, intact)
 
     def set_aside_stale(self, wall_ms: int) -> list[str]:

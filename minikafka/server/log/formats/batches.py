@@ -1,7 +1,7 @@
 """Finds and iterates over the record batches in a segment file, using few and small reads."""
 
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import NamedTuple
 
@@ -17,6 +17,10 @@ from minikafka.runtime.disk import DataFile
 from minikafka.server.log.errors import CorruptLogError
 
 WRONG_CRC = "the batch does not match its CRC"
+OLD_FORMAT_ADVICE = (
+    "keep the file, because Apache Kafka can still read it, and see "
+    "docs/operating/migrating.md#move-an-existing-kafka-cluster-to-minikafka"
+)
 
 _SHORT_HEADER = Struct(">qi4xb6xi")
 """The header fields needed for a search: base offset, batch length, magic and last offset delta."""
@@ -168,14 +172,8 @@ def scan_batches(
             if len(chunk) < HEADER_BYTES:
                 raise NoBatchError(position, "the file ends in the middle of a batch header")
         header = read_header(chunk, at)
-        if header.magic != MAGIC and _is_legacy(file, position, header):
-            raise CorruptLogError(
-                path,
-                position,
-                f"message format v{header.magic} is not supported, only v2 is; keep the file, "
-                "because Apache Kafka can still read it, and see "
-                "docs/operating/migrating.md#move-an-existing-kafka-cluster-to-minikafka",
-            )
+        if header.magic != MAGIC and (reason := old_format_reason(file.pread, position, header)):
+            raise CorruptLogError(path, position, reason)
         check_header(header, position, end)
         header = with_max_timestamp(header)
         size = header.size_bytes
@@ -204,18 +202,19 @@ def with_max_timestamp(header: BatchHeader) -> BatchHeader:
     return header._replace(max_timestamp=header.base_timestamp)
 
 
-def _is_legacy(file: DataFile, position: int, header: BatchHeader) -> bool:
-    """Return whether the data at `position` is a valid message in format v0 or v1.
+def old_format_reason(read: Callable[[int, int], bytes], position: int, header: BatchHeader) -> str:
+    """Return what to report if `read` finds a valid message in format v0 or v1, or else "".
 
     A v2 batch that was torn after its length field also has a zero magic byte. The legacy CRC
     distinguishes the two cases. It is stored where v2 has the leader epoch, and covers everything
     from the magic byte on.
     """
     if header.magic not in _LEGACY_MAGICS or header.batch_length <= 0:
-        return False
-    message = file.pread(header.batch_length, position + LOG_OVERHEAD_BYTES)
-    crc = header.partition_leader_epoch & 0xFFFFFFFF
-    return zlib.crc32(message[_LEGACY_CRC_BYTES:]) == crc
+        return ""
+    message = read(header.batch_length, position + LOG_OVERHEAD_BYTES)
+    if zlib.crc32(message[_LEGACY_CRC_BYTES:]) != header.partition_leader_epoch & 0xFFFFFFFF:
+        return ""
+    return f"message format v{header.magic} is not supported, only v2 is; {OLD_FORMAT_ADVICE}"
 
 
 def check_header(header: BatchHeader, position: int, end: int) -> None:

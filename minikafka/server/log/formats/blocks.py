@@ -4,7 +4,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from minikafka.records.batch import HEADER_BYTES, LOG_OVERHEAD_BYTES, BatchHeader, read_header
-from minikafka.server.log.formats.batches import NoBatchError, check_header, with_max_timestamp
+from minikafka.server.log.formats.batches import (
+    NoBatchError,
+    check_header,
+    old_format_reason,
+    with_max_timestamp,
+)
 
 BLOCK_BYTES = 128 << 10
 _BLOCK_BATCHES = 256
@@ -48,6 +53,8 @@ def decode_block(data: bytes, start: int, stop: int, segment_size: int) -> Block
         except NoBatchError:
             if headers:
                 break
+            if reason := old_format_reason(lambda size, at: data[at : at + size], 0, header):
+                raise NoBatchError(start, reason) from None
             raise
         headers.append((position, with_max_timestamp(header)))
         position += LOG_OVERHEAD_BYTES + header.batch_length
