@@ -162,9 +162,13 @@ def test_a_directory_within_another_is_not_taken_for_a_copy(machine: Machine) ->
     assert machine.localized("< /mnt/larger/a/logs\n") in refused.stdout
 
 
-async def test_the_scheduled_backup_skips_a_stopped_node(node: Machine) -> None:
+def nightly_job() -> str:
     (crontab,) = (each for each in blocks(PAGE, "Back up and restore") if each.language == "text")
-    command = ["sh", "-c", node.localized(crontab.text.split(maxsplit=5)[5])]
+    return crontab.text.split(maxsplit=5)[5].strip()
+
+
+async def test_the_scheduled_backup_skips_a_stopped_node(node: Machine) -> None:
+    command = ["sh", "-c", node.localized(nightly_job())]
     assert node.attempt(command).returncode == 0
     assert systemctl.is_running(node.unit)
     node.run(f"{RESTORE.strip()} --no-start")
@@ -172,6 +176,21 @@ async def test_the_scheduled_backup_skips_a_stopped_node(node: Machine) -> None:
     assert node.attempt(command).stdout == ""
     assert not systemctl.is_running(node.unit)
     assert node.run("ls -i /var/backups") == before
+
+    _, without_check = nightly_job().split("&&")
+    node.run(f"{without_check} --no-start")
+    assert not systemctl.is_running(node.unit)
+    assert node.run("ls -i /var/backups") != before
+
+
+async def test_the_scheduled_backup_of_another_unit_must_name_it_twice(node: Machine) -> None:
+    node.run("systemctl stop minikafka")
+    node.unit.rename(node.unit.with_stem("other"))
+    node.run("systemctl start other")
+    job = f"{nightly_job()} --unit other"
+    assert attempt(node, job).stdout == node.run("ls /var/backups") == ""
+    restoring = f"{RESTORE.strip().replace('minikafka.tar', 'other.tar')} --unit other"
+    await assert_restores(node, job.replace("minikafka &&", "other &&"), restoring)
 
 
 async def test_no_start_leaves_the_node_stopped(node: Machine) -> None:

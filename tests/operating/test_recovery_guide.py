@@ -2,12 +2,14 @@
 
 import re
 import shutil
+import signal
 import time
 
 import pytest
 from harness.brokers.broker import free_port
 from harness.documents import shell_blocks
 from harness.guides import blocks
+from harness.hosts import systemctl
 from harness.hosts.machines import (
     FORMAT,
     SETTINGS,
@@ -22,7 +24,8 @@ from harness.hosts.machines import (
     write_orders,
 )
 from harness.hosts.terminal import Terminal
-from harness.promises import shows
+from harness.project_files import ROOT
+from harness.promises import plain, shows
 from harness.tools.advice import flip_bit
 from harness.waiting import wait_until
 
@@ -58,6 +61,32 @@ async def test_a_partition_without_an_intact_replica_is_repaired() -> None:
         terminal.follow(PAGE, "Repairing a partition")
         offsets = machine.run(r"minikafka consume orders -e -f '%o\n'").split()
         assert list(map(int, offsets)) == [*range(40), *range(50, 100)]
+
+
+@shows("A restored node wins", "Follow all three steps, including the election.")
+async def test_a_node_that_is_restored_after_a_crash_catches_up() -> None:
+    saving, restoring = shell_blocks("operating/backups.md", "Back up and restore")
+    page = plain((ROOT / "docs" / PAGE).read_text())
+    (option,) = re.findall("Restore it with `(.*?)`", page)
+    (election,) = re.findall("`([^`]*)`, where 3 is the restored node", page)
+    with machines(3) as nodes:
+        first, second, restored = nodes
+        start_cluster(nodes)
+        await write_orders(first, b"saved")
+        restored.run(saving + UNTIL_HEALTHY)
+        await write_orders(first, b"newer")
+        await assert_orders(first, b"saved", b"newer")
+        for machine in nodes:
+            systemctl.stop(machine.unit, signal.SIGKILL)
+        restored.run(f"{restoring.strip()} {option}")
+        assert not systemctl.is_running(restored.unit)
+
+        run_concurrently([first, second], "systemctl start minikafka")
+        health = "minikafka cluster health || true"
+        wait_until(lambda: re.search(r"brokers down +1 +3\b", first.run(health)), interval_s=1)
+        first.run(election)
+        restored.run(f"systemctl start minikafka\n{UNTIL_HEALTHY}")
+        await assert_orders(restored, b"saved", b"newer")
 
 
 @shows("A majority of the voters", "or recover the metadata.")
