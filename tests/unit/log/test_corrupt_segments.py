@@ -1,6 +1,9 @@
 """Tests the producer state and the aborted transactions of a log with a corrupt sealed segment."""
 
+import tracemalloc
+
 import pytest
+from harness.tools.advice import old_message
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, open_log
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -267,3 +270,30 @@ def test_copy_that_has_lost_its_first_segment_is_not_reopened(tmp_path):
     (tmp_path / f"{0:020d}.log").unlink()
     with pytest.raises(FileNotFoundError):
         log.reopen_at(str(tmp_path), log.producers, log.settings, NOW_MS)
+
+
+def reason_of_repair(directory, contents):
+    """Give a sealed segment other contents, and return the one fault that a repair finds."""
+    write_log(directory, [], batch(), [])
+    (directory / f"{0:020d}.log").write_bytes(contents)
+    (loss,) = LogRepair(LocalDisk(), str(directory), 1, None).find_losses()
+    return loss.damage.reason
+
+
+@pytest.mark.parametrize("length", [1, 2, 4])
+def test_a_flipped_bit_in_zeros_is_not_an_old_format(tmp_path, length):
+    """The CRC of no bytes is 0, like the field that would hold it."""
+    reason = reason_of_repair(tmp_path, bytes(LENGTH) + bytes([length]) + bytes(4096))
+    assert reason == f"invalid batch header: magic 0, length {length}"
+
+
+@pytest.mark.parametrize("size", [0, 16 << 20])
+def test_repair_recognizes_an_old_format_in_bounded_memory(tmp_path, size):
+    message = old_message(0, bytes(size))
+    contents = message + 3 * old_message(0, b"")
+    tracemalloc.start()
+    try:
+        assert "message format v0" in reason_of_repair(tmp_path, contents)
+        assert tracemalloc.get_traced_memory()[1] < 8 << 20
+    finally:
+        tracemalloc.stop()

@@ -33,6 +33,7 @@ _SCAN_BYTES = 1 << 20
 _MINIMUM_LENGTH = HEADER_BYTES - LOG_OVERHEAD_BYTES
 _LEGACY_MAGICS = (0, 1)
 _LEGACY_CRC_BYTES = 4
+_LEGACY_MINIMUM_LENGTH = 14
 
 _unpack_short_header = _SHORT_HEADER.unpack_from
 
@@ -209,10 +210,12 @@ def old_format_reason(read: Callable[[int, int], bytes], position: int, header: 
     distinguishes the two cases. It is stored where v2 has the leader epoch, and covers everything
     from the magic byte on.
     """
-    if header.magic not in _LEGACY_MAGICS or header.batch_length <= 0:
+    if header.magic not in _LEGACY_MAGICS or header.batch_length < _LEGACY_MINIMUM_LENGTH:
         return ""
-    message = read(header.batch_length, position + LOG_OVERHEAD_BYTES)
-    if zlib.crc32(message[_LEGACY_CRC_BYTES:]) != header.partition_leader_epoch & 0xFFFFFFFF:
+    crc, end = 0, position + header.size_bytes  # A damaged length can span the whole file.
+    for start in range(position + LOG_OVERHEAD_BYTES + _LEGACY_CRC_BYTES, end, _SCAN_BYTES):
+        crc = zlib.crc32(read(min(_SCAN_BYTES, end - start), start), crc)
+    if crc != header.partition_leader_epoch & 0xFFFFFFFF:
         return ""
     return f"message format v{header.magic} is not supported, only v2 is; {OLD_FORMAT_ADVICE}"
 
