@@ -21,9 +21,11 @@ pytestmark = [
 
 def test_records_are_kept_for_30_days(tmp_path):
     with Cluster() as kafka, Reader(tmp_path, kafka.bootstrap) as reader:
+        describe = "minikafka configs describe topic {} --key retention.ms"
+        kafka.create_topic("unchanged")
+        assert any("604800000" in line for line in reader.run(describe.format("unchanged")))
         reader.follow("operating/retention.md")
-        settings = reader.run("minikafka configs describe topic audit")
-        assert any("retention.ms" in line and "2592000000" in line for line in settings)
+        assert any("2592000000" in line for line in reader.run(describe.format("audit")))
         kafka.create_topic("with-the-default")
         kafka.create_topic("forever", config={"retention.ms": -1})
 
