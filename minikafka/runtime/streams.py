@@ -2,18 +2,20 @@
 
 import os
 import sys
-from typing import Literal, TextIO
+from io import BufferedWriter, FileIO, TextIOWrapper
+from typing import Any, Literal, TextIO
 
 from minikafka.runtime.system import is_broken_stdout
 
 
 def replace_closed_streams(*, needs_output: bool = True) -> None:
-    """Replace the streams that Python has set to None because they were closed, as by `>&-`.
+    """Guard stderr, and replace the streams that are None because they were closed, as by `>&-`.
 
     Reading the new stdin raises OSError, because missing input is not empty input. If
     `needs_output` is true, writing to the new stdout raises it too, so that a consumer does not
     commit records that nobody has received. Any other output is discarded.
     """
+    guard_stderr()
     # In this order, each stream gets its usual descriptor, which a socket could otherwise take.
     sys.stdin = sys.stdin or _null_stream(os.O_WRONLY, "r")
     sys.stdout = sys.stdout or _null_stream(os.O_RDONLY if needs_output else os.O_WRONLY, "w")
@@ -31,35 +33,34 @@ def discard_stdout() -> None:
 
     The interpreter flushes stdout again at exit, and would otherwise report the same error.
     """
-    _discard(sys.stdout)
+    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def _discard(stream: TextIO) -> None:
-    os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
+def guard_stderr(*, stops_with_stdout: bool = False) -> None:
+    """Make `sys.stderr` discard the text that it cannot write, as Java's `System.err` does.
 
-
-def write_stderr(text: str) -> None:
-    """Write a message. If that fails, discard it and all later ones, as `2>&-` would.
-
-    Raises the error only if stderr is stdout's broken pipe, so that `2>&1 | head` stops a command.
+    With `stops_with_stdout`, the broken pipe of `2>&1 | head` still raises its error.
     """
-    try:
-        sys.stderr.write(text)
-    except OSError as error:
-        fd = sys.stderr.fileno()
-        is_output_broken = is_broken_stdout(error) and os.path.sameopenfile(fd, sys.stdout.fileno())
-        _discard(sys.stderr)
-        if is_output_broken:
-            raise
+    if (old := sys.__stderr__) is None or old is not sys.stderr:
+        return  # It is closed, is already guarded, or belongs to the calling program.
+    if isinstance(getattr(old.buffer, "raw", old.buffer), FileIO):  # A Windows console is not.
+        file = _GuardedFile(2, "w", closefd=False)
+        file.stops = stops_with_stdout and bool(sys.__stdout__) and os.path.sameopenfile(1, 2)
+        buffer = BufferedWriter(file)
+        sys.stderr = TextIOWrapper(buffer, old.encoding, old.errors, "\n", line_buffering=True)
 
 
-def finish_stderr() -> None:
-    """Discard what argparse or logging could not write, or else Python exits with status 120."""
-    try:
-        if sys.stderr is not None:
-            sys.stderr.flush()
-    except OSError:
-        _discard(sys.stderr)
+class _GuardedFile(FileIO):
+    stops = False
+
+    def write(self, data: Any, /) -> int:
+        try:
+            return os.write(self.fileno(), data)
+        except OSError as error:
+            if self.stops and is_broken_stdout(error):
+                self.stops = False  # If the flush at exit failed too, the status would be 120.
+                raise
+            return len(data)
 
 
 def finish_stdout() -> list[OSError]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 from argparse import Namespace
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -20,7 +21,6 @@ from minikafka.cli.connecting.arguments import CONFIG_VARIABLE
 from minikafka.cli.exits import UsageError
 from minikafka.protocol.hosts import java_address
 from minikafka.runtime.printable import printable
-from minikafka.runtime.streams import write_stderr
 from minikafka_client import ConfigError
 from minikafka_client.config import parse_bootstrap
 
@@ -112,4 +112,4 @@ def warn_once(options: Namespace, text: str) -> None:
     shown = vars(options).setdefault("shown_warnings", set())
     if text not in shown:
         shown.add(text)
-        write_stderr(f"minikafka: {printable(text)}\n")
+        sys.stderr.write(f"minikafka: {printable(text)}\n")

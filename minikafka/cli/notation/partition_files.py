@@ -21,7 +21,6 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from minikafka.cli.exits import ToolError
-from minikafka.runtime.streams import write_stderr
 from minikafka.server.node.configuration_files import read_text
 from minikafka.text.text_file import TextFileError, decode_text
 from minikafka.text.wording import some_of
@@ -52,7 +51,7 @@ def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
     """
     entries, directories = _read(path, _plan_entries)
     if any(each != ANY_DIRECTORY for *_, paths in directories for each in _listed(paths)):
-        write_stderr(
+        sys.stderr.write(
             "minikafka: log_dirs is ignored, because each broker chooses the directory for a "
             "replica\n"
         )
@@ -101,7 +100,7 @@ def _plan(text: str) -> str:
     """
     for title in _PLAN_TITLES:
         if found := re.search(rf"^{title}\s*(?=\{{)", text, re.MULTILINE):
-            write_stderr(f'minikafka: using the plan below "{title}"\n')
+            sys.stderr.write(f'minikafka: using the plan below "{title}"\n')
             start = found.end()
             return text[start : json.JSONDecoder().raw_decode(text, start)[1]]
     return text

@@ -4,6 +4,7 @@ terminal proceeds without asking.
 
 from __future__ import annotations
 
+import os
 import sys
 
 from minikafka.cli.exits import ToolError
@@ -29,8 +30,8 @@ async def confirm(what_happens: str, *, yes: bool) -> None:
 
 async def ask_yes_no(question: str) -> bool:
     """Ask a question and return True only if the user answers "y" or "yes"."""
-    sys.stderr.write(f"{printable(question)} [y/N] ")
-    sys.stderr.flush()
+    # Unlike `sys.stderr`, this raises an error if the question cannot be shown.
+    os.write(sys.stderr.fileno(), f"{printable(question)} [y/N] ".encode())
     async for lines in split_input(sys.stdin.fileno(), b"\n"):
         return lines[0].strip().lower() in (b"y", b"yes")
     return False

@@ -9,7 +9,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from minikafka.runtime.printable import printable
-from minikafka.runtime.streams import write_stderr
 
 Rows = Iterable[Sequence[object]]
 
@@ -49,7 +48,7 @@ def print_rows(columns: Mapping[str, str], rows: Rows, *, as_json: bool) -> None
 def print_message(text: str) -> None:
     """Print a message to stderr after flushing stdout, so that the output stays in order."""
     sys.stdout.flush()
-    write_stderr(printable(text) + "\n")
+    sys.stderr.write(printable(text) + "\n")
 
 
 def print_table(titles: Sequence[str], rows: Rows) -> None:

@@ -184,8 +184,35 @@ def test_a_message_that_cannot_be_written_changes_no_status(tools, tmp_path):
     assert tools.shell(f"minikafka topics list -F {path} 2>/dev/full").returncode == 0
     assert tools.shell("minikafka topics list -X no.such.key=1 2>/dev/full").returncode == 2
     assert tools.shell("minikafka topics list --no-such-option 2>/dev/full").returncode == 2
-    up = "minikafka up --dev --faults --brokers 1 --console --console-port 0 -- true"
-    assert tools.shell(f"{up} 2>/dev/full").returncode == 0
+    up = "minikafka up --dev --faults --brokers 1 --console --console-port 0"
+    assert tools.shell(f"{up} -- test /dev/stderr -ef /dev/full 2>/dev/full").returncode == 0
+    assert tools.shell("minikafka.broker --no-such-option 2>/dev/full").returncode == 2
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /dev/full")
+def test_a_container_starts_although_its_warning_cannot_be_written(tools):
+    tools.environment |= {"ZOO_MY_ID": "1", "PATH": f"{Path(sys.executable).parent}:{os.defpath}"}
+    line = "minikafka start-container --version"  # The broker receives this option.
+    assert b"minikafka-start: warning" in tools.shell(line).stderr
+    done = tools.shell(f"{line} 2>/dev/full")
+    assert (done.returncode, done.stdout) == (0, tools.run("version").stdout)
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /dev/full")
+def test_a_script_does_its_work_although_its_warning_cannot_be_written(tools, tmp_path):
+    (path := tmp_path / "client.properties").write_text("no.such.key=1")
+    server = tools.environment["MINIKAFKA_BOOTSTRAP_SERVER"]
+    line = f"minikafka.scripts kafka-topics --bootstrap-server {server} --command-config {path}"
+    assert tools.shell(f"{line} --create --topic cli-full 2>/dev/full").returncode == 0
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing, "wb") as pipe:
+        words = [sys.executable, "-m", *line.split(), "--create", "--topic", "cli-broken"]
+        subprocess.run(words, stdout=pipe, stderr=pipe, timeout=DEADLINE_S, check=True)
+    assert b"is ignored" in tools.shell(f"{line} --list").stderr
+    wait_until(lambda: {"cli-full", "cli-broken"} <= set(tools.out("topics", "list").split()))
 
 
 @pytest.mark.slow

@@ -200,6 +200,29 @@ def test_repair_asks_for_confirmation(folder: Path, answer: bytes, status: int) 
     assert ((folder / FIRST).read_bytes() == damaged) == bool(status)
 
 
+def test_repair_fails_if_its_question_cannot_be_shown(folder: Path) -> None:
+    overwrite(folder / FIRST, 2 * SIZE - 3, b"!")
+    damaged = (folder / FIRST).read_bytes()
+    keyboard, terminal = os.openpty()
+    os.write(keyboard, b"y\n")
+    read_only = os.open(os.ttyname(terminal), os.O_RDONLY | os.O_NOCTTY)
+    command = [sys.executable, "-m", "minikafka", "storage", "repair", "--json", str(folder)]
+    ended = subprocess.run(command, stdin=terminal, stderr=read_only, check=False)
+    for descriptor in (keyboard, terminal, read_only):
+        os.close(descriptor)
+    assert (ended.returncode, (folder / FIRST).read_bytes()) == (1, damaged)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /dev/full")
+def test_repair_continues_if_its_findings_cannot_be_written(folder: Path) -> None:
+    overwrite(folder / FIRST, 2 * SIZE - 3, b"!")
+    damaged = (folder / FIRST).read_bytes()
+    command = [sys.executable, "-m", "minikafka", "storage", "repair", "--json", str(folder)]
+    with Path("/dev/full").open("wb") as full:
+        assert json.loads(subprocess.check_output(command, stderr=full))["losses"]
+    assert (folder / FIRST).read_bytes() != damaged
+
+
 @pytest.mark.parametrize("max_bytes", [SIZE, SIZE + 70, 2 * SIZE + 70, 10 * SIZE])
 def test_reads_stop_before_a_corrupt_batch(folder: Path, max_bytes: int) -> None:
     overwrite(folder / FIRST, 3 * SIZE - 3, b"!")

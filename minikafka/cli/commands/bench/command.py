@@ -33,7 +33,6 @@ from minikafka.experiments.runner import (
     interrupt_on_termination,
     run_all,
 )
-from minikafka.runtime.streams import write_stderr
 from minikafka_client import Admin
 
 T = TypeVar("T")
@@ -109,14 +108,16 @@ def _run(options: Namespace) -> int:
     experiments = _select(options.names, by_address=how.bootstrap is not None)
     if how.bootstrap is not None and (code := run_async(_check_cluster(how))):
         return code
-    write_stderr(describe_plan(experiments, how) + "\n")
+    sys.stderr.write(describe_plan(experiments, how) + "\n")
     with interrupt_on_termination():
         results = run_all(experiments, how, options.results, sys.stderr)
     for page in map(page_of, results):
         print(page_markdown(page) if len(experiments) == 1 else f"{page.title}\n  {page.summary}")
     if results:
         where = shlex.quote(str(options.results))
-        write_stderr(f"For a report with charts, run: minikafka bench report --results {where}\n")
+        sys.stderr.write(
+            f"For a report with charts, run: minikafka bench report --results {where}\n"
+        )
     return FAILED if len(results) < len(experiments) else _exit_status(results, options)
 
 
@@ -148,7 +149,7 @@ def _report(options: Namespace) -> int:
         print(output)
     for result in results:
         for claim in result.refuted():
-            write_stderr(
+            sys.stderr.write(
                 f"{result.experiment.name}: this claim is contradicted by the results: {claim}\n"
             )
     return _exit_status(results, options)
@@ -164,7 +165,7 @@ def _profile(options: Namespace) -> int:
     output.parent.mkdir(parents=True, exist_ok=True)
 
     async def work() -> int:
-        write_stderr(f"Sampling for {options.seconds} s: {load.description}\n")
+        sys.stderr.write(f"Sampling for {options.seconds} s: {load.description}\n")
         output.write_text(await profile(load, options.seconds), encoding="utf-8", newline="\n")
         print(output)
         return OK
@@ -185,7 +186,7 @@ def _exit_status(results: Sequence[Result], options: Namespace) -> int:
     deviating = [each for each in results if each.answer().refuted]
     for result in deviating:
         if result.was_disturbed:
-            write_stderr(
+            sys.stderr.write(
                 f"{result.experiment.name}: some results differ from the claims, but the machine "
                 "was busy; repeat the run when it is idle\n"
             )

@@ -16,7 +16,6 @@ from minikafka.cli.commands.dump_log.files import LogFile
 from minikafka.cli.commands.dump_log.indexes import IndexDump
 from minikafka.cli.commands.dump_log.segments import SegmentDump
 from minikafka.cli.exits import FAILED, OK, UsageError
-from minikafka.runtime.streams import write_stderr
 from minikafka.server.log.formats.checkpoints import LEADER_EPOCHS
 from minikafka.server.log.recovery.cut_files import CUT_SUFFIX
 
@@ -45,7 +44,7 @@ def run(options: Namespace, decoder: Decoder | None = None) -> int:
                 sys.stdout.write("KRaft bootstrap snapshot\n")
         dump = dumps.get(file.suffix) or dumps.get(file.name)
         if dump is None:
-            write_stderr(f"Ignoring unknown file {path}\n")
+            sys.stderr.write(f"Ignoring unknown file {path}\n")
             continue
         for entry in dump(file):
             if options.json:
@@ -54,7 +53,7 @@ def run(options: Namespace, decoder: Decoder | None = None) -> int:
                 sys.stdout.write(entry.text + "\n")
     sys.stdout.flush()
     for line in findings.lines():
-        write_stderr(line + "\n")
+        sys.stderr.write(line + "\n")
     return FAILED if findings.damaged else OK
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import re
 import ssl
+import sys
 from argparse import Namespace
 from contextlib import suppress
 from pathlib import Path
@@ -19,7 +20,6 @@ from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, UsageError
 from minikafka.protocol.hosts import is_loopback
 from minikafka.runtime.pem_files import load_certificate
-from minikafka.runtime.streams import write_stderr
 from minikafka.text.text_file import TextFileError, decode_text
 
 
@@ -94,12 +94,12 @@ def _tls(certificate: str | None, key: str | None) -> ssl.SSLContext | None:
 
 def _warn(url: str, *, has_passwords: bool, has_tls: bool) -> None:
     if not has_passwords:
-        write_stderr(
+        sys.stderr.write(
             f"minikafka registry: warning: without authentication, anyone who can reach {url} can "
             "change and delete schemas; use --password-file\n"
         )
     if not has_tls:
-        write_stderr(
+        sys.stderr.write(
             "minikafka registry: warning: without TLS, schemas and passwords cross the network "
             "unencrypted; use --tls-cert\n"
         )

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Container
 from contextlib import suppress
 from pathlib import Path
-
-from minikafka.runtime.streams import write_stderr
 
 
 def _samples() -> dict[str, str]:
@@ -47,6 +46,6 @@ def write_samples(directory: Path) -> None:
                 file.write(text)
                 written.append(name)
     except OSError as error:
-        write_stderr(f"minikafka: the sample settings could not be written: {error}\n")
+        sys.stderr.write(f"minikafka: the sample settings could not be written: {error}\n")
     if written:
-        write_stderr(f"Wrote {', '.join(written)} to {directory}.\n")
+        sys.stderr.write(f"Wrote {', '.join(written)} to {directory}.\n")

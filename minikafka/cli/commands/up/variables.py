@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from minikafka.runtime.printable import printable
-from minikafka.runtime.streams import write_stderr
 from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.settings.environment.names import key_of
 from minikafka.server.settings.kinds import parse_list
@@ -36,7 +36,7 @@ def warn_of_variables(config: LoadedConfig) -> None:
         and (name not in unused or config.values.get(key_of(name) or "") == text)
     ]
     if names:
-        write_stderr(
+        sys.stderr.write(
             "minikafka up: warning: these environment variables change the brokers' settings: "
             f"{printable(', '.join(names))}. Unset those that are meant for another program.\n"
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import sys
 from argparse import Namespace
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
@@ -14,7 +15,6 @@ from minikafka.cli.commands.up.user_command import run_command
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.parent import Parent, call_when_orphaned, stop_signals
-from minikafka.runtime.streams import write_stderr
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.http_api import HttpApi
@@ -82,7 +82,7 @@ def run_with_faults(
             _console(cluster, console_port) if has_console else nullcontext() as url,
         ):
             if url:  # This line is for people. Programs read the URL from the JSON line.
-                write_stderr(f"minikafka: the console is at {url}\n")
+                sys.stderr.write(f"minikafka: the console is at {url}\n")
             if command:
                 return run_command(cluster, api, command, parent)
             run_in_new_loop(_serve(api, parent, {"console": url} if url else {}))
