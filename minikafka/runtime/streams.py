@@ -1,5 +1,6 @@
 """Handles standard streams that are closed or cannot be written."""
 
+import atexit
 import os
 import sys
 from io import BufferedWriter, FileIO, TextIOWrapper
@@ -46,6 +47,7 @@ def guard_stderr(*, stops_with_stdout: bool = False) -> None:
     if isinstance(getattr(old.buffer, "raw", old.buffer), FileIO):  # A Windows console is not.
         file = _GuardedFile(2, "w", closefd=False)
         file.stops = stops_with_stdout and bool(sys.__stdout__) and os.path.sameopenfile(1, 2)
+        atexit.register(setattr, file, "stops", False)  # A failed flush at exit gives status 120.
         buffer = BufferedWriter(file)
         sys.stderr = TextIOWrapper(buffer, old.encoding, old.errors, "\n", line_buffering=True)
 
@@ -58,8 +60,7 @@ class _GuardedFile(FileIO):
             return os.write(self.fileno(), data)
         except OSError as error:
             if self.stops and is_broken_stdout(error):
-                self.stops = False  # If the flush at exit failed too, the status would be 120.
-                raise
+                raise  # Every write raises it, because a caller such as `logging` may ignore one.
             return len(data)
 
 

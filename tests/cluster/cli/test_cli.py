@@ -233,6 +233,20 @@ def test_a_broken_stderr_stops_a_command_only_if_it_is_also_stdout(tmp_path, is_
 
 
 @pytest.mark.slow
+def test_a_broken_pipe_stops_a_command_although_logging_has_ignored_it(tmp_path):
+    (path := tmp_path / "unknown.txt").touch()
+    program = (
+        "import logging, sys; from minikafka.cli.main import guard_stderr, main;"
+        "guard_stderr(stops_with_stdout=True); logging.warning('lost'); sys.exit(main())"
+    )
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing, "wb") as pipe:
+        words = [sys.executable, "-c", program, "dump-log", "--json", path]
+        assert subprocess.run(words, stdout=pipe, stderr=pipe, check=False).returncode == 141
+
+
+@pytest.mark.slow
 def test_a_closed_stream_neither_loses_records_nor_counts_as_empty(tools):
     tools.run("topics", "create", "cli-closed", "-P", "1")
     tools.run("produce", "cli-closed", stdin=b"a\n")
