@@ -76,14 +76,16 @@ def test_a_planted_handle_that_writes_to_the_open_transaction_is_found(kind, fea
 
 
 @pytest.mark.parametrize(
-    ("features", "seed"),
+    ("features", "found_by"),  # `make search` would replace an argument named `seed`.
     [("isolated unused", 3), pytest.param("isolated", 8, marks=pytest.mark.slow)],
 )
-def test_a_consumer_that_stays_with_an_isolated_coordinator_is_found(features, seed, monkeypatch):
-    run_program("pipeline", seed, set(features.split()))
+def test_a_consumer_that_stays_with_an_isolated_coordinator_is_found(
+    features, found_by, monkeypatch
+):
+    run_program("pipeline", found_by, set(features.split()))
     monkeypatch.setattr(Coordinator, "follow", lambda *_: None)
     with pytest.raises(BrokenPromise, match="copied twice"):
-        run_program("pipeline", seed, set(features.split()))
+        run_program("pipeline", found_by, set(features.split()))
 
 
 def test_a_seed_repeats_its_program():
