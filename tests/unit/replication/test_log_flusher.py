@@ -264,3 +264,18 @@ async def test_idle_log_finishes_its_truncation_after_a_long_shortage(start: Any
     await broker.age_clock.advance(1_000)
     await all_flushed(broker)
     assert (broker.surely_end(partition), broker.offline) == (1, [])
+
+
+async def test_flush_that_cannot_open_a_segment_is_repeated_after_the_shortage(start: Any) -> None:
+    broker = start()
+    partition = broker.topic("t", flush_messages="1")
+    end = produce(partition)
+    partition.log.segments.active.close()  # A log that has just been moved has no open file.
+    broker.disk.fail("open", error=EMFILE, times=None)
+    await all_flushed(broker)
+    assert not partition.is_acknowledged(end, 1)
+    broker.disk.heal()
+    await broker.age_clock.advance(1_000)
+    await all_flushed(broker)
+    assert (broker.surely_end(partition), broker.offline) == (end, [])
+    assert partition.is_acknowledged(end, 1)
