@@ -36,6 +36,7 @@ from minikafka.server.log.recovery.losses.restored_files import RestoredFiles
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import entries_at_position
 from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.writing import unflushed_files
 from minikafka.server.node import broker
 from minikafka.server.raft_core.elections import Elections
 from minikafka.server.replication.fetch.implicit_session import ImplicitSession
@@ -88,6 +89,10 @@ def mutant(plant: Plant, names: str, *symptoms: str, topology: str = "1") -> Mut
     omitted = [name for name in PARTS if name not in forced]
     run = partial(run_combined, topology=topology, faults=(), forced=forced, omitted=omitted)
     return Mutant(plant, run, symptoms)
+
+
+def take_a_shortage_for_a_failed_fsync(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(unflushed_files, "lacks_descriptors", lambda error: False)
 
 
 def forget_the_epoch_if_a_log_has_failed(patch: pytest.MonkeyPatch) -> None:
@@ -597,5 +602,10 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "lost end of an only replica is damage": mutant(
         keep_lost_end, "checkpoints, restore all nodes", "restored cluster gets CorruptMessage"
+    ),
+    "flush without a descriptor fails the directory": mutant(
+        take_a_shortage_for_a_failed_fsync,
+        "writer, log snapshots, move log, no descriptors",
+        "has not recovered",
     ),
 }

@@ -271,6 +271,7 @@ async def test_flush_that_cannot_open_a_segment_is_repeated_after_the_shortage(s
     partition = broker.topic("t", flush_messages="1")
     end = produce(partition)
     partition.log.segments.active.close()  # A log that has just been moved has no open file.
+    # A real disk waits for a descriptor instead, unless its worker thread cannot start.
     broker.disk.fail("open", error=EMFILE, times=None)
     await all_flushed(broker)
     assert not partition.is_acknowledged(end, 1)
