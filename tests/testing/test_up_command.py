@@ -34,6 +34,8 @@ say(input())
 sys.exit(7)
 """
 
+needs_posix = pytest.mark.skipif(sys.platform == "win32", reason="it uses process groups")
+
 
 def with_default_signals():
     for number in (signal.SIGINT, signal.SIGHUP):  # A test run in the background ignores them.
@@ -69,6 +71,7 @@ def finish(process, pid):
     assert process.stdout.read() == b'"tea"\n'
 
 
+@needs_posix
 def test_the_command_gets_its_words_variables_streams_and_signals(tmp_path):
     words = ["-b", "x", "-t", "-5", "--", "", "--help", "{other}", "a b", "${port}${registry}"]
     other = dict.fromkeys(["MINIKAFKA_COMMAND_CONFIG", "MINIKAFKA_SCHEMA_REGISTRY"], "other")
@@ -93,6 +96,7 @@ def test_the_command_gets_its_words_variables_streams_and_signals(tmp_path):
         assert list(tmp_path.iterdir()) == []
 
 
+@needs_posix
 def test_a_killed_up_leaves_the_command_but_no_cluster(tmp_path):
     with running(tmp_path, *UP, "--", sys.executable, "-c", COMMAND) as up:
         pid = said(up)["pid"]
@@ -102,6 +106,7 @@ def test_a_killed_up_leaves_the_command_but_no_cluster(tmp_path):
         finish(up, pid)
 
 
+@needs_posix
 def test_the_command_is_terminated_when_the_parent_exits(tmp_path):
     with running(tmp_path, *LAUNCHER, *UP, "--", sys.executable, "-c", COMMAND) as parent:
         pid = said(parent)["pid"]
@@ -111,6 +116,7 @@ def test_the_command_is_terminated_when_the_parent_exits(tmp_path):
         assert list(tmp_path.iterdir()) == []
 
 
+@needs_posix
 def test_a_cluster_behind_a_launcher_ends_with_its_pipe(tmp_path):
     with running(tmp_path, *LAUNCHER, *UP, "--faults", "--port", "0", "--exit-with-stdin") as up:
         assert said(up)["event"] == "ready"
@@ -119,6 +125,7 @@ def test_a_cluster_behind_a_launcher_ends_with_its_pipe(tmp_path):
         assert list(tmp_path.iterdir()) == []
 
 
+@needs_posix
 @pytest.mark.parametrize(
     ("words", "status"),
     [
@@ -131,6 +138,25 @@ def test_a_cluster_behind_a_launcher_ends_with_its_pipe(tmp_path):
 def test_exit_status(tmp_path, words, status):
     with running(tmp_path, *UP, *words) as up:
         assert (up.stdout.read(), up.wait()) == (b"", status)
+
+
+@pytest.mark.skipif(sys.platform != "win32", reason="only Windows has batch files")
+def test_a_batch_file_is_found_and_uses_the_cluster(tmp_path):
+    topics = f'"{sys.executable}" -m minikafka topics'
+    lines = ["@echo off", f"{topics} create from-batch", f"{topics} list", "echo %1", "exit 7"]
+    (tmp_path / "job.cmd").write_text("\n".join(lines) + "\n")
+    (temporary := tmp_path / "temporary").mkdir()
+    variables = {"PATH": f"{tmp_path};{os.environ['PATH']}", "TMPDIR": str(temporary)}
+
+    def up(*words):
+        return subprocess.run(
+            [*UP, "--", *words], env=os.environ | variables, stdout=subprocess.PIPE, check=False
+        )
+
+    done = up("job", "{host}")
+    assert (done.returncode, done.stdout.split()[-2:]) == (7, [b"from-batch", b"127.0.0.1"])
+    assert up("no-such-program").returncode == 127
+    assert list(temporary.iterdir()) == []
 
 
 @pytest.mark.parametrize(
