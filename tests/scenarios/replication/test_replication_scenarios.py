@@ -5,6 +5,7 @@ from scenarios.replication import (
     isr_scenarios,
     replication_scenarios,
     session_scenarios,
+    stale_follower_scenarios,
     throttle_scenarios,
 )
 
@@ -13,6 +14,7 @@ SCENARIOS = [
     *isr_scenarios.SCENARIOS,
     *deletion_scenarios.SCENARIOS,
     *session_scenarios.SCENARIOS,
+    *stale_follower_scenarios.SCENARIOS,
 ]
 
 

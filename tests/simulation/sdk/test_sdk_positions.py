@@ -154,10 +154,13 @@ async def test_renewing_an_offset_does_not_undo_the_commit_of_another_client(wor
 @pytest.mark.parametrize("delay_s", [0, 5], ids=["at once", "after the preference has expired"])
 @simulated("1+3", {"replica.lag.time.max.ms": "1000"}, racks=True)
 async def test_a_lagging_follower_does_not_reset_the_position(world, monkeypatch, delay_s):
-    codes = []
+    redirects = []
 
     async def delay(response):
-        codes.append(response.responses[0].partitions[0].error_code)
+        (data,) = response.responses[0].partitions
+        redirects.append(data.preferred_read_replica)
+        # This is how a follower of Apache Kafka answers.
+        data.error_code, data.preferred_read_replica = ErrorCode.OFFSET_OUT_OF_RANGE, -1
         await asyncio.sleep(delay_s)
 
     await world.create([1, 2])
@@ -174,7 +177,7 @@ async def test_a_lagging_follower_does_not_reset_the_position(world, monkeypatch
         assert await read(consumer, 1000 * (delay_s + 1)) == []
         await write(world, A)
         assert await read(consumer) == [6, 7, 8]
-    assert codes == [ErrorCode.OFFSET_OUT_OF_RANGE]
+    assert redirects == [1]
 
 
 @simulated(1)

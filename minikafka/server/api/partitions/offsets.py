@@ -34,10 +34,10 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, per_item
 from minikafka.server.log.reading.lookups import RecordPosition
+from minikafka.server.replication.fetch.fetched_partitions import CONSUMER, DEBUGGING
 from minikafka.server.replication.partition import Partition
 from minikafka.server.security.authorizer.permissions import Permission
 
-CONSUMER, DEBUGGING = -1, -2
 """The special replica ids with which a consumer and a debugging tool identify themselves. Unlike a
 consumer, a debugging tool may also query followers.
 """

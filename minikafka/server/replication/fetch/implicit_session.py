@@ -190,13 +190,13 @@ class ImplicitSession(FetchedPartitions):
 
 def terms_of(params: FetchParams) -> tuple[object, ...]:
     """Return the fetch parameters that a session's cached responses depend on: the API version, the
-    isolation level and the client's permissions.
+    isolation level, the kind of consumer and its permissions.
 
     An implicit session can be reused only by a request for which these are the same.
     """
     caller = params.caller
     access = None if caller is None else (caller.principal, caller.acl_generation)
-    return params.api_version, params.reads_committed, access
+    return params.api_version, params.reads_committed, params.is_debugging, access
 
 
 class Connection(Protocol):
