@@ -13,6 +13,8 @@ import threading
 from collections.abc import Mapping
 from typing import Final
 
+from minikafka.text.variables import NOTIFY_VARIABLE
+
 _LOG = logging.getLogger("minikafka.systemd")
 
 _UNIX_FAMILY: Final[int] = getattr(socket, "AF_UNIX", socket.AF_INET)
@@ -29,7 +31,7 @@ class SystemdNotifier:
 
         The address is either a path, or `@` followed by the name of an abstract socket.
         """
-        name = environment["NOTIFY_SOCKET"]
+        name = environment[NOTIFY_VARIABLE]
         self._address = "\0" + name[1:] if name.startswith("@") else name
         self._watchdog_s = _watchdog_s(environment)
         # Create the socket now, because no descriptor may be available later.

@@ -9,6 +9,7 @@ comparison. The other modules derive what the product offers now:
 | `command_lines` | `command`, `status` | The parser that each command uses. |
 | `declarations` | `setting`, `client option`, `doctor code`, `route` | The product's tables. |
 | `variables` | `variable` | The product's source, and its reactions to the variables. |
+| `words` | `word` | The tables of names that users write or match as strings. |
 | `json_output`, `metrics` | `json`, `metric`, `route` | A running cluster. |
 
 We do not use griffe, because it reads neither the methods that the blocking clients generate nor

@@ -8,7 +8,7 @@ The file has one name per line, followed by an indented line for each detail of 
       required topic
 
 Every line must stay true. A `required` argument may become `optional`, and a released name may not
-gain one.
+gain one. An `abbreviation` gives a flag's shortest form, so a shorter form takes its place.
 """
 
 from collections.abc import Iterable, Set
@@ -58,7 +58,7 @@ def breaks(released: Set[Entry], present: Set[Entry]) -> list[str]:
         for name, detail in present
         if detail.startswith("optional ")
     }
-    removed = released - present - relaxed
+    removed = released - present - relaxed - _longer_forms(present)
     demanded = {
         each
         for each in present - released
@@ -78,5 +78,17 @@ def renew(present: Set[Entry], path: Path = RECORD) -> int:
     released = read(path)
     if broken := breaks(released, present):
         raise ValueError("\n".join(["These changes break a released interface:", *broken]))
-    path.write_text(text_of({*released, *present}), encoding="utf-8", newline="\n")
+    renewed = {*released, *present} - _longer_forms(present)
+    path.write_text(text_of(renewed), encoding="utf-8", newline="\n")
     return len(present - released)
+
+
+def _longer_forms(present: Set[Entry]) -> set[Entry]:
+    """Return the abbreviations that the shortest ones imply."""
+    found = set()
+    for name, detail in present:
+        if detail.startswith("abbreviation "):
+            _, flag, shortest = detail.split()
+            ends = range(len(shortest) + 1, len(flag))
+            found |= {Entry(name, f"abbreviation {flag} {flag[:end]}") for end in ends}
+    return found

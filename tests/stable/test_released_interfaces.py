@@ -1,26 +1,35 @@
 """Checks that the product still offers what its releases did, and that the check can fail."""
 
 import sys
-from functools import cache
+from functools import cache, partial
+from pathlib import Path
+from typing import Literal
 
 import pytest
 
 from minikafka.cli.commands.start_container import registry
 from minikafka.cli.commands.topics import arguments as topics
+from minikafka.cli.commands.up import arguments as up
 from minikafka.doctor.for_kafka.risks import TEXTS
+from minikafka.experiments import catalogue
 from minikafka.registry.api import routes
 from minikafka.scripts import topics as kafka_topics
 from minikafka.server.settings.topic import TopicSettings
-from minikafka.testing import Cluster, plugin
+from minikafka.testing import Cluster, placeholders, plugin
+from minikafka.testing.drill import verdicts
+from minikafka.testing.drill.incidents import INCIDENTS
 from minikafka.testing.drill.plan import Plan
-from minikafka_client import Admin, ConnectionOptions, Producer, serializers
+from minikafka.text.abbreviations import keep_abbreviations
+from minikafka_client import Admin, ConnectionOptions, Producer, ShareConsumer, serializers
 from minikafka_client.options import aliases
 from minikafka_client.schema_registry.writing import SerializerOptions
+from minikafka_client.service import dead_letters
 from stable import declarations, python_api, record
 from stable.command_lines import command_lines
 from stable.present import DECLARED, observed
 from stable.record import Entry, breaks, entries
-from stable.variables import variables
+from stable.variables import defined_twice, product_source, variables
+from stable.words import words
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="some metrics exist only on Linux")
@@ -90,7 +99,73 @@ def test_command_lines_notice_removed_and_required_flags():
     ]
 
 
+def test_command_lines_notice_a_lost_abbreviation_until_it_is_kept():
+    def with_new_flag(kept, usual=up.parser):
+        parser = usual()
+        parser.add_argument("--facade")
+        if kept:
+            keep_abbreviations(parser, "--faults", "--f")
+        return parser
+
+    def found(kept):
+        changed = partial(with_new_flag, kept)
+        return planted_breaks(command_lines, lambda patch: patch.setattr(up, "parser", changed))
+
+    assert found(kept=False) == ["removed: command minikafka up: abbreviation --faults --f"]
+    assert found(kept=True) == []
+
+
+def test_kept_abbreviations_take_effect():
+    options = up.parser().parse_args(["--exit-with", "--r=alice:read topic orders"])
+    assert (options.exit_with_parent, options.rights) == (True, ["alice:read topic orders"])
+
+
+def test_each_variable_has_one_definition():
+    assert not defined_twice(product_source())
+    assert defined_twice("get('MINIKAFKA_A') or get(\"MINIKAFKA_A\")") == {"MINIKAFKA_A"}
+
+
+def renamed_in_files(old):
+    """Return a plant that renames a word in each file that the check reads."""
+
+    def read_text(path, *, encoding, usual=Path.read_text):
+        return usual(path, encoding=encoding).replace(old, f"{old}2")
+
+    return lambda patch: patch.setattr(Path, "read_text", read_text)
+
+
+def replaced(owner, name, value):
+    return lambda patch: patch.setattr(owner, name, value)
+
+
 PLANTS = {
+    "variable MINIKAFKA_COMMAND_CONFIG": (variables, renamed_in_files("MINIKAFKA_COMMAND_CONFIG")),
+    "word alert KafkaDiskFull": (words, renamed_in_files("KafkaDiskFull")),
+    "word dead-letter header dead-letter.topic": (
+        words,
+        replaced(dead_letters, "_HEADER_PREFIX", "failed."),
+    ),
+    "word drill incident new_partition": (
+        words,
+        lambda patch: patch.delitem(INCIDENTS, "new_partition"),
+    ),
+    "word drill kind overcommitted": (words, replaced(verdicts, "FailureKind", Literal["lost"])),
+    "word experiment null-keys": (words, replaced(catalogue, "EXPERIMENTS", ())),
+    "word placeholder {host}": (words, replaced(placeholders, "ADDRESS_PARTS", ("hostname",))),
+    "python minikafka.records.record.decode_records": (
+        python_api.python_api,
+        lambda patch: patch.delattr("minikafka.records.record.decode_records"),
+    ),
+    "python minikafka_client.ShareConsumer: value acquire_mode batch_optimized": (
+        python_api.python_api,
+        lambda patch: patch.setitem(
+            ShareConsumer.__init__.__annotations__, "acquire_mode", 'Literal["batch"]'
+        ),
+    ),
+    "python minikafka_client.Producer: value partitioner consistent_random": (
+        python_api.python_api,
+        replaced(sys.modules[Producer.__module__], "PartitionerName", Literal["murmur2_random"]),
+    ),
     "fixture kafka_drill call: optional once": (
         python_api.pytest_plugin,
         lambda patch: patch.setattr(Plan, "__init__", lambda self, command, topic: None),
@@ -143,3 +218,12 @@ def test_renewal_only_adds_lines(tmp_path):
         with pytest.raises(ValueError, match="removed: python f: optional"):
             record.renew(present, path)
     assert record.read(path) == first | second
+
+
+def test_record_has_only_the_shortest_form_of_a_flag(tmp_path):
+    path = tmp_path / "record"
+    longer, shorter = (entries("command c", [f"abbreviation --all {e}"]) for e in ("--al", "--a"))
+    path.write_text(record.text_of(longer))
+    record.renew(shorter, path)
+    assert record.read(path) == shorter
+    assert breaks(shorter, longer) == ["removed: command c: abbreviation --all --a"]

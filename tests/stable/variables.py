@@ -1,10 +1,12 @@
 """Derives the environment variables.
 
-A variable counts if the manual names it and the product's source has it as a string. The product
-assembles other names from parts, so those count if an example stops working without them.
+A variable counts if the manual names it and the product's source has it as a string. That string
+must be its only definition, because a copy would hide a rename. The product assembles other names
+from parts, so those count if an example stops working without them.
 """
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 
 from harness.project_files import ROOT
@@ -17,11 +19,13 @@ from minikafka.server.settings.environment.translation import Sources, translate
 from stable.record import Entry
 
 _NAME = r"[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+"
+_STRING = re.compile(f"""["']({_NAME})["']""")
 _VARIABLE = re.compile(
-    r"(?!KAFKA_DEFAULTS|KAFKA_STORAGE_ERROR)(MINIKAFKA|KAFKA|SCHEMA_REGISTRY)_.*|.*_(ARGS|OPTIONS)"
+    r"(?!KAFKA_(CONTROLLER|DEFAULTS|INTER_BROKER|STORAGE_ERROR)$)"
+    r"(MINIKAFKA|KAFKA|SCHEMA_REGISTRY)_.*|.*_(ARGS|OPTIONS)"
     r"|ALLOW_PLAINTEXT_LISTENER|CLUSTER_ID|JOURNAL_STREAM|NOTIFY_SOCKET|SERVER_PORT"
 )
-"""Tells variables from the manual's other names in capitals, such as errors."""
+"""Tells variables from other names in capitals, such as errors and the prefixes of variables."""
 _JAAS = (
     'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b";'
 )
@@ -96,12 +100,20 @@ def _in_manual() -> set[str]:
     return {name for name in names if _VARIABLE.fullmatch(name)}
 
 
-def _in_source() -> set[str]:
+def product_source() -> str:
     paths = [*(ROOT / "minikafka").rglob("*.py"), *(ROOT / "clients").rglob("*.py")]
-    source = " ".join(path.read_text(encoding="utf-8") for path in paths)
+    return " ".join(path.read_text(encoding="utf-8") for path in paths)
+
+
+def defined_twice(source: str) -> set[str]:
+    counts = Counter(_STRING.findall(source))
+    return {name for name, count in counts.items() if count > 1 and _VARIABLE.fullmatch(name)}
+
+
+def _in_source() -> set[str]:
     start = (ROOT / "container/root/usr/local/bin/minikafka-start").read_text(encoding="utf-8")
     computed = " ".join(re.findall(r"(?m)^for name in (.*); do\n +command=\$.name._COMMAND", start))
-    return {*re.findall(f'"({_NAME})"', source), *(f"{name}_COMMAND" for name in computed.split())}
+    return {*_STRING.findall(product_source()), *(f"{name}_COMMAND" for name in computed.split())}
 
 
 def _effective(

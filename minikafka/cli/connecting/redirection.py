@@ -17,10 +17,10 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final
 
-from minikafka.cli.connecting.arguments import CONFIG_VARIABLE
 from minikafka.cli.exits import UsageError
 from minikafka.protocol.hosts import java_address
 from minikafka.runtime.printable import printable
+from minikafka.text.variables import CONFIG_VARIABLE
 from minikafka_client import ConfigError
 from minikafka_client.config import parse_bootstrap
 

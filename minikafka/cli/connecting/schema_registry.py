@@ -11,10 +11,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from minikafka.cli.connecting.arguments import DEFAULT_REGISTRY, REGISTRY_VARIABLE
+from minikafka.cli.connecting.arguments import DEFAULT_REGISTRY
 from minikafka.cli.connecting.client_configs import REGISTRY, Arguments
 from minikafka.cli.connecting.java_stores import tls_arguments
 from minikafka.cli.exits import ToolError, UsageError
+from minikafka.text.variables import REGISTRY_VARIABLE
 from minikafka_client import ClientError, ConfigError
 
 if TYPE_CHECKING:

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from minikafka.server.node.configuration_files import read_text
+from minikafka.server.settings.environment import ADVERTISED_VARIABLE
 from minikafka.server.settings.environment.names import STORE_VARIABLES, key_of
 
 SECRETS: Final = "/etc/kafka/secrets"
@@ -37,7 +38,7 @@ def image_secrets(environ: Mapping[str, str], directory: str = SECRETS) -> Image
     other variable defines the same setting. Raises `OSError` or `TextFileError` if a password file
     exists but cannot be read.
     """
-    has_tls = "SSL://" in environ.get("KAFKA_ADVERTISED_LISTENERS", "")
+    has_tls = "SSL://" in environ.get(ADVERTISED_VARIABLE, "")
     asks_clients = environ.get("KAFKA_SSL_CLIENT_AUTH") in ("required", "requested")
     found = ImageSecrets({}, {})
     for variable, key in STORE_VARIABLES.items():

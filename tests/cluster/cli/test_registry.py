@@ -18,12 +18,12 @@ from harness.tools.console import ConsoleClient
 
 from minikafka.cli.commands.console import arguments
 from minikafka.cli.commands.console import command as console_command
-from minikafka.cli.connecting.arguments import REGISTRY_VARIABLE
 from minikafka.registry.api.access import Access
 from minikafka.registry.api.bodies import BODY_MAX_BYTES
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.testing import Cluster
 from minikafka.text.properties import format_properties
+from minikafka.text.variables import REGISTRY_VARIABLE
 
 A = record("R", "a")
 

@@ -9,10 +9,15 @@ See docs/design/platforms.md#container-images.
 from collections.abc import Iterable
 from typing import Final
 
+from minikafka.text.variables import EXTRA_ARGS_VARIABLE
+
 IN_IMAGE: Final = "MINIKAFKA_IMAGE"
 """The variable that the Dockerfile sets. It selects the directories and ports of a container."""
 FORMAT_VARIABLE: Final = "STORAGE_FORMAT_ARGS"
 """The variable with the options of `kafka-storage format` for a new node."""
+ADVERTISED_VARIABLE: Final = "KAFKA_ADVERTISED_LISTENERS"
+CLUSTER_ID_VARIABLE: Final = "CLUSTER_ID"
+PLAINTEXT_VARIABLE: Final = "ALLOW_PLAINTEXT_LISTENER"
 HEALTH_FILE: Final = "/dev/shm/minikafka-health"
 """The file that gives the image's health check and the doctor the address of /readyz and /metrics.
 Its directory is writable even in a read-only container, and is emptied when the container restarts.
@@ -20,11 +25,11 @@ Its directory is writable even in a read-only container, and is emptied when the
 
 _PREFIXES: Final = ("KAFKA_", "CONFLUENT_", "BITNAMI_", "JMX_", "LOG4J_")
 _OTHERS: Final = (
-    "ALLOW_PLAINTEXT_LISTENER",
+    PLAINTEXT_VARIABLE,
     "BROKER_ID_COMMAND",
-    "CLUSTER_ID",
+    CLUSTER_ID_VARIABLE,
     "CUSTOM_INIT_SCRIPT",
-    "EXTRA_ARGS",
+    EXTRA_ARGS_VARIABLE,
     "HOSTNAME_COMMAND",
     "PORT_COMMAND",
     "RACK_COMMAND",

@@ -6,36 +6,54 @@ from collections.abc import Iterable
 from typing import Final
 
 from minikafka.server.settings.broker import is_known
+from minikafka.server.settings.environment import PLAINTEXT_VARIABLE
 from minikafka.server.settings.environment.draft import Draft, VariableError
-from minikafka.server.settings.environment.names import BITNAMI_PREFIX, key_of
+from minikafka.server.settings.environment.names import (
+    BITNAMI_PREFIX,
+    KAFKA_BROKER_PASSWORD,
+    KAFKA_BROKER_USER,
+    KAFKA_CERTIFICATE_PASSWORD,
+    KAFKA_CLIENT_LISTENER_NAME,
+    KAFKA_CLIENT_PASSWORDS,
+    KAFKA_CLIENT_USERS,
+    KAFKA_CLUSTER_ID,
+    KAFKA_INITIAL_CONTROLLERS,
+    KAFKA_KRAFT_CLUSTER_ID,
+    KAFKA_MOUNTED_CONF_DIR,
+    KAFKA_TLS_CLIENT_AUTH,
+    KAFKA_TLS_TRUSTSTORE_FILE,
+    KAFKA_TLS_TYPE,
+    key_of,
+)
+from minikafka.text.variables import KAFKA_OPTS_VARIABLE
 
 CONFIG: Final = "/opt/bitnami/kafka/config"
 _MOUNTED_CONFIG: Final = "/bitnami/kafka/config"
 
 #: The variables that ask for authentication or encryption.
 SECURITY_VARIABLES: Final = (
-    "KAFKA_BROKER_PASSWORD",
-    "KAFKA_BROKER_USER",
-    "KAFKA_CERTIFICATE_PASSWORD",
-    "KAFKA_CLIENT_PASSWORDS",
-    "KAFKA_CLIENT_USERS",
+    KAFKA_BROKER_PASSWORD,
+    KAFKA_BROKER_USER,
+    KAFKA_CERTIFICATE_PASSWORD,
+    KAFKA_CLIENT_PASSWORDS,
+    KAFKA_CLIENT_USERS,
     "KAFKA_CONTROLLER_PASSWORD",
     "KAFKA_CONTROLLER_USER",
     "KAFKA_INTER_BROKER_PASSWORD",
     "KAFKA_INTER_BROKER_USER",
-    "KAFKA_TLS_CLIENT_AUTH",
-    "KAFKA_TLS_TRUSTSTORE_FILE",
-    "KAFKA_TLS_TYPE",
+    KAFKA_TLS_CLIENT_AUTH,
+    KAFKA_TLS_TRUSTSTORE_FILE,
+    KAFKA_TLS_TYPE,
 )
 _OWN_VARIABLES: Final = (
     *SECURITY_VARIABLES,
-    "ALLOW_PLAINTEXT_LISTENER",
+    PLAINTEXT_VARIABLE,
     "BITNAMI_DEBUG",
-    "KAFKA_CLIENT_LISTENER_NAME",
+    KAFKA_CLIENT_LISTENER_NAME,
     "KAFKA_ENABLE_KRAFT",
-    "KAFKA_INITIAL_CONTROLLERS",
-    "KAFKA_KRAFT_CLUSTER_ID",
-    "KAFKA_MOUNTED_CONF_DIR",
+    KAFKA_INITIAL_CONTROLLERS,
+    KAFKA_KRAFT_CLUSTER_ID,
+    KAFKA_MOUNTED_CONF_DIR,
 )
 
 
@@ -52,7 +70,7 @@ def read_secret_files(draft: Draft) -> None:
     """
     for variable, path in list(draft.variables.items()):
         name = variable.removesuffix("_FILE")
-        is_supported = name in (*_OWN_VARIABLES, "KAFKA_CLUSTER_ID", "KAFKA_OPTS")
+        is_supported = name in (*_OWN_VARIABLES, KAFKA_CLUSTER_ID, KAFKA_OPTS_VARIABLE)
         if name == variable or not path or not (is_supported or _is_setting(name)):
             continue
         try:
@@ -76,7 +94,7 @@ def mounted_directory(draft: Draft) -> str:
     """Return the directory in which users of Bitnami's image mount their own configuration
     files.
     """
-    return draft.take("KAFKA_MOUNTED_CONF_DIR") or _MOUNTED_CONFIG
+    return draft.take(KAFKA_MOUNTED_CONF_DIR) or _MOUNTED_CONFIG
 
 
 def mounted_settings(draft: Draft) -> str:
@@ -91,9 +109,7 @@ def derive_quorum(draft: Draft) -> None:
     defaults and from `KAFKA_INITIAL_CONTROLLERS`.
     """
     values = draft.values
-    if "controller.quorum.voters" not in values and (
-        text := draft.take("KAFKA_INITIAL_CONTROLLERS")
-    ):
+    if "controller.quorum.voters" not in values and (text := draft.take(KAFKA_INITIAL_CONTROLLERS)):
         # Each entry is id@host:port:directory-id.
         voters = (entry.strip().rpartition(":")[0] for entry in text.split(","))
         values["controller.quorum.voters"] = ",".join(voters)
@@ -120,14 +136,14 @@ def derive_tls(draft: Draft) -> None:
     )
     if not (listeners or calls_tls) or _has_other_tls(draft):
         return
-    kind = draft.take("KAFKA_TLS_TYPE").upper() or "JKS"
+    kind = draft.take(KAFKA_TLS_TYPE).upper() or "JKS"
     if kind not in ("JKS", "PEM"):
-        raise VariableError("KAFKA_TLS_TYPE", f"must be JKS or PEM, not {kind}")
+        raise VariableError(KAFKA_TLS_TYPE, f"must be JKS or PEM, not {kind}")
     _client_auth(draft, [each.name for each in listeners])
     if not _has_store(draft, "ssl.keystore.location", "ssl.keystore.key"):
         _key_store(draft, kind)
     if not _has_store(draft, "ssl.truststore.location", "ssl.truststore.certificates"):
-        path = draft.take("KAFKA_TLS_TRUSTSTORE_FILE")
+        path = draft.take(KAFKA_TLS_TRUSTSTORE_FILE)
         _store(
             draft, "ssl.truststore", kind, path or _certificate(draft, f"truststore.{kind.lower()}")
         )
@@ -137,7 +153,7 @@ def derive_tls(draft: Draft) -> None:
 def _client_auth(draft: Draft, listener_names: list[str]) -> None:
     """Decide whether clients need a certificate, where the settings do not. By default they do."""
     if "ssl.client.auth" not in draft.values:
-        draft.values["ssl.client.auth"] = draft.take("KAFKA_TLS_CLIENT_AUTH") or "required"
+        draft.values["ssl.client.auth"] = draft.take(KAFKA_TLS_CLIENT_AUTH) or "required"
     for name in listener_names:
         key = f"listener.name.{name.lower()}.ssl.client.auth"
         if key not in draft.values and (text := draft.take(f"KAFKA_TLS_{name}_CLIENT_AUTH")):
@@ -146,7 +162,7 @@ def _client_auth(draft: Draft, listener_names: list[str]) -> None:
 
 def _store_passwords(draft: Draft, kind: str) -> None:
     """Use the certificate's password for the key and for each JKS store that has none."""
-    if password := draft.take("KAFKA_CERTIFICATE_PASSWORD"):
+    if password := draft.take(KAFKA_CERTIFICATE_PASSWORD):
         draft.values.setdefault("ssl.key.password", password)
         for store in ("ssl.keystore", "ssl.truststore") if kind == "JKS" else ():
             if f"{store}.location" in draft.values:

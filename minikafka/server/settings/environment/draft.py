@@ -3,15 +3,13 @@ settings.
 """
 
 from collections.abc import Mapping
-from typing import Final, Protocol
+from typing import Protocol
 
 from minikafka.server.settings.declare import SettingError
-from minikafka.server.settings.environment import IN_IMAGE, is_image_variable
+from minikafka.server.settings.environment import ADVERTISED_VARIABLE, IN_IMAGE, is_image_variable
 from minikafka.server.settings.keys.listeners import LISTENERS, Listener, parse_protocol_map
 from minikafka.server.settings.kinds import parse_list
 from minikafka.text.properties import join_continued_lines
-
-_ADVERTISED: Final = "KAFKA_ADVERTISED_LISTENERS"
 
 
 class Files(Protocol):
@@ -64,9 +62,9 @@ class Draft:
             for name, text in environ.items()
             if is_image_variable(name)
         }
-        if advertised := self.variables.get(_ADVERTISED, "").removesuffix(","):
+        if advertised := self.variables.get(ADVERTISED_VARIABLE, "").removesuffix(","):
             # Testcontainers for .NET ends the list with a comma, which older images accepted.
-            self.variables[_ADVERTISED] = advertised
+            self.variables[ADVERTISED_VARIABLE] = advertised
         self.unused = set(self.variables)
         self.given: dict[str, str] = {}
         self.values: dict[str, str] = {}

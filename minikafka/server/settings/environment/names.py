@@ -12,6 +12,21 @@ from minikafka.server.settings.broker import find_setting
 
 BITNAMI_PREFIX: Final = "KAFKA_CFG_"
 
+# Several tables and rules use these variables.
+KAFKA_BROKER_PASSWORD: Final = "KAFKA_BROKER_PASSWORD"
+KAFKA_BROKER_USER: Final = "KAFKA_BROKER_USER"
+KAFKA_CERTIFICATE_PASSWORD: Final = "KAFKA_CERTIFICATE_PASSWORD"
+KAFKA_CLIENT_LISTENER_NAME: Final = "KAFKA_CLIENT_LISTENER_NAME"
+KAFKA_CLIENT_PASSWORDS: Final = "KAFKA_CLIENT_PASSWORDS"
+KAFKA_CLIENT_USERS: Final = "KAFKA_CLIENT_USERS"
+KAFKA_CLUSTER_ID: Final = "KAFKA_CLUSTER_ID"
+KAFKA_INITIAL_CONTROLLERS: Final = "KAFKA_INITIAL_CONTROLLERS"
+KAFKA_KRAFT_CLUSTER_ID: Final = "KAFKA_KRAFT_CLUSTER_ID"
+KAFKA_MOUNTED_CONF_DIR: Final = "KAFKA_MOUNTED_CONF_DIR"
+KAFKA_TLS_CLIENT_AUTH: Final = "KAFKA_TLS_CLIENT_AUTH"
+KAFKA_TLS_TRUSTSTORE_FILE: Final = "KAFKA_TLS_TRUSTSTORE_FILE"
+KAFKA_TLS_TYPE: Final = "KAFKA_TLS_TYPE"
+
 #: Variables of the images that name a file, each with the key that receives the file's path or
 #: content.
 STORE_VARIABLES: Final = {
@@ -25,7 +40,7 @@ STORE_VARIABLES: Final = {
 #: Variables that Kafka's scripts and images use for other purposes than broker settings.
 _SCRIPT_VARIABLES: Final = frozenset(
     {
-        "KAFKA_CLUSTER_ID",
+        KAFKA_CLUSTER_ID,
         "KAFKA_DEBUG",
         "KAFKA_HOME",
         "KAFKA_JMX_HOSTNAME",

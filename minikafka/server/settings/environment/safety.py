@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from minikafka.server.settings.broker import unprefixed
+from minikafka.server.settings.environment import PLAINTEXT_VARIABLE
 from minikafka.server.settings.environment.bitnami import SECURITY_VARIABLES
 from minikafka.server.settings.environment.draft import Draft, VariableError
 
@@ -55,13 +56,13 @@ def require_intended_plaintext(draft: Draft, *, has_listeners: bool) -> None:
         return
     if draft.words("process.roles") == ("controller",):
         return
-    allowed = draft.variables.get("ALLOW_PLAINTEXT_LISTENER", "").strip("\"' ").lower()
+    allowed = draft.variables.get(PLAINTEXT_VARIABLE, "").strip("\"' ").lower()
     asking = [name for name in SECURITY_VARIABLES if draft.variables.get(name)]
     is_intended = allowed in _TRUE if allowed else has_listeners or not asking
     if is_intended:
         return
     raise VariableError(
-        "ALLOW_PLAINTEXT_LISTENER" if allowed else asking[0],
+        PLAINTEXT_VARIABLE if allowed else asking[0],
         "no client listener uses TLS or SASL, so anyone could connect. Set KAFKA_CFG_LISTENERS "
         "and KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, or set ALLOW_PLAINTEXT_LISTENER=yes",
     )

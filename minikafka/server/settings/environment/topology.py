@@ -10,6 +10,7 @@ from minikafka.server.settings.keys.listeners import Listener, listeners_text
 from minikafka.server.settings.keys.provisioning import parse_topics
 from minikafka.server.settings.presets import ALONE
 
+_PORT_VARIABLE: Final = "KAFKA_PORT"
 _TOPICS: Final = "minikafka.create.topics"
 _OFFSETS_REPLICAS: Final = "offsets.topic.replication.factor"
 _REPLICATION: Final = ("default.replication.factor", "min.insync.replicas", *ALONE)
@@ -56,10 +57,10 @@ def _advertise_host_name(draft: Draft, *, is_bitnami: bool) -> None:
     `KAFKA_ADVERTISED_HOST_NAME` and `KAFKA_ADVERTISED_PORT`.
     """
     # Kubernetes sets KAFKA_PORT to a URL if there is a service named kafka.
-    has_port = draft.in_image and draft.variables.get("KAFKA_PORT", "").isdecimal()
+    has_port = draft.in_image and draft.variables.get(_PORT_VARIABLE, "").isdecimal()
     is_default = "listeners" not in draft.values
     if has_port and is_default:
-        draft.values["listeners"] = f"PLAINTEXT://:{draft.take('KAFKA_PORT')}"
+        draft.values["listeners"] = f"PLAINTEXT://:{draft.take(_PORT_VARIABLE)}"
     own = (
         draft.client_listeners
         if "listeners" in draft.values

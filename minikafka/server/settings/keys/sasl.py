@@ -10,6 +10,12 @@ from typing import Final
 from minikafka.server.settings.declare import Declared, SettingError, optional, setting
 from minikafka.server.settings.kinds import BOOLEAN, INT, LIST, LONG, PASSWORD, PLUGIN, STRING
 from minikafka.text.properties import join_continued_lines
+from minikafka.text.variables import (
+    EXTRA_ARGS_VARIABLE,
+    JAVA_TOOL_VARIABLE,
+    JDK_VARIABLE,
+    KAFKA_OPTS_VARIABLE,
+)
 
 JAVA_PACKAGE: Final = "org.apache.kafka.common.security."
 JWT_VALIDATOR: Final = JAVA_PACKAGE + "oauthbearer.OAuthBearerValidatorCallbackHandler"
@@ -17,15 +23,15 @@ JWT_RETRIEVER: Final = JAVA_PACKAGE + "oauthbearer.OAuthBearerLoginCallbackHandl
 PRINCIPAL_BUILDER: Final = "principal.builder.class"
 JAAS_FILE: Final = "java.security.auth.login.config"
 _JVM_VARIABLES: Final = (
-    "JAVA_TOOL_OPTIONS",
-    "JDK_JAVA_OPTIONS",
+    JAVA_TOOL_VARIABLE,
+    JDK_VARIABLE,
     "KAFKA_HEAP_OPTS",
     "KAFKA_JVM_PERFORMANCE_OPTS",
     "KAFKA_GC_LOG_OPTS",
     "KAFKA_JMX_OPTS",
     "KAFKA_LOG4J_OPTS",
-    "KAFKA_OPTS",
-    "EXTRA_ARGS",
+    KAFKA_OPTS_VARIABLE,
+    EXTRA_ARGS_VARIABLE,
     "_JAVA_OPTIONS",
 )
 """The variables whose options reach Kafka's JVM. A later variable overrides an earlier one."""
