@@ -8,6 +8,8 @@ from collections.abc import AsyncIterator, Mapping
 from harness.security.certificates import Identity, client_context
 from unit.network import rig
 
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.tasks import Scope
 from minikafka.server.network.exchange import Exchange, Serve
 from minikafka.server.network.listeners import network_limits
 from minikafka.server.network.server import Server
@@ -115,7 +117,8 @@ async def listening(
     """Run a TLS server, and check on exit that it leaked nothing and raised no exceptions."""
     settings, raised = settings_of(values), []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: raised.append(context))
-    security, server = NodeSecurity(settings), Server(network_limits(settings), serve)
+    security = NodeSecurity(settings, WallClock(), Scope("test", lambda _, e: raised.append(e)))
+    server = Server(network_limits(settings), serve)
     of_listener = security.of_listener(settings.listeners[0])
     port = await server.listen("CLIENT", "127.0.0.1", 0, security=of_listener)
     try:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 from harness.security.certificates import Identity, client_context
+from harness.security.logins import PLAIN
 from unit.network.rig import OTHER
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, TRUSTING, listening, settings_of
 
@@ -153,3 +154,32 @@ ADDED = {
 def test_changes_that_need_a_restart_are_rejected(after: dict[str, str], expected: str) -> None:
     with pytest.raises(SecurityConfigError, match=expected):
         NodeSecurity(settings_of(MUTUAL)).validate(settings_of(after))
+
+
+async def test_sasl_listener_ends_a_session_with_its_certificate(
+    tmp_path: Path, monkeypatch
+) -> None:
+    alice = Identity("CN=alice", ROOT)
+    context = client_context(ROOT, alice.write_pem(tmp_path / "alice.pem"))
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    values = MUTUAL | {
+        "listener.security.protocol.map": "CLIENT:SASL_SSL,PLAINTEXT:PLAINTEXT",
+        "sasl.enabled.mechanisms": "PLAIN",
+        f"{OWN}plain.sasl.jaas.config": f'{PLAIN} user_alice="secret";',
+        f"{OWN}ssl.client.auth": "required",
+        "ssl.principal.mapping.rules": "RULE:^CN=nobody$/nobody/",  # It does not apply with SASL.
+    }
+
+    async def connect(session: ssl.SSLSession | None) -> ssl.SSLSession:
+        async with listener.client(context, session) as client:
+            api_versions = bytes.fromhex("0012 0000 00000001 ffff")
+            assert await client.ask(api_versions) == b"User:ANONYMOUS"
+            assert client.tls.session_reused == (session is not None)
+            return client.tls.session
+
+    async with listening(values) as listener:
+        session = await connect(await connect(None))
+        end_ms = alice.certificate.not_valid_after_utc.timestamp() * 1000
+        monkeypatch.setattr(WallClock, "now_ms", lambda _: end_ms + 1)
+        with pytest.raises((EOFError, OSError)):
+            await connect(session)
