@@ -21,7 +21,7 @@ from minikafka.protocol.apis import ApiKey, request_class
 from minikafka.protocol.codec import decode_in_steps
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, TooManyElements
 from minikafka.runtime.garbage import GarbageBound
-from minikafka.runtime.slices import Steps, in_slices
+from minikafka.runtime.slices import Steps, charged, in_slices
 from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.dispatch.context import ControllerContext, NodeContext
 from minikafka.server.dispatch.handlers import Api, Result, close_connection, respond
@@ -40,6 +40,7 @@ from minikafka.server.dispatch.request_limits import (
     limits_of,
 )
 from minikafka.server.dispatch.splitting import Part, count_elements, drop_repeats, split
+from minikafka.server.quotas.lookup import REQUEST_PERCENTAGE, find_quota
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.settings.keys.requests import DEFAULT_MAX_REQUEST_ELEMENTS
 
@@ -138,11 +139,16 @@ class WideRequests:
         self, api: Api, context: NodeContext, body: memoryview, limit: int
     ) -> None:
         steps = decode_in_steps(request_class(api.key), context.version, body, 0, limit)
-        request, count = await in_slices(steps)
+        # Only the decoded request shows whether it is exempt from quotas, so `start` charges these.
+        slices_ns: list[int] = []
+        note_slice = slices_ns.append if _has_request_quota(context) else None
+        request, count = await charged(in_slices, note_slice)(steps)
         started: list[asyncio.Task[None]] = []
 
         def start(context: NodeContext, request: Message) -> None:
-            work = self._respond(api, context, request, count)
+            if context.charge_time is not None:
+                context.charge_time(sum(slices_ns))
+            work = charged(self._respond, context.charge_time)(api, context, request, count)
             started.append(context.services.scope.spawn(work, f"serve a wide {api.key.name}"))
 
         self._serve_decoded(api.with_handler(start), context, request, len(body))
@@ -197,6 +203,7 @@ class WideRequests:
     ) -> None:
         merged, began_ms = MergedResponse(context.version), context.now_ms()
         max_bytes = context.services.settings.socket_request_max_bytes
+        serve_part = charged(self._serve_part, context.charge_time)
         for part, continued_levels in parts:
             if _is_abandoned(context):
                 return
@@ -204,7 +211,7 @@ class WideRequests:
                 part.timeout_ms = max(1, part.timeout_ms - (context.now_ms() - began_ms))
             # The traceback of a handler's error refers to the frames of its callers, and is often
             # in a reference cycle. A separate task keeps the whole request out of that cycle.
-            serving = self._serve_part(_api_for_part(api, context, part), context, part)
+            serving = serve_part(_api_for_part(api, context, part), context, part)
             response = await context.services.scope.spawn(serving, f"serve {api.key.name}")
             if response is None:
                 await let_loop_poll()
@@ -261,6 +268,11 @@ def _is_from_node(context: NodeContext) -> bool:
         return context.api_key in BETWEEN_NODES and context.caller.may(Permission.CLUSTER_ACTION)
     except KafkaError:  # The controller has not loaded the ACLs yet, and will refuse the request.
         return False
+
+
+def _has_request_quota(context: NodeContext) -> bool:
+    quotas, user = context.services.image.client_quotas, context.principal.name
+    return find_quota(quotas, REQUEST_PERCENTAGE, user, context.client_id or "") is not None
 
 
 def _is_abandoned(context: NodeContext) -> bool:
