@@ -13,7 +13,8 @@ from typing import Any, ClassVar
 from minikafka.server.settings.broker import BrokerSettings, find_setting, unprefixed
 from minikafka.server.settings.declare import Setting, SettingError, SettingRequestError
 from minikafka.server.settings.dynamic import ONE_LISTENER
-from minikafka.server.settings.kinds import LIST_TYPE, parse_list
+from minikafka.server.settings.kinds import LIST_TYPE
+from minikafka.server.settings.references import provider_names, require_no_references
 from minikafka.server.settings.resources import (
     group_settings,
     validate_client_metrics_configs,
@@ -192,14 +193,8 @@ def alter_broker(
     changed = {key: altered[key] for key, _, _ in alterations if key in altered}
     require_dynamic(changed, cluster_wide=cluster_wide)
     try:
-        providers = (*broker.config_providers, *parse_list(altered.get("config.providers", "")))
+        require_no_references(changed, broker.known_providers | provider_names(altered))
         for key, text in changed.items():
-            if any(f"${{{name}:" in text for name in providers):
-                # Resolving the reference would let any client read this node's files and
-                # environment.
-                raise SettingError(
-                    key, "${…}", "references to config providers are resolved only at startup"
-                )
             declared = find_setting(unprefixed(key))
             if declared is not None:
                 declared.parse(text)

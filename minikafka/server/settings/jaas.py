@@ -71,6 +71,11 @@ def read_sections(text: str, system_properties: Mapping[str, str]) -> dict[str, 
     return sections
 
 
+def plain_passwords(options: Mapping[str, str]) -> dict[str, str]:
+    """Return the password of each user that the options of PLAIN's login module list."""
+    return {k.removeprefix("user_"): v for k, v in options.items() if k.startswith("user_")}
+
+
 class _Token(NamedTuple):
     text: str
     is_mark: bool

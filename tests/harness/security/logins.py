@@ -19,11 +19,18 @@ from minikafka.protocol.messages.alter_user_scram_credentials import (
     ScramCredentialDeletion,
     ScramCredentialUpsertion,
 )
+from minikafka.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from minikafka.protocol.scram import SCRAM_BY_NAME
 from minikafka.protocol.types import Message
+from minikafka.server.metadata.image import BROKER_RESOURCE
+from minikafka.server.settings.alter import Operation
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import PORT, BrokerNode
 
@@ -215,3 +222,13 @@ def password_change(user: str, password: str | None, mechanism: str) -> Message:
             )
         ]
     return request
+
+
+def config_change(node: str, key: str, value: str | None) -> Message:
+    """Return the request that sets a broker config, or deletes it if `value` is None."""
+    operation = Operation.DELETE if value is None else Operation.SET
+    config = AlterableConfig(name=key, config_operation=operation, value=value)
+    resource = AlterConfigsResource(
+        resource_type=BROKER_RESOURCE, resource_name=node, configs=[config]
+    )
+    return IncrementalAlterConfigsRequest(resources=[resource])

@@ -107,7 +107,7 @@ NODES = [
     fires("KafkaUnexpectedException", (2, 30, 65), "then a restart", exception("0x2 170 0x70")),
     *(
         fires("KafkaConfigsUnapplied", (3, 8, 12), each, unapplied("1x9 0x5", reason=each))
-        for each in ("dropped", "suspended", "failed")
+        for each in ("dropped", "suspended", "failed", "unresolved")
     ),
     fires("KafkaNodeSaturated", (9, 11, 15), "a partial scrape", idle("0x5 stale 0x5 1x5")),
     fires("KafkaSegmentsLost", (1, 5, 15), "until dismissed", lost_offsets("_ _ 942x8 stale")),

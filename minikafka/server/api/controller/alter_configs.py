@@ -24,7 +24,9 @@ from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, Permission
 from minikafka.server.settings.alter import Alteration, Operation
 from minikafka.server.settings.broker import unprefixed
+from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.kinds import parse_list
+from minikafka.server.settings.references import provider_names, require_no_references
 
 _CORDONED = "cordoned.log.dirs"
 
@@ -38,10 +40,10 @@ _CORDONED = "cordoned.log.dirs"
 async def alter_configs(context: ControllerContext, request: Any) -> Message:
     """Handle a request that alters configs, by passing its changes to the controller.
 
-    Changes to broker configs that no broker has validated are checked here first. An invalid change
-    gets an error, and only the other changes are passed on.
+    Changes to broker configs are checked here first. An invalid change gets an error, and only the
+    other changes are passed on.
     """
-    errors = {} if isinstance(context, ForwardedContext) else _errors(context, request.resources)
+    errors = _errors(context, request.resources)
     if not errors:
         return await ask_controller(context, request)
     others = [each for position, each in enumerate(request.resources) if position not in errors]
@@ -80,6 +82,9 @@ def _validate(context: ControllerContext, resource: Any) -> None:
         (each.name, each.config_operation if is_incremental else Operation.SET, each.value)
         for each in resource.configs
     ]
+    _require_no_new_references(context, name, changes)
+    if isinstance(context, ForwardedContext):  # A broker has validated the rest.
+        return
     cordons = _cordons_directory(context, name, changes)
     client_auth = {
         key: value
@@ -101,6 +106,29 @@ def _validate(context: ControllerContext, resource: Any) -> None:
         validate_broker_config_change(context, name, changes, is_incremental=is_incremental)
     else:
         validate_client_auth_of_other_node(context, client_auth)
+
+
+def _require_no_new_references(
+    context: ControllerContext, name: str, changes: list[Alteration]
+) -> None:
+    """Raise INVALID_REQUEST if a new value refers to a config provider that this controller knows.
+
+    It cannot read the other node's file, so its own stands in.
+    """
+    image, own = context.services.image, context.services.settings
+    stored = image.config(BROKER_RESOURCE, name)
+    new = {
+        key: value
+        for key, operation, value in changes
+        if operation in (Operation.SET, Operation.APPEND) and value and value != stored.get(key)
+    }
+    try:
+        require_no_references(
+            new, provider_names(own.originals, image.cluster_configs, stored, new)
+        )
+    except SettingError as error:
+        context.caller.require(Permission.ALTER_CLUSTER_CONFIGS)
+        raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from None
 
 
 def _cordons_directory(context: ControllerContext, name: str, changes: list[Alteration]) -> bool:
