@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 import pytest
 from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
+from harness.promises import shows
 from harness.security.certificates import Identity
 from harness.security.logins import PLAIN
 
@@ -60,6 +61,10 @@ def node_on_host(tmp_path, monkeypatch, ranked, listed):
         yield node, agreed
 
 
+@shows(
+    "A `SASL_SSL` listener admits a TLS 1.3 suite",
+    "Put the listed suites first in `Ciphersuites` in the host's `openssl.cnf`.",
+)
 def test_preferred_suite_is_admitted_until_the_host_ranks_it_last(tmp_path, monkeypatch):
     listed = (AES_256, CHACHA)
     ranked = (AES_256, AES_128, CHACHA, CCM)
