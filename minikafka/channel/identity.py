@@ -120,17 +120,22 @@ class IdentityCheck:
         return self._note_denials(denied, now)
 
     def _judge_voter(self, response: Any, now: float) -> str | None:
-        node_id = self.expected.node_id
+        """Return the evidence in the response to a Raft request."""
         if response.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID:
             return _OTHER_CLUSTER
-        if response.api_key != ApiKey.FETCH:
-            if not any(_find_errors([response], (ErrorCode.INVALID_VOTER_KEY,))):
-                return None
-            if node_id >= 0:
-                return "a node with another node id or directory id answered (INVALID_VOTER_KEY)"
-            # A bootstrap server is asked for each missing voter, and rejects all but its own key.
-            # If the voter stays missing, the server's name may lead to it by now.
-            return self._note_denials({(ErrorCode.INVALID_VOTER_KEY,)}, now)
+        if response.api_key == ApiKey.FETCH:
+            return self._judge_leader(response, now)
+        if not any(_find_errors([response], (ErrorCode.INVALID_VOTER_KEY,))):
+            return None
+        if self.expected.node_id >= 0:
+            return "a node with another node id or directory id answered (INVALID_VOTER_KEY)"
+        # A bootstrap server is asked for each missing voter, and rejects all but its own key.
+        # If the voter stays missing, the server's name may lead to it by now.
+        return self._note_denials({(ErrorCode.INVALID_VOTER_KEY,)}, now)
+
+    def _judge_leader(self, response: Any, now: float) -> str | None:
+        """Return the evidence if a Raft Fetch response contradicts the leader that it names."""
+        node_id = self.expected.node_id
         for topic in response.responses if node_id >= 0 else ():
             for data in topic.partitions:
                 leader_id = data.current_leader.leader_id if data.current_leader else -1
@@ -149,6 +154,7 @@ class IdentityCheck:
         """
         if not denied:
             return None
+        # `_denied` holds the denials that every response of the current series has repeated.
         if now - self._last_at > _FORGOTTEN_AFTER_S or not self._denied:
             self._denied, self._count, self._first_at = denied, 0, now
         if not (repeated := self._denied & denied):

@@ -75,13 +75,17 @@ class Idempotence:
         if self._enabled:
             await self._cluster.retry(attempt, deadline)
 
+    def require_new_id(self) -> None:
+        """Obtain a new producer id before the next partition starts its sequence numbers."""
+        self._replacement_count += 1
+
     def note_replaced(self, queues: Iterable[PartitionQueue]) -> None:
         """Use a new producer id for partitions that may now belong to another cluster.
 
         That cluster can issue the current id to another producer. It would then mistake our batches
         for that producer's retries, and acknowledge them without writing them.
         """
-        self._replacement_count += 1
+        self.require_new_id()
         for queue in queues:
             queue.log_replaced = True
 

@@ -16,8 +16,6 @@ REFUSED = "refused"
 CRC = "caught by the client's CRC"
 BAD = "served undetected"
 
-_IN_LOG = ("start", "end", "producers")
-
 
 class WarningCollector(logging.Handler):
     """Collects the warnings and errors that the log package writes."""

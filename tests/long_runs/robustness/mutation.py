@@ -21,7 +21,6 @@ FRAGMENTS = (
     b"\xff\xff\xff\xff\xff\x01",  # one byte too many
     b"\x80\x80\x80\x80\x00",
 )
-CORRELATION_AT = slice(4, 8)
 
 
 class Mutator:

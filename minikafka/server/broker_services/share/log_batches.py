@@ -123,6 +123,7 @@ class LogBatches:
 
     def _is_aborted(self, header: BatchHeader) -> bool:
         ends = self._aborted.get(header.producer_id, ())
+        # After an odd number of ends, the offset lies between a first offset and its last one.
         return header.is_transactional and bisect_right(ends, header.base_offset) % 2 == 1
 
     def _next_in_batch(self, index: int, offset: int, last_offset: int) -> int:
@@ -140,6 +141,7 @@ class LogBatches:
         offset = max(offset, header.base_offset)
         overlap = min(last_offset, header.last_offset) - offset + 1
         removed = header.next_offset - header.base_offset - header.record_count
+        # Decoding can help only if compaction may have removed every offset of the overlap.
         if not 0 < overlap <= removed:
             return offset
         if index not in self._record_offsets:
