@@ -1,5 +1,9 @@
 """Checks that a test quotes each documented loss and exposure, as `harness/promises.py` says."""
 
+import os
+import subprocess
+import sys
+
 import pytest
 from harness.project_files import ROOT, text_files
 from harness.promises import evidence_in, faults, statements
@@ -14,7 +18,8 @@ UNTESTABLE_LOSSES: list[tuple[str, str, str]] = [
     (
         "A cluster that comes from Kafka",
         "Copy those topics first",
-        "Only the old formats are shown, because Kafka's release has no plugin for tiered storage.",
+        "Only the old formats are shown. Tiered storage could be, with `LocalTieredStorage` from "
+        "the test fixtures of `kafka-storage`, but only `make upstream` installs that jar.",
     ),
 ]
 
@@ -99,6 +104,73 @@ def test_a_new_or_changed_statement_is_noticed(old: str, new: str, fault: str) -
 
 def test_only_a_test_is_evidence() -> None:
     assert "quotes 'Flush first,'" in faults_of(PAGE, TESTS.replace("test_flush", "flush"))[-1]
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("def test_flush", "@pytest.mark.skip\ndef test_flush"),
+        ("def test_flush", "@pytest.mark.skipif(IS_CI, reason='slow')\ndef test_flush"),
+        ("def test_flush", "@each('n', [param(1, marks=pytest.mark.xfail)])\ndef test_flush"),
+        ("flush(): ...", "flush(): pytest.skip()"),
+        ("pipe(): ...", "pipe(): ...\npytestmark = [pytest.mark.xfail]"),
+        ("pipe(): ...", "pipe(): ...\nzstd = pytest.importorskip('zstd')"),
+    ],
+)
+def test_a_test_that_can_be_skipped_is_no_evidence(old: str, new: str) -> None:
+    found = "\n".join(faults_of(PAGE, TESTS.replace(old, new)))
+    assert "must not be skipped" in found
+    assert "No test shows 'Losses'" in found
+
+
+def test_other_tests_of_the_file_may_be_skipped() -> None:
+    other = "never = pytest.mark.skip\n@pytest.mark.xfail\ndef test_other(): pytest.skip()"
+    assert faults_of(PAGE, TESTS + other) == []
+
+
+SKIPPED_WHILE_RUNNING = """
+import os, sys, pytest
+from harness.promises import needs, shows
+
+@pytest.fixture
+def tool(): pytest.skip("no tool")
+def give_up(): pytest.xfail("known")
+with pytest.MonkeyPatch.context() as patch:
+    patch.setattr(sys, "platform", "linux")
+    patch.setattr(os, "geteuid", lambda: 1000, raising=False)
+    lacking, present = needs("root"), needs("Linux")
+
+@shows("Losses")
+@present
+def test_fixture(tool): ...
+@shows("Losses")
+def test_xfail(): give_up()
+@shows("Losses")
+@pytest.mark.parametrize("case", [])
+def test_no_cases(case): ...
+@shows("Losses")
+@lacking
+def test_declared(): ...
+def test_other(tool): ...
+"""
+
+
+def test_only_a_declared_need_lets_a_run_skip_evidence(tmp_path) -> None:
+    (tmp_path / "test_some.py").write_text(SKIPPED_WHILE_RUNNING)
+    (tmp_path / "test_all.py").write_text(SKIPPED_WHILE_RUNNING + "pytest.importorskip('absent')")
+    options = "-pharness.promises", "-v", "-rs", "--continue-on-collection-errors"
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", *options],
+        cwd=tmp_path,
+        env=os.environ | {"PYTHONPATH": str(ROOT / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        capture_output=True,
+        text=True,
+    )
+    for result in "fixture ERROR", "xfail FAILED", "declared SKIPPED", "other SKIPPED":
+        assert f"::test_{result}" in done.stdout
+    assert "ERROR collecting test_all.py" in done.stdout
+    assert "does not show a documented remedy, because its test needs root" in done.stdout
+    assert "1 failed, 2 skipped, 3 errors" in done.stdout
 
 
 def test_an_excuse_covers_only_the_words_that_it_quotes() -> None:

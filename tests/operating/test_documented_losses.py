@@ -1,7 +1,6 @@
 """Causes the losses of guarantees.md that need the system's programs, root or a real cluster."""
 
 import asyncio
-import os
 import subprocess
 from contextlib import AsyncExitStack, ExitStack, suppress
 
@@ -10,7 +9,7 @@ import pytest
 from aiokafka import AIOKafkaProducer
 from harness.brokers.broker import BrokerDied, RunningBroker, free_port
 from harness.brokers.cluster import RunningCluster
-from harness.promises import shows
+from harness.promises import needs, shows
 from harness.waiting import TIMEOUT_S, eventually, wait_until
 
 from minikafka.testing import Cluster
@@ -47,7 +46,7 @@ def test_the_cleaner_of_temporary_folders_deletes_a_stopped_nodes_data(tmp_path,
 
 
 @shows("Two nodes reach one directory", "Use a local ext4, XFS or btrfs.")
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root to mount")
+@needs("root")
 @pytest.mark.parametrize("is_local", [False, True])
 def test_two_nodes_overwrite_each_others_records_through_different_mounts(tmp_path, is_local):
     """Like sshfs, bindfs does not pass locks on, whereas a bind mount is the same file system."""
