@@ -142,6 +142,7 @@ async def outdate_the_metadata(machine: Machine, loss: str) -> None:
         assert "committed-offset" not in said
 
 
+@shows("A node starts with older metadata", "Use another broker's copy of the metadata")
 @pytest.mark.parametrize("loss", ["corrupt", "gone"])
 async def test_another_brokers_copy_of_the_metadata_keeps_everything(loss: str) -> None:
     heading = "Using another broker's copy"
@@ -162,6 +163,7 @@ async def test_another_brokers_copy_of_the_metadata_keeps_everything(loss: str) 
         assert voter.run("minikafka consume newer -e") == "young\n"
 
 
+@shows("A node starts with older metadata", "or export the records and restore the whole node.")
 @pytest.mark.parametrize(("loss", "is_restored"), [("corrupt", True), ("gone", False)])
 async def test_newer_records_are_exported_from_a_copy(loss: str, is_restored: bool) -> None:
     """The first case has a dynamic quorum, and the second has a static one."""

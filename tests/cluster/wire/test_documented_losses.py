@@ -7,7 +7,7 @@ import asyncio
 import os
 import subprocess
 import sys
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager, closing
 
 import confluent_kafka
 import pytest
@@ -18,7 +18,15 @@ from harness.schemas.registry_stand_in import standing_in
 from harness.tools.commands import Commands
 from harness.waiting import TIMEOUT_S, eventually
 
-from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer, TopicPartition
+from minikafka_client import (
+    Admin,
+    ClientError,
+    Consumer,
+    NewTopic,
+    Producer,
+    ResourceType,
+    TopicPartition,
+)
 from minikafka_client.schema_registry.json_schema import JsonSchemaSerializer
 
 each_library = pytest.mark.parametrize("library", ["librdkafka", "aiokafka"])
@@ -274,3 +282,46 @@ async def test_a_record_is_committed_while_it_is_processed(stage, library, optio
         await eventually(stage.committed, lambda offset: offset == (1 if options else 2))
     async with stage.member(library) as successor:
         assert await take(successor) == (b"in progress" if options else b"next")
+
+
+async def write_aborted_and_committed(stage):
+    await stage.create()
+    async with Producer(stage.bootstrap, transactional_id=stage.name) as producer:
+        await producer.begin_transaction()
+        await producer.send(stage.name, b"aborted")
+        await producer.abort_transaction()
+        async with producer.transaction():
+            await producer.send(stage.name, b"committed")
+
+
+@shows("By default, consumers", 'Use `isolation_level="read_committed"`.')
+@pytest.mark.parametrize(
+    ("library", "level", "first"),
+    [
+        ("librdkafka", None, b"committed"),
+        ("aiokafka", None, b"aborted"),
+        ("aiokafka", "read_committed", b"committed"),
+    ],
+)
+async def test_the_default_isolation_level_depends_on_the_client(stage, library, level, first):
+    await write_aborted_and_committed(stage)
+    async with stage.member(library, isolation_level=level) as consumer:
+        assert await take(consumer) == first
+
+
+@shows(
+    "By default, consumers", "For a queue, set the group's `share.isolation.level` to that value."
+)
+@pytest.mark.parametrize("configs", [{}, {"share.isolation.level": "read_committed"}])
+async def test_librdkafkas_share_consumer_receives_aborted_jobs_by_default(stage, configs):
+    await write_aborted_and_committed(stage)
+    async with Admin(stage.bootstrap) as admin:
+        start = {"share.auto.offset.reset": "earliest"}
+        await admin.alter_configs(ResourceType.GROUP, stage.name, start | configs)
+    options = {"bootstrap.servers": stage.bootstrap, "group.id": stage.name}
+    with closing(confluent_kafka.ShareConsumer(options)) as worker:
+        worker.subscribe([stage.name])
+        jobs = await eventually(
+            lambda: [job.value() for job in worker.poll(0.1) if not job.error()]
+        )
+    assert jobs[0] == (b"committed" if configs else b"aborted")

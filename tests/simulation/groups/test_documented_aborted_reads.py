@@ -4,14 +4,17 @@ import asyncio
 
 import pytest
 from harness.promises import shows
+from simulation.groups.test_documented_queue_losses import on_one_broker, work
 from simulation.replication.test_documented_losses import (
     FLUSH,
+    QUICK,
     SAFE,
     lose_power,
     restart_with,
     until_in_sync,
 )
 from simulation.sdk_world import simulated
+from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import run
 from simulation.tools.test_unclean_elections import kill, partition, start
 
@@ -25,6 +28,7 @@ COMPACTED = {
     "min.cleanable.dirty.ratio": "0.01",
     "segment.ms": "500",
 }
+EAGER_CLEANER = {"log.cleaner.backoff.ms": "500", "log.initial.task.delay.ms": "100"}
 
 
 async def commit(producer, value):
@@ -32,14 +36,48 @@ async def commit(producer, value):
         await producer.send("t", value, key=value)
 
 
-@shows("By default, consumers", 'Use `isolation_level="read_committed"`.')
-@simulated(1)
-async def test_a_consumer_receives_aborted_records_by_default(world):
+async def write_keyed(world, key, value):
+    async with Producer(world.bootstrap) as producer:
+        await producer.send("t", value, key=key)
+
+
+async def abort_delete_and_compact(world, producer):
+    await producer.abort_transaction()
+    await write_keyed(world, b"deleted", None)
+    for _ in range(8):
+        await commit(producer, b"committed")
+        await asyncio.sleep(1)
+
+
+async def revived(world):
+    return {b"aborted", b"deleted"} & set(await world.stored())
+
+
+async def write_aborted(world):
     await world.create([1])
     async with Producer(world.bootstrap, transactional_id="p") as producer:
         await producer.begin_transaction()
         await producer.send("t", b"aborted")
         await producer.abort_transaction()
+
+
+@shows(
+    "By default, consumers", "For a queue, set the group's `share.isolation.level` to that value."
+)
+@pytest.mark.parametrize("is_set", [False, True])
+@on_one_broker
+async def test_a_queue_delivers_aborted_jobs_by_default(world, is_set):
+    await write_aborted(world)
+    await write_keyed(world, None, b"job")
+    if is_set:
+        await run(world, "configs alter group g --set share.isolation.level=read_committed")
+    assert await work(world, start="earliest") == [b"aborted"] * (not is_set) + [b"job"]
+
+
+@shows("By default, consumers", 'Use `isolation_level="read_committed"`.')
+@simulated(1)
+async def test_a_consumer_receives_aborted_records_by_default(world):
+    await write_aborted(world)
     async with Consumer(world.bootstrap, "t", start="earliest") as consumer:
         assert [each.value async for each in consumer.records(1000)] == [b"aborted"]
     assert await world.stored() == []
@@ -69,25 +107,20 @@ async def test_a_power_failure_joins_an_open_transaction_to_the_next(world, sett
     assert await world.stored() == [b"never committed"] * (not settings) + [b"committed"]
 
 
-@shows("Uncommitted records appear committed", "and have such a replica copy its partitions again.")
-@pytest.mark.parametrize("is_copied", [False, True])
-@simulated(
-    "1+3",
-    SAFE
-    | {"log.cleaner.backoff.ms": "500", "log.initial.task.delay.ms": "100"}
-    | {"transaction.state.log.min.isr": "2"},
+@shows(
+    "Uncommitted records appear committed", "Have a replica that was away copy its partitions again"
 )
+@pytest.mark.parametrize("is_copied", [False, True])
+@simulated("1+3", SAFE | EAGER_CLEANER | {"transaction.state.log.min.isr": "2"})
 async def test_a_replica_that_was_away_misses_an_abort(world, is_copied):
     async with Admin(world.bootstrap) as admin:
         await admin.create_topic(NewTopic("t", assignments={0: [3, 1, 2]}, configs=COMPACTED))
     async with Producer(world.bootstrap, transactional_id="p") as producer:
         await producer.begin_transaction()
         await producer.send("t", b"aborted", key=b"aborted")
+        await write_keyed(world, b"deleted", b"deleted")
         await kill(world, 3)
-        await producer.abort_transaction()
-        for _ in range(8):
-            await commit(producer, b"committed")
-            await asyncio.sleep(1)
+        await abort_delete_and_compact(world, producer)
     if is_copied:
         files = world.nodes[3].copy_files()
         world.nodes[3].replace_files({k: v for k, v in files.items() if "/t-0/" not in k})
@@ -95,4 +128,29 @@ async def test_a_replica_that_was_away_misses_an_abort(world, is_copied):
     await until_in_sync(world)
     await run(world, "partitions elect t")
     assert partition(world).leader == 3
-    assert (b"aborted" in await world.stored()) == (not is_copied)
+    assert await revived(world) == (set() if is_copied else {b"aborted", b"deleted"})
+
+
+@shows(
+    "Uncommitted records appear committed",
+    "and keep `delete.retention.ms` longer than a copy takes.",
+)
+@pytest.mark.parametrize("retention_ms", [1000, pytest.param(60_000, marks=pytest.mark.slow)])
+@simulated("1+3", QUICK | EAGER_CLEANER | {"replica.fetch.max.bytes": "1500"})
+async def test_a_replica_that_is_copied_slowly_misses_an_abort(world, retention_ms):
+    configs = COMPACTED | {"delete.retention.ms": str(retention_ms)}
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("t", assignments={0: [1]}, configs=configs))
+    async with Producer(world.bootstrap, transactional_id="p") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"aborted", key=b"aborted")
+        await write_keyed(world, b"deleted", b"deleted")
+        for number in range(40):
+            await write_keyed(world, b"%d" % number, bytes(1000))
+        line = "partitions reassign t --brokers 2 --execute --throttle 1024"
+        moving = asyncio.ensure_future(run(world, line))
+        await until(lambda: any(size for _, size in world.nodes[2].segments("t-0")))
+        await abort_delete_and_compact(world, producer)
+    assert (partition(world).leader, await revived(world)) == (1, set())
+    assert await moving == []
+    assert await revived(world) == ({b"aborted", b"deleted"} if retention_ms == 1000 else set())

@@ -49,6 +49,27 @@ async def test_a_new_group_skips_the_existing_jobs(world, options):
     assert await work(world, **options) == [b"job"] * bool(options)
 
 
+@shows("A new share group skips", 'Use `start="earliest"`.')
+@pytest.mark.parametrize("options", [{}, {"start": "earliest"}])
+@on_one_broker
+async def test_a_running_group_skips_the_first_jobs_of_a_recreated_topic(world, options):
+    async def send_and_work(job):
+        await producer.send("t", job)
+        return [each.value async for each in worker.records(8000)]
+
+    await world.create([1])
+    async with (
+        Producer(world.bootstrap) as producer,
+        ShareConsumer(world.bootstrap, "t", group="g", **options) as worker,
+    ):
+        assert [each async for each in worker.records(8000)] == []
+        assert await send_and_work(b"before") == [b"before"]
+        await run(world, "topics delete t --yes")
+        await world.create([1])
+        assert await send_and_work(b"first") == [b"first"] * bool(options)
+        assert await send_and_work(b"later") == [b"later"]
+
+
 async def use_up_deliveries(world):
     """Let five consumers acquire the job and close, without passing it to any handler."""
     for delivery in range(1, 6):

@@ -7,6 +7,7 @@ import pytest
 from harness.promises import shows
 from harness.protocol.share_worker import Queue
 from harness.tools.examinations import codes
+from simulation.replication.test_documented_losses import restart_with
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import image, run
@@ -22,6 +23,7 @@ from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer, T
 pytestmark = pytest.mark.usefixtures("quiet")
 
 FIRST = TopicPartition("t", 0)
+METADATA = "/__cluster_metadata-0/"
 HOUR_S = 3600
 RETENTION = {"log.retention.ms": str(1000 * HOUR_S), "log.retention.check.interval.ms": "5000"}
 
@@ -78,7 +80,7 @@ async def test_consumers_stop_at_an_invalid_batch_that_was_not_checked(world, mo
         assert await world.stored() == [b"later"]
 
 
-@shows("A new partition refuses", "Create topics in advance, and check each `send`.")
+@shows("A new partition refuses", "Create topics in advance")
 @pytest.mark.parametrize("is_in_advance", [False, True])
 @simulated("1+3")
 async def test_a_first_batch_is_refused_for_good_once_the_second_is_stored(world, is_in_advance):
@@ -155,6 +157,89 @@ async def test_newer_files_hide_the_topic_of_a_backup(world, is_emptied):
     node.replace_files(backup if is_emptied else node.copy_files() | backup)
     await world.start()
     assert await world.stored() == [b"saved"] * is_emptied
+
+
+@shows("A node starts with older metadata", "Never restore `__cluster_metadata-0` alone.")
+@pytest.mark.parametrize("is_outdated", [False, True])
+@simulated(1, RETENTION)
+async def test_older_metadata_deletes_old_records_and_drops_new_ones(world, is_outdated):
+    """The backup knows neither the longer retention nor the producer ids that are in use."""
+    (node,) = world.nodes
+    await world.create([1], [1])
+    backup = node.copy_files()
+    await restart_with(world, {})  # The node takes a new block of producer ids.
+    await run(world, "configs alter topic t --set retention.ms=-1")
+    async with Producer(world.bootstrap) as producer:
+        await producer.send("t", b"kept", partition=0)
+        old_ms = node.machine.wall_ms() - 2000 * HOUR_S
+        await producer.send("t", b"old", partition=1, timestamp_ms=old_ms)
+    node.stop()
+    await node.down.wait()
+    if is_outdated:
+        metadata = {path: data for path, data in backup.items() if METADATA in path}
+        rest = {path: data for path, data in node.copy_files().items() if METADATA not in path}
+        node.replace_files(rest | metadata)
+    await world.start()
+    await write(world, b"new", partition=0)
+    await asyncio.sleep(40)
+    assert await world.stored() == [b"kept"] + [b"new", b"old"] * (not is_outdated)
+
+
+@shows("After a change to `cleanup.policy=compact`", "Copy those records to another topic first.")
+@pytest.mark.parametrize("is_copied", [False, True])
+@simulated(1, {"log.roll.ms": "1000"})
+async def test_compaction_deletes_the_records_without_a_key(world, is_copied):
+    async def read(topic):
+        async with Consumer(world.bootstrap, topic, start="earliest", until="end") as consumer:
+            return [each async for each in consumer]
+
+    await world.create([1])
+    await run(world, "topics create copy")
+    await write(world, b"no key")
+    await write(world, b"keyed", key=b"key")
+    if is_copied:
+        async with Producer(world.bootstrap) as producer:
+            await producer.send_many("copy", [r.value for r in await read("t") if r.key is None])
+    await run(world, "configs alter topic t --yes --set cleanup.policy=compact")
+    await asyncio.sleep(2)
+    await write(world, b"next segment", key=b"other")
+    await asyncio.sleep(60)
+    assert await world.stored() == [b"keyed", b"next segment"]
+    assert [each.value for each in await read("copy")] == [b"no key"] * is_copied
+
+
+@shows(
+    "An idempotent producer's retry",
+    "Raise `producer.id.expiration.ms` above the records' age, or set "
+    "`message.timestamp.type=LogAppendTime`.",
+)
+@pytest.mark.parametrize(
+    "remedy",
+    [
+        None,
+        f"broker --set producer.id.expiration.ms={72_000 * HOUR_S}",
+        "topic t --set message.timestamp.type=LogAppendTime",
+    ],
+)
+@simulated(1)
+async def test_a_retry_with_an_old_timestamp_is_stored_twice_after_a_restart(world, remedy):
+    (node,) = world.nodes
+    await world.create([1])
+    if remedy:
+        assert await run(world, f"configs alter {remedy}") == []
+    old_ms = node.machine.wall_ms() - 48_000 * HOUR_S
+    async with Producer(world.bootstrap) as producer:
+        await producer.send("t", b"first", timestamp_ms=old_ms)
+        world.network.cut("b1", "app", both=False)
+        sending = asyncio.ensure_future(producer.send("t", b"retried", timestamp_ms=old_ms))
+        await asyncio.sleep(1)
+        world.network.reset("b1", "app")
+        node.stop()
+        await node.down.wait()
+        world.network.heal("b1", "app", both=False)
+        await world.start()
+        await sending
+    assert await world.stored() == [b"first"] + [b"retried"] * (1 if remedy else 2)
 
 
 async def lag(world):

@@ -7,6 +7,7 @@ import re
 import pytest
 from harness.project_files import ROOT
 from harness.promises import shows
+from harness.waiting import eventually
 from simulation import damage_world
 from simulation.quorum.test_lost_disks import replace_disk
 from simulation.replication.test_hopeless_repairs import SETTINGS as REPAIR_SETTINGS
@@ -14,18 +15,20 @@ from simulation.replication.test_hopeless_repairs import delete_oldest_segments
 from simulation.replication.test_reassigning_damaged_replicas import reassign
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
-from simulation.tools.test_moving_replicas import SETTINGS, image, run
+from simulation.tools.test_moving_replicas import SETTINGS, image, run, run_action
 from simulation.tools.test_unclean_elections import kill, partition, start
 
 from minikafka.cli.exits import ToolError
+from minikafka.operations import Survey
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, leave_free
-from minikafka_client import Admin, ClientError, CorruptData, Producer
+from minikafka_client import Admin, ClientError, Consumer, CorruptData, Producer
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
 OLD, NEW = [b"old"], [b"new %d" % number for number in range(5)]
 QUICK = SETTINGS | {"replica.lag.time.max.ms": "2000", "auto.leader.rebalance.enable": "false"}
 SAFE = QUICK | {"min.insync.replicas": "2"}
+RACK_AWARE = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 FLUSH = {"log.flush.interval.messages": "1"}
 
 
@@ -95,6 +98,25 @@ async def test_an_acknowledged_record_survives_any_one_machine(world, failure, b
     assert await world.stored() == OLD + NEW
 
 
+@shows("When records can be lost", "survives the failure of any one machine.")
+@simulated("1+3", SAFE)
+async def test_a_crashed_leader_that_returns_before_its_followers_is_not_elected(world):
+    """The followers are only unreachable, so one of them still has the records."""
+    await begin(world)
+    await write(world, NEW)
+    links = [(follower, peer) for follower in ("b2", "b3") for peer in ("b1", "c1")]
+    for link in links:
+        world.network.cut(*link)
+    await until(lambda: list(partition(world).isr) == [1])
+    lose_power(world.nodes[1])
+    await asyncio.sleep(5)
+    await start(world, 1)
+    for link in links:
+        world.network.heal(*link)
+    await until_in_sync(world)
+    assert await world.stored() == OLD + NEW
+
+
 @shows("When records can be lost", "An upgrade does not enable that feature.")
 @pytest.mark.parametrize("level", [0, 1])
 @simulated("1+3", SAFE)
@@ -145,6 +167,24 @@ async def test_a_power_failure_loses_unflushed_records(world, replicas, settings
     await start(world, 2, 3)
     await start(world, 1)
     await until_in_sync(world)
+    assert await world.stored() == OLD + NEW * bool(settings)
+
+
+@shows("A power failure loses", "Set `log.flush.interval.messages=1`.")
+@pytest.mark.parametrize("settings", [{}, FLUSH], ids=["default", "flush"])
+@simulated("1+3", SAFE)
+async def test_a_follower_that_leads_after_a_power_failure_has_only_what_it_flushed(
+    world, settings
+):
+    await restart_with(world, settings)
+    await begin(world)
+    await write(world, NEW)
+    for node in world.nodes[1:]:
+        lose_power(node)
+    await asyncio.sleep(5)
+    await start(world, 2, 3)
+    assert await run(world, "partitions elect t --unclean --lost 1") == []
+    await asyncio.sleep(3)
     assert await world.stored() == OLD + NEW * bool(settings)
 
 
@@ -267,3 +307,55 @@ async def test_two_empty_voters_start_a_cluster_without_topics(world, rounds):
         assert ("t" in await admin.list_topics()) == (len(rounds) == 2)
     if len(rounds) == 2:
         assert await world.stored() == OLD
+
+
+def isolate_first_node(world, change):
+    for peer in "b2", "b3":
+        change("b1", peer)
+
+
+async def is_healthy(address):
+    try:
+        async with Admin(address) as admin:
+            await run_action(Survey(admin), "cluster health")
+    except ToolError:
+        return False
+    return True
+
+
+async def partition_of_key(address):
+    async with Producer(address) as producer:
+        return (await producer.send("t", b"value", key=b"key")).partition
+
+
+@shows("After you add partitions", "Add partitions only while `cluster health` reports no problem.")
+@pytest.mark.parametrize("is_checked", [False, True])
+@simulated(3, SAFE)
+async def test_an_isolated_node_keeps_reporting_the_old_number_of_partitions(world, is_checked):
+    isolated, other, _ = (node.address for node in world.nodes)
+    await world.create([2, 3])
+    isolate_first_node(world, world.network.cut)
+    await asyncio.sleep(10)
+    if is_checked:
+        assert not await is_healthy(other)
+        isolate_first_node(world, world.network.heal)
+        await eventually(lambda: is_healthy(other), interval_s=1)
+    async with Admin(other) as admin:
+        await admin.create_partitions("t", 2)
+    await asyncio.sleep(1)
+    chosen = [await partition_of_key(each) for each in (isolated, other)]
+    assert chosen == [1 if is_checked else 0, 1]
+
+
+@shows("Consumers at an isolated follower", "The SDK leaves it in seconds")
+@simulated(3, SAFE | {"replica.selector.class": RACK_AWARE}, racks=True)
+async def test_the_sdk_leaves_an_isolated_follower_in_its_rack(world):
+    await begin(world, [2, 1, 3])
+    rack = world.nodes[0].settings.broker_rack
+    async with Consumer(world.bootstrap, "t", start="earliest", client_rack=rack) as consumer:
+        assert [each.value async for each in consumer.records(3000)] == OLD
+        isolate_first_node(world, world.network.cut)
+        async with Producer(world.nodes[1].address) as producer:
+            await producer.send_many("t", NEW)
+        assert await consumer.poll(timeout_ms=100) == []
+        assert [each.value async for each in consumer.records(20_000)] == NEW

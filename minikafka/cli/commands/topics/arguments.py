@@ -57,7 +57,9 @@ status 1.
 """,
     "alter": """\
 Add partitions to a topic. Existing records stay where they are, so new records
-with the same key may go to another partition.
+with the same key may go to another partition. Run `minikafka cluster health`
+first, because a node that is cut off from the others keeps reporting the old
+number of partitions to its producers.
 
 examples:
   minikafka topics alter orders --partitions 12
