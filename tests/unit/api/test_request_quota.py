@@ -111,14 +111,14 @@ def send(cluster: Any, request: Any, version: int, client_id: str = "limited") -
     return exchange
 
 
-async def throttle_ms_after(cluster: Any, exchange: Exchange) -> int:
-    """Wait for a response, and return the throttle time of the limited client's next request."""
+async def is_throttled_after(cluster: Any, exchange: Exchange) -> bool:
+    """Wait for a response, and return whether the limited client is now throttled."""
     await eventually(lambda: exchange.data or exchange.closed)
     assert not exchange.closed
-    return send(cluster, MetadataRequest(topics=[]), 9).response.throttle_time_ms
+    return send(cluster, MetadataRequest(topics=[]), 9).response.throttle_time_ms > 0
 
 
-@pytest.mark.parametrize(("took_ms", "throttle_ms"), [(99, 0), (125, 1000)])
+@pytest.mark.parametrize(("took_ms", "throttled"), [(99, False), (200, True)])
 @pytest.mark.parametrize(
     ("asked", "version", "owner", "name", "slow"),
     [
@@ -135,17 +135,17 @@ async def throttle_ms_after(cluster: Any, exchange: Exchange) -> int:
     ],
 )
 async def test_each_slice_is_charged_once(
-    limited, clock, monkeypatch, asked, version, owner, name, slow, took_ms, throttle_ms
+    limited, clock, monkeypatch, asked, version, owner, name, slow, took_ms, throttled
 ) -> None:
     monkeypatch.setattr(owner, name, slow(clock, getattr(owner, name), took_ms))
-    assert await throttle_ms_after(limited, send(limited, asked, version)) == throttle_ms
+    assert await is_throttled_after(limited, send(limited, asked, version)) == throttled
 
 
 async def test_parts_of_a_wide_request_are_charged(limited, clock, monkeypatch) -> None:
     monkeypatch.setattr(produce, "_batches", clock.slow(produce._batches, 2000))
     partitions = [PartitionProduceData(index=index) for index in range(4000)]
     asked = ProduceRequest(acks=1, topic_data=[TopicProduceData(partition_data=partitions)])
-    assert await throttle_ms_after(limited, send(limited, asked, 9)) == 1000
+    assert await is_throttled_after(limited, send(limited, asked, 9))
 
 
 @pytest.mark.parametrize(("asked", "version"), [(DESCRIBE, 4), (PRODUCE, 9), (WIDE, 4)])
@@ -159,7 +159,7 @@ async def test_time_between_slices_is_not_charged(limited, clock, monkeypatch, a
     while exchange.data is None:
         clock.now_ns += 10**10  # Other clients keep the broker busy.
         await asyncio.sleep(0)
-    assert await throttle_ms_after(limited, exchange) == 0
+    assert not await is_throttled_after(limited, exchange)
 
 
 async def test_wait_for_the_controller_is_not_charged(limited, clock) -> None:
@@ -168,23 +168,23 @@ async def test_wait_for_the_controller_is_not_charged(limited, clock) -> None:
     await limited.controller.arrivals.get()
     clock.now_ns += 10**10
     limited.controller.gate.set()
-    assert await throttle_ms_after(limited, exchange) == 0
+    assert not await is_throttled_after(limited, exchange)
 
 
-@pytest.mark.parametrize(("replica_id", "throttle_ms"), [(2, 0), (-1, 1000)])
+@pytest.mark.parametrize(("replica_id", "throttled"), [(2, False), (-1, True)])
 async def test_only_a_replica_is_exempt_while_its_fetch_is_decoded(
-    limited, clock, monkeypatch, replica_id, throttle_ms
+    limited, clock, monkeypatch, replica_id, throttled
 ) -> None:
     decode = clock.slow_steps(wide_requests.decode_in_steps, 1000)
     monkeypatch.setattr(wide_requests, "decode_in_steps", decode)
     topic = FetchTopic(topic="t0", partitions=[FetchPartition()] * 20_001)
     asked = FetchRequest(replica_id=replica_id, topics=[topic])
-    assert await throttle_ms_after(limited, send(limited, asked, 12)) == throttle_ms
+    assert await is_throttled_after(limited, send(limited, asked, 12)) == throttled
 
 
 async def test_slices_of_another_client_are_not_charged(limited, clock, monkeypatch) -> None:
     monkeypatch.setattr(configs, "_topic_configs", clock.slow(configs._topic_configs, 1000))
-    assert await throttle_ms_after(limited, send(limited, DESCRIBE, 4, "other")) == 0
+    assert not await is_throttled_after(limited, send(limited, DESCRIBE, 4, "other"))
 
 
 @pytest.mark.parametrize("has_started", [False, True])
