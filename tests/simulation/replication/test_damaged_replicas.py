@@ -6,12 +6,14 @@ See docs/design/replication.md#damage-and-repair.
 import asyncio
 import errno
 import itertools
+from contextlib import closing
 from functools import partial
 
 import pytest
 from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from minikafka.records.varint import varint
 from minikafka.runtime.disk.write_errors import lost_write
 from minikafka.server.log.damage.marked_segments import damage_of
@@ -20,6 +22,7 @@ from minikafka.server.replication.repair.damaged_replica import RepairState
 from minikafka.sim.combined.file_actions import write_files
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
 from minikafka.sim.mount import Mount
+from minikafka.sim.transactions.client import Call, ProtocolClient
 from minikafka_client import Admin, Consumer, CorruptData, Producer, ResourceType, TopicPartition
 
 EARLY_CHECK = {"log.initial.task.delay.ms": "6000"}
@@ -79,6 +82,32 @@ def test_consumer_that_meets_damage_waits_briefly_and_sees_no_error():
         assert world.replicas(first).repairs.repaired_count == 1
 
     run(scenario, NO_CHECK)
+
+
+def test_former_leader_sends_consumers_away_from_its_damage():
+    async def scenario(world, first, *_):
+        async def fetch(offset, **fields):
+            wanted = FetchPartition(fetch_offset=offset, partition_max_bytes=1000)
+            request = FetchRequest(topics=[FetchTopic(topic="t", partitions=[wanted])], **fields)
+            response = await client.call_at(first, Call(None, request, 11, lambda _: 0))
+            data = response.responses[0].partitions[0]
+            return data.error_code, data.preferred_read_replica, bool(data.records)
+
+        await world.stop(first)
+        world.flip(first, 0)
+        leave_free(world.nodes[first], reserve_bytes * 6 // 5)  # There is no room for a repair.
+        await world.start(first)
+        await world.until(lambda: states(world, first) and first not in world.partition.isr)
+        with closing(ProtocolClient(world.cluster, "careless")) as client:
+            assert await fetch(2) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, -1, False)
+            assert await fetch(2, rack_id="r") == (0, world.partition.leader, False)
+            assert await fetch(2, replica_id=-2) == (ErrorCode.KAFKA_STORAGE_ERROR, -1, False)
+            assert await fetch(COUNT - 1) == (0, -1, True)
+
+    selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+    reserve_bytes = 10 << 20
+    reserve = {"minikafka.disk.reserve.bytes": str(reserve_bytes)}
+    run(scenario, EARLY_CHECK | reserve | {"replica.selector.class": selector})
 
 
 @pytest.mark.parametrize("intact", range(3))

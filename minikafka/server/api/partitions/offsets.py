@@ -38,9 +38,6 @@ from minikafka.server.replication.fetch.fetched_partitions import CONSUMER, DEBU
 from minikafka.server.replication.partition import Partition
 from minikafka.server.security.authorizer.permissions import Permission
 
-"""The special replica ids with which a consumer and a debugging tool identify themselves. Unlike a
-consumer, a debugging tool may also query followers.
-"""
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 
 LATEST = -1
