@@ -315,12 +315,13 @@ def isolate_first_node(world, change):
 
 
 async def is_healthy(address):
+    """Return whether `cluster health` succeeds. It also fails if it cannot run a check."""
     try:
         async with Admin(address) as admin:
-            await run_action(Survey(admin), "cluster health")
+            await run_action(survey := Survey(admin), "cluster health")
     except ToolError:
         return False
-    return True
+    return not survey.gaps
 
 
 async def partition_of_key(address):
@@ -337,7 +338,7 @@ async def test_an_isolated_node_keeps_reporting_the_old_number_of_partitions(wor
     isolate_first_node(world, world.network.cut)
     await asyncio.sleep(10)
     if is_checked:
-        assert not await is_healthy(other)
+        assert [await is_healthy(each) for each in (isolated, other)] == [False, False]
         isolate_first_node(world, world.network.heal)
         await eventually(lambda: is_healthy(other), interval_s=1)
     async with Admin(other) as admin:
