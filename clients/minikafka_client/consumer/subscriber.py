@@ -126,11 +126,11 @@ class Subscriber:
             self._unsubscribing = self._scope.spawn(self._unsubscribe(timeout_s), "unsubscribing")
             await self._until_unsubscribed()
 
-    async def close(self, timeout_s: float, *, was_stopped: bool) -> BaseException | None:
-        """Commit and leave the group for good. Return the exception of `on_revoked`, or None."""
+    async def close(self, timeout_s: float, *, was_stopped: bool) -> None:
+        """Commit and leave the group for good."""
         self._is_closing = True
         await self._until_unsubscribed()
-        return await self._hand_over(timeout_s, was_stopped=was_stopped)
+        await self._hand_over(timeout_s, was_stopped=was_stopped)
 
     async def _unsubscribe(self, timeout_s: float) -> None:
         subscriptions = self._subscriptions
@@ -147,11 +147,9 @@ class Subscriber:
         if self._unsubscribing is not None and not self._unsubscribing.done():
             await asyncio.wait([self._unsubscribing])
 
-    async def _hand_over(
-        self, timeout_s: float, *, was_stopped: bool = False
-    ) -> BaseException | None:
+    async def _hand_over(self, timeout_s: float, *, was_stopped: bool = False) -> None:
         if self._committer is None:
-            return None
+            return
         deadline, drain_s = self._cluster.deadline(timeout_s), DRAIN_SHARE * timeout_s
         if (wanted_ms := self.topics.settings.drain_timeout_ms) is not None:
             drain_s = min(drain_s, wanted_ms / 1000)
@@ -163,14 +161,12 @@ class Subscriber:
             leases.leave_loop(lease)
         if leases.thread_is_idle is not None:
             leases.thread_is_idle.set()
-        hook_error = None
         if self.member is not None:
-            hook_error = await self.member.leave(deadline)
+            await self.member.leave(deadline)
         else:
             await self._committer.auto_commit(deadline)
         if was_stopped and self._committer.is_automatic:
             leases.log_repeated(unfinished)  # Only now, because `on_revoked` may commit them.
-        return hook_error
 
     def _tracker_of(self, names: tuple[str, ...], pattern: re.Pattern[str] | None) -> TopicTracker:
         settings = self.topics.settings._replace(topics=names, pattern=pattern)

@@ -40,6 +40,7 @@ _FIRST_INTERVAL_S: Final = 0.05
 partitions shortly after the first member joins.
 """
 _HEARTBEAT_TIMEOUT_S: Final = 10.0
+_SESSION_TIMEOUT_S: Final = 45.0  # This is the brokers' default. They do not report their value.
 _NO_PARTITIONS_AFTER_S: Final = 15.0
 _NO_PARTITIONS: Final = (
     "group %s gives this worker no partitions: either its topics do not exist, or the brokers "
@@ -125,10 +126,13 @@ class ShareMembership:
         self._on_assignment()
         self._trouble.clear("heartbeats")
         if self._may_have_joined:
-            answer = await self._ask(_LEAVE_EPOCH, deadline)
-            if answer.error_code not in _DROPPED:
-                self._coordinator.check(answer.error_code, answer.error_message)
+            await self._coordinator.keep_leaving(self._send_leave, deadline, _SESSION_TIMEOUT_S)
             self._may_have_joined = False
+
+    async def _send_leave(self, deadline: float) -> None:
+        answer = await self._ask(_LEAVE_EPOCH, deadline)
+        if answer.error_code not in _DROPPED:
+            self._coordinator.check(answer.error_code, answer.error_message)
 
     async def _heartbeat(self) -> float:
         """Send one heartbeat, and return the seconds until the next one is due."""
