@@ -129,7 +129,7 @@ def test_only_replica_reports_a_lost_segment_and_serves_the_rest(
 async def test_the_log_and_the_repair_say_to_keep_records_in_an_old_format(
     tmp_path: Path, capfd: pytest.CaptureFixture[str], magic: int
 ) -> None:
-    """The repair loses them, as docs/operating/migrating.md warns."""
+    """With `--yes`, the repair loses them, as docs/operating/migrating.md warns."""
     advice = f"message format v{magic} is not supported, only v2 is; keep the file"
     with RunningBroker(tmp_path, EAGER_CHECK) as node:
         await fill(node.bootstrap, 1)
@@ -142,6 +142,10 @@ async def test_the_log_and_the_repair_say_to_keep_records_in_an_old_format(
         assert node.output_file.read_text().count(advice) == 2
         assert "storage repair" not in node.output_file.read_text()
 
+        contents = sealed.read_bytes()
+        assert main(["storage", "repair", str(sealed.parent)]) == 1
+        assert advice in capfd.readouterr().out
+        assert sealed.read_bytes() == contents
         assert main(["storage", "repair", "--yes", str(sealed.parent)]) == 0
         assert advice in capfd.readouterr().out
         node.start()

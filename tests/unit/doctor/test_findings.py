@@ -216,6 +216,7 @@ def test_lossy_repair_is_advised_for_one_node_once_no_replica_expects_a_copy() -
     (finding,) = damaged(dict.fromkeys((1, 2, 3), "no_copy"))
     assert finding.code == "no-intact-copy"
     assert "stop broker 2, run `minikafka storage repair '/data 2/orders-0'`" in finding.remedy
+    assert "old formats v0 and v1 unchanged" in finding.remedy
 
 
 def test_a_voter_with_a_new_disk_is_reported_at_once() -> None:

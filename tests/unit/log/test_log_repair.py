@@ -11,6 +11,7 @@ from select import select
 from typing import Any
 
 import pytest
+from harness.tools.advice import old_message
 from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
 
 from minikafka.cli.main import main
@@ -117,6 +118,38 @@ def test_ambiguous_overlap_is_left_to_the_operator(
     assert (folder / kept).read_bytes() == before[kept]
     assert len(list(folder.glob("*.cut"))) == 1
     assert not repair(capfd, folder)["repaired"]
+
+
+@pytest.mark.parametrize("magic", [0, 1])
+@pytest.mark.parametrize("is_damaged_too", [False, True])
+def test_old_formats_are_not_skipped_unasked(
+    folder: Path, capfd: Capture, magic: int, is_damaged_too: bool
+) -> None:
+    other = shutil.copytree(folder, folder.with_name("t-1"))
+    for damaged in (other, folder) if is_damaged_too else (other,):
+        overwrite(damaged / SECOND, SIZE - 3, b"!")
+    (folder / FIRST).write_bytes(old_message(magic, bytes(200_000)))
+    before = {path.name: path.read_bytes() for path in folder.iterdir()}
+
+    result = repair(capfd, folder.parent, status=1)
+    (old,) = result["oldFormats"]
+    assert (old["topic"], old["partition"], old["file"]) == ("t", 0, str(folder / FIRST))
+    assert [loss["partition"] for loss in result["losses"]] == [1]
+    assert not repair(capfd, other, "--dry-run")["losses"]
+    assert main(["storage", "repair", str(folder)]) == 1
+    assert "Pass --yes" in (output := capfd.readouterr().out)
+    assert "No damage" not in output
+    assert len(repair(capfd, folder, "--dry-run", status=1)["losses"]) == 1 + is_damaged_too
+    assert {path.name: path.read_bytes() for path in folder.iterdir()} == before
+
+    assert repair(capfd, folder, "--yes")["repaired"]
+    assert not repair(capfd, folder)["losses"]
+
+
+def test_a_damaged_first_message_hides_the_old_format(folder: Path, capfd: Capture) -> None:
+    (folder / FIRST).write_bytes(3 * old_message(1, b"old"))
+    overwrite(folder / FIRST, len(old_message(1, b"")), b"!")
+    assert repair(capfd, folder)["repaired"]
 
 
 @pytest.mark.parametrize("what", DAMAGE)

@@ -47,7 +47,8 @@ examples:
   minikafka storage repair data/orders-0
 
 Unless you pass --dry-run, the command removes the .damaged files even if it
-finds no damage.
+finds no damage. Without a terminal or --yes, it leaves a partition with records
+in the message formats v0 and v1 unchanged, and exits with status 1.
 """,
     "info": """\
 Show which cluster and node the directories of a node belong to.
