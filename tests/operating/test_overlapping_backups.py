@@ -104,6 +104,15 @@ def test_the_start_after_a_failure_holds_no_lock(machine: Machine) -> None:
         machine.run(BACKUP)
 
 
+@pytest.mark.parametrize("command", [BACKUP, RESTORE], ids=["backup", "restore"])
+@pytest.mark.parametrize("descriptor", [8, 9])
+def test_the_caller_keeps_its_own_lock(machine: Machine, command: str, descriptor: int) -> None:
+    locking = f"exec {descriptor}> jobs.lock\nflock {descriptor}\nexec {command}\n"
+    (machine.root / "job").write_text(machine.localized(locking))
+    with paused(machine, "bash job", "-czPf" if command == BACKUP else "-xzPf"):
+        assert attempt(machine, "flock --nonblock jobs.lock true").returncode == 1
+
+
 def test_another_node_is_backed_up_meanwhile(machine: Machine) -> None:
     other = (SETTINGS + FORMAT).replace("server.properties", "other.properties")
     machine.run(other.replace("minikafka/data", "minikafka/other"))
