@@ -140,7 +140,7 @@ async def test_close_raises_the_error_of_on_revoked_if_leaving_runs_out_of_time(
 @simulated(1)
 async def test_a_member_that_the_group_no_longer_knows_has_left(world, monkeypatch, caplog):
     consumer = await joined(world, "classic")
-    intercept(monkeypatch, LeaveGroupResponse, refuse(ErrorCode.UNKNOWN_MEMBER_ID))
+    intercept(monkeypatch, LeaveGroupResponse, *[refuse(ErrorCode.UNKNOWN_MEMBER_ID)] * 2)
     await consumer.close()
     assert "could not leave" not in caplog.text
 
