@@ -125,7 +125,10 @@ class _Replica:
             world.findings.violate(NOT_DELETED, f"{self.name} has lost {lost[:3]}")
 
     def describe_pending_work(self) -> str:
-        """Describe an unfinished move or an overdue compaction, or return "" if there is none."""
+        """Describe an unfinished move or an overdue compaction, or return "" if there is none.
+
+        The text changes whenever compaction makes progress.
+        """
         log, broker = self.partition.log, self._world.cluster.nodes[self._node_id].broker
         replicas = replicas_of(broker) if broker else None
         if replicas and replicas.alter_log_dirs.copy_of(log):
@@ -134,8 +137,9 @@ class _Replica:
         first_dirty = max(self._first_dirty(), log.log_start_offset)
         dirty = sum(each.size for each in sealed if each.base_offset >= first_dirty)
         is_due = dirty > log.settings.min_cleanable_dirty_ratio * sum(each.size for each in sealed)
-        is_compacted = "compact" in log.settings.cleanup_policy
-        return f"{self.name} is due for compaction" if is_due and is_compacted else ""
+        if not is_due or "compact" not in log.settings.cleanup_policy:
+            return ""
+        return f"{self.name} is due for compaction of {log.size_bytes} bytes from {first_dirty} on"
 
     def _first_dirty(self) -> int:
         """Return the offset up to which the cleaner believes that it has compacted the replica."""
@@ -217,7 +221,7 @@ class Audit(Part):
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._describe_reading: Callable[[], str] = lambda: ""
+        self._reading: Callable[[], str] = lambda: ""
 
     def patches(self) -> Patches:
         return [watch_log_messages(self._check_message)]
@@ -233,7 +237,7 @@ class Audit(Part):
         world = self._world
         await self._audit()
         world.ledger.check_transactions()
-        await world.cluster.until(RECOVERY_TIMEOUT_S, self._describe_pending_work)
+        await self._wait_while_advancing(self._describe_pending_work)
         world.log_event("all nodes crash before the second audit")
         for node in world.cluster.nodes.values():
             node.crash(power="fsync" in world.parts)
@@ -246,28 +250,37 @@ class Audit(Part):
             if (entries := list(islice(lacking(), 3)))
         )
 
+    def _describe_reading(self) -> str:
+        return self._reading()
+
     def _describe_pending_work(self) -> str:
         return "; ".join(filter(None, map(_Replica.describe_pending_work, _replicas(self._world))))
 
     async def _audit(self) -> None:
         world = self._world
         await world.settle()
-        self._describe_reading = lambda: "the audit has not started"
+        self._reading = lambda: "the audit has not started"
         world.loop.machine(world.unique("audit")).start(self._read_all_replicas)
-        # The limit counts the time without progress, because short reads of a slow disk take long.
-        while obstacle := self._describe_reading():
-            await world.cluster.until(RECOVERY_TIMEOUT_S, partial(self._if_current, obstacle))
+        await self._wait_while_advancing(self._describe_reading)
 
-    def _if_current(self, obstacle: str) -> str:
-        return obstacle if obstacle == self._describe_reading() else ""
+    async def _wait_while_advancing(self, describe: Callable[[], str]) -> None:
+        """Wait until `describe` returns "". Each change of its text restarts the time limit,
+        because short reads and tiny compaction steps take long on a slow disk.
+        """
+
+        def if_current(obstacle: str) -> str:
+            return obstacle if obstacle == describe() else ""
+
+        while obstacle := describe():
+            await self._world.cluster.until(RECOVERY_TIMEOUT_S, partial(if_current, obstacle))
 
     async def _read_all_replicas(self) -> None:
         with closing(ProtocolClient(self._world.cluster, "audit")) as client:
             for replica in _replicas(self._world):
-                self._describe_reading = replica.describe_reading
+                self._reading = replica.describe_reading
                 replica.check_log_start()
                 await replica.check_records(client)
-        self._describe_reading = lambda: ""
+        self._reading = lambda: ""
 
     def _check_message(self, record: logging.LogRecord) -> None:
         world, message = self._world, record.getMessage()

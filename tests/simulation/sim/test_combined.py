@@ -16,6 +16,7 @@ from minikafka.records.builder import build_batch
 from minikafka.runtime.slices import in_slices
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.sim import __main__ as program
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, ClusterOutcome
 from minikafka.sim.cluster.watcher import partitions_of
@@ -75,6 +76,24 @@ def test_the_audit_may_read_slowly_but_must_advance(is_stuck, monkeypatch) -> No
     violations = run_only(1, "1", "writer").violations
     assert ["cannot be read beyond offset 0" in each for each in violations] == [True] * is_stuck
     assert is_stuck or slow_reads == sorted(set(slow_reads)), "all slow reads are of one replica"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_stuck", [False, True])
+def test_compaction_may_be_slow_but_must_advance(is_stuck, monkeypatch) -> None:
+    async def clean_slowly(cleaner, due, pace, clean=LogCleaner._clean):
+        if len(slow_passes) < 3:
+            slow_passes.append(due.dirty.first_dirty)
+            await asyncio.sleep(RECOVERY_TIMEOUT_S * 0.75)
+            if is_stuck:
+                return
+        await clean(cleaner, due, pace)
+
+    slow_passes = []
+    monkeypatch.setattr(LogCleaner, "_clean", clean_slowly)
+    violations = run_only(1, "1", "writer, compaction, many keys, small key map").violations
+    assert ["is due for compaction" in each for each in violations] == [True] * is_stuck
+    assert is_stuck or len(set(slow_passes)) == 3, "each slow pass has advanced"
 
 
 @pytest.mark.slow
