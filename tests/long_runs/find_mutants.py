@@ -15,6 +15,7 @@ from pathlib import Path
 from mutants import (
     address_mutants,
     broker_mutants,
+    careless_mutants,
     cluster_mutants,
     combined_mutants,
     queue_mutants,
@@ -30,7 +31,7 @@ FAMILIES = {
     "cluster": cluster_mutants.MUTANTS,
     "transactions": transaction_mutants.MUTANTS,
     "queues": queue_mutants.MUTANTS,
-    "combined": combined_mutants.MUTANTS | address_mutants.MUTANTS,
+    "combined": combined_mutants.MUTANTS | address_mutants.MUTANTS | careless_mutants.MUTANTS,
 }
 MUTANTS = {
     f"{family}: {name}": each for family, found in FAMILIES.items() for name, each in found.items()

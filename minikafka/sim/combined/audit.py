@@ -59,7 +59,7 @@ def _error_code(response: FetchResponse) -> int:
     return response.error_code or response.responses[0].partitions[0].error_code
 
 
-class _Replica:
+class Replica:
     """Fetches from one replica with read_committed, whether or not it is the leader."""
 
     def __init__(self, world: World, node_id: int, partition: Partition) -> None:
@@ -68,16 +68,24 @@ class _Replica:
         self._checked_end = 0
         self._world = world
         self._node_id = node_id
-        self._log = world.ledger.log((partition.topic_id, partition.index), partition.name)
+        self.log = world.ledger.log((partition.topic_id, partition.index), partition.name)
 
     async def fetch(
-        self, client: ProtocolClient, offset: int, max_bytes: int
+        self,
+        client: ProtocolClient,
+        offset: int,
+        max_bytes: int,
+        *,
+        max_wait_ms: int = 200,
+        rack: str = "",
     ) -> tuple[int, list[Entry]]:
         """Fetch and check one response, and return the next offset and the records' entries."""
         world, index, reader = self._world, self.partition.index, f"a fetch of {self.name}"
         wanted = FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=max_bytes)
         topic = FetchTopic(topic_id=self.partition.topic_id, partitions=[wanted])
-        request = FetchRequest(isolation_level=1, max_wait_ms=200, min_bytes=1, topics=[topic])
+        request = FetchRequest(
+            isolation_level=1, max_wait_ms=max_wait_ms, min_bytes=1, topics=[topic], rack_id=rack
+        )
         call = Call(None, request, 13, _error_code)
         try:
             data = (await client.call_at(self._node_id, call)).responses[0].partitions[0]
@@ -91,7 +99,7 @@ class _Replica:
         first = end = offset
         if not self.partition.is_leader:
             # As in Kafka, a follower may keep diverging batches below the leader's log start.
-            first = max(first, world.cluster.partitions.log(self._log.key).deleted_end)
+            first = max(first, world.cluster.partitions.log(self.log.key).deleted_end)
         aborted, records = AbortedTransactions(data.aborted_transactions or ()), []
         for at, header in walk(data.records or b""):
             batch, end = memoryview(data.records)[at : at + header.size_bytes], header.next_offset
@@ -102,11 +110,11 @@ class _Replica:
                 ]
         entries = [entry for each in records if (entry := world.ledger.read(reader, each))]
         got = {each.offset for each in records}
-        world.ledger.check_passed(reader, self._log, range(offset, end), got)
+        world.ledger.check_passed(reader, self.log, range(offset, end), got)
         return end, entries
 
     def check_log_start(self) -> None:
-        world, log, start = self._world, self._log, self.partition.log.log_start_offset
+        world, log, start = self._world, self.log, self.partition.log.log_start_offset
         if self.partition.is_leader and start < log.deletion_confirmed:
             message = f"{self.name} starts at {start}, below {log.deletion_confirmed}"
             world.findings.violate(STAYS_DELETED, message)
@@ -114,7 +122,7 @@ class _Replica:
 
     def check_deletions(self) -> None:
         """Check that each record below the log start was old enough, or was asked to be deleted."""
-        world, log, start = self._world, self._log, self.partition.log.log_start_offset
+        world, log, start = self._world, self.log, self.partition.log.log_start_offset
         settings = self.partition.log.settings
         if settings.retention_bytes >= 0:
             return  # The ledger does not know how large the leader's log was.
@@ -192,9 +200,9 @@ class _Replica:
                 self._world.findings.violate(LAST_VALUE, f"{self.name} has {entry}, not {newest}")
 
 
-def _replicas(world: World) -> list[_Replica]:
+def serving_replicas(world: World) -> list[Replica]:
     return [
-        _Replica(world, node_id, partition)
+        Replica(world, node_id, partition)
         for node_id, node in world.cluster.nodes.items()
         if node.is_serving and node.broker is not None
         for partition in partitions_of(node.broker)
@@ -207,7 +215,7 @@ async def auditor(world: World, name: str, random: Random) -> None:
     client = ProtocolClient(world.cluster, name)
     while not world.is_calm:
         await world.pause(random)
-        if found := _replicas(world):
+        if found := serving_replicas(world):
             replica = pick(random, found)
             replica.check_deletions()
             start, end = replica.partition.log.log_start_offset, replica.partition.high_watermark
@@ -254,7 +262,8 @@ class Audit(Part):
         return self._reading()
 
     def _describe_pending_work(self) -> str:
-        return "; ".join(filter(None, map(_Replica.describe_pending_work, _replicas(self._world))))
+        replicas = serving_replicas(self._world)
+        return "; ".join(filter(None, map(Replica.describe_pending_work, replicas)))
 
     async def _audit(self) -> None:
         world = self._world
@@ -276,7 +285,7 @@ class Audit(Part):
 
     async def _read_all_replicas(self) -> None:
         with closing(ProtocolClient(self._world.cluster, "audit")) as client:
-            for replica in _replicas(self._world):
+            for replica in serving_replicas(self._world):
                 self._reading = replica.describe_reading
                 replica.check_log_start()
                 await replica.check_records(client)

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from minikafka.sim.cluster.deployment import NODE_USER
 from minikafka.sim.combined import (
     audit,
+    careless,
     damage,
     failed_restart,
     file_actions,
@@ -150,6 +151,10 @@ PARTS: Final = {
     ),
     lost_jobs.PART: PartSpec(0.5, needs=("sharer",)),
     "auditor": PartSpec(0.6, _clients(audit.auditor, exits=True)),
+    "careless reader": PartSpec(
+        0.4, _clients(careless.careless_reader, exits=True), needs=(PEERS,)
+    ),
+    "careless transactor": PartSpec(0.25, _clients(careless.careless_transactor, exits=True)),
     "slow reader": PartSpec(0.1, _clients(windows.slow_reader, 3, exits=True)),
     "raw transactions": PartSpec(0.05, writers.raw_transactions),
     "ACLs": PartSpec(

@@ -98,7 +98,7 @@ class ReturnedFiles(Part):
         if is_set_aside:
             findings.reach("restored files set aside")
             is_compacted = log.key[0] in world.cluster.partitions.ever_compacted
-            has_reason = is_compacted or "transactor" in world.parts
+            has_reason = is_compacted or any(each.endswith("transactor") for each in world.parts)
             findings.require(has_reason, SERVED_AGAIN, f"the files of a {loss} were set aside")
             return
         findings.reach(f"{loss} taken back")

@@ -18,6 +18,7 @@ from minikafka.sim.cluster.parameters import ClusterParameters, between, pick
 from minikafka.sim.cluster.schedule import TARGETS, Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 from minikafka.sim.combined import (
+    careless,
     catalog,
     damage,
     failed_restart,
@@ -43,6 +44,7 @@ from minikafka.sim.transactions import parameters as transactions
 BRANCHES: Final = (
     *windows.BRANCHES,
     *probes.BRANCHES,
+    *careless.BRANCHES,
     *operations.BRANCHES,
     *failed_restart.BRANCHES,
     *file_actions.BRANCHES,

@@ -345,10 +345,6 @@ class Processor:
         if code in _ABORTED:
             self._service.transactions.refused(self._producer, code)
         expected = [*_PRODUCER_FENCED, *_MEMBER_FENCED, *_ABORTED]
-        if self._producer.version == 1 and self._client.unanswered:
-            # As in Kafka, a late copy of a batch resets the sequence number that its partition
-            # expects.
-            expected.append(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
         if "refused writes" in self._service.cluster.fault_injector.injected:
             expected += [ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.GROUP_ID_NOT_FOUND]
         self._findings.require(

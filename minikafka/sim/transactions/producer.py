@@ -5,6 +5,7 @@ and keeps its epoch. With version 2 (KIP-890), the leaders add the partitions, a
 the epoch.
 """
 
+from collections.abc import Sequence
 from typing import Final
 
 from minikafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
@@ -35,6 +36,8 @@ from minikafka.sim.transactions.consumer import GroupMember
 _PRODUCE: Final = {1: 11, 2: 12}
 _TXN_OFFSET_COMMIT: Final = {1: 4, 2: 5}
 _END_TXN: Final = {1: 4, 2: 5}
+
+_Record = tuple[bytes | None, bytes, Sequence[tuple[str, bytes]]]
 
 
 class TransactionalProducer:
@@ -72,7 +75,13 @@ class TransactionalProducer:
         self._enter_epoch(response.producer_id, response.producer_epoch)
 
     async def prepare_produce(self, topic: str, index: int, *values: str) -> Call:
-        """Build a Produce request for one batch.
+        """Build a Produce request for one batch of records without keys."""
+        return await self.prepare_batch(
+            topic, index, [(None, each.encode(), ()) for each in values]
+        )
+
+    async def prepare_batch(self, topic: str, index: int, records: Sequence[_Record]) -> Call:
+        """Build a Produce request for one batch of (key, value, headers).
 
         With transaction protocol version 1, first add the partition to the transaction.
         """
@@ -81,9 +90,9 @@ class TransactionalProducer:
             await self._add_partition(topic, index)
             self._added.add(route)
         sequence = self._sequences.get(route, 0)
-        self._sequences[route] = sequence + len(values)
+        self._sequences[route] = sequence + len(records)
         batch = build_batch(
-            [(WallClock().now_ms(), None, value.encode(), ()) for value in values],
+            [(WallClock().now_ms(), *record) for record in records],
             producer_id=self.producer_id,
             producer_epoch=self.epoch,
             base_sequence=sequence,

@@ -64,7 +64,7 @@ def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
 
 @pytest.mark.parametrize("is_stuck", [False, True])
 def test_the_audit_may_read_slowly_but_must_advance(is_stuck, monkeypatch) -> None:
-    async def fetch_slowly(replica, client, offset, max_bytes, fetch=audit._Replica.fetch):
+    async def fetch_slowly(replica, client, offset, max_bytes, fetch=audit.Replica.fetch):
         if len(slow_reads) < 3:
             slow_reads.append(offset)
             await asyncio.sleep(RECOVERY_TIMEOUT_S / 2)
@@ -72,7 +72,7 @@ def test_the_audit_may_read_slowly_but_must_advance(is_stuck, monkeypatch) -> No
         return await fetch(replica, client, offset, max_bytes)
 
     slow_reads = []
-    monkeypatch.setattr(audit._Replica, "fetch", fetch_slowly)
+    monkeypatch.setattr(audit.Replica, "fetch", fetch_slowly)
     violations = run_only(1, "1", "writer").violations
     assert ["cannot be read beyond offset 0" in each for each in violations] == [True] * is_stuck
     assert is_stuck or slow_reads == sorted(set(slow_reads)), "all slow reads are of one replica"
@@ -196,6 +196,8 @@ def test_each_lowered_threshold_names_a_larger_constant_of_the_product() -> None
         ("1", "implicit sessions, reader, three partitions", "implicit session reused"),
         ("1", "long logs, short slices", "producer snapshot written in steps"),
         ("3", "crowded topics, short slices, writer", "producer waited in a crowd"),
+        ("1", "careless transactor", "reused sequence number refused"),
+        ("1+3", "careless reader, reassign", "careless reader sent away by a follower"),
         ("1", "failed move", "directory move failed"),
         ("1", "torn tail", "torn log cut at the start"),
         ("1", "checkpoints, preallocate, restore all nodes", "all replicas lost their end"),
