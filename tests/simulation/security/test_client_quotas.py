@@ -24,6 +24,7 @@ from minikafka.protocol.messages.fetch import (
     FetchResponse,
     FetchTopic,
 )
+from minikafka.protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka.protocol.messages.update_features import (
     UpdateFeaturesRequest,
@@ -131,6 +132,23 @@ async def test_replication_is_exempt_from_default_quota(world: World) -> None:
     await world.admin.create_topic(NewTopic(world.name, 1, 3, {"min.insync.replicas": 3}))
     await limit(world, None, consumer_byte_rate=1)
     assert await fill(world, 20, 5000) < 5
+
+
+@scenario(simulated="3")
+async def test_offset_lookups_of_brokers_are_exempt_from_default_quota(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await limit(world, None, request_percentage=0.001)
+    monkeypatch.setattr(WallClock, "now_ns", count(step=10**6).__next__)
+    asking, asked = world.nodes[:2]
+    channels, answers = asking.broker._server._services.channels, asyncio.Queue()
+    async with throttle_ignoring_client(world) as channel:
+        for _ in range(3):
+            request = ListOffsetsRequest(replica_id=-1)
+            of_client = await channel.call(request, ListOffsetsResponse, 30)
+            channels.send(asked.settings.node_id, request, answers.put_nowait)
+            assert (await answers.get()).throttle_time_ms == 0
+    assert of_client.throttle_time_ms > 0
 
 
 @pytest.mark.parametrize(
