@@ -39,11 +39,11 @@ def openssl_config(path, suites):
 
 
 @contextmanager
-def node_on_host(tmp_path, monkeypatch, ranked, listed):
+def node_on_host(tmp_path, monkeypatch, ranked, listed, protocol="SASL_SSL"):
     """Run a node whose host has the suites `ranked`. Yield it with a function that connects."""
     tmp_path.mkdir(exist_ok=True)
     node, port = RunningBroker(tmp_path), free_port()
-    settings = listener_settings(node, Listener("IN", port, "SASL_SSL")) | {
+    settings = listener_settings(node, Listener("IN", port, protocol)) | {
         "ssl.keystore.location": Identity("CN=broker", ROOT).write_pem(tmp_path / "node.pem"),
         "ssl.cipher.suites": ",".join(listed),
         "sasl.enabled.mechanisms": "PLAIN",
@@ -82,3 +82,10 @@ def test_host_without_any_listed_suite_keeps_its_clients(tmp_path, monkeypatch):
     with node_on_host(tmp_path, monkeypatch, [AES_128], [AES_256]) as (node, agreed):
         assert WARNING in node.output_tail(200)
         assert agreed(AES_256, AES_128) == AES_128
+
+
+def test_ssl_listener_keeps_its_clients_on_a_host_that_prefers_ccm(tmp_path, monkeypatch):
+    ranked = (CCM, AES_128, AES_256)
+    with node_on_host(tmp_path, monkeypatch, ranked, [AES_256], "SSL") as (node, agreed):
+        assert f"the listener IN admits {CCM} {WARNING}" in node.output_tail(200)
+        assert [agreed(*ranked), agreed(AES_128)] == [CCM, "refused"]
