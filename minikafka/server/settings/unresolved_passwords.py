@@ -20,8 +20,6 @@ def describe_unresolved_passwords(own: BrokerSettings, settings: BrokerSettings)
     PLAIN uses the effective `settings`, and SCRAM users come from the static settings `own`.
     Malformed values are skipped, because the code that uses them reports them.
     """
-    if not settings.known_providers:
-        return {}
     sources = {}
     with suppress(SettingError):
         sources["minikafka.scram.users"] = own.scram_users(), own.known_providers
