@@ -18,6 +18,8 @@ pytest_plugins = [
     "harness.examples",
     "harness.failures",
     "harness.kafka_races",
+    "harness.loop_errors",
+    "harness.promises",
     "harness.selection",
     "harness.stacks.plugin",
 ]

@@ -5,6 +5,7 @@ from mutants.mutant import rejecting_crashes
 
 
 @pytest.fixture(autouse=True)
-def no_crashes():
+def no_crashes(expected_loop_errors):
+    """A planted bug may leave other exceptions to the loop, which is one way to find it."""
     with rejecting_crashes():
         yield

@@ -90,6 +90,7 @@ def test_scenario_fails_at_its_virtual_time_limit() -> None:
         loop.run_until_complete(asyncio.sleep(10.5))
 
 
+@pytest.mark.usefixtures("expected_loop_errors")
 def test_failure_of_a_main_task_is_reported_immediately() -> None:
     async def fail() -> None:
         raise ValueError("on purpose")
@@ -334,6 +335,7 @@ def test_bandwidth_limits_the_transfer_rate() -> None:
         assert loop.run_until_complete(run()) == pytest.approx(2, rel=0.05)
 
 
+@pytest.mark.usefixtures("expected_loop_errors")
 def test_a_buffer_changed_after_write_is_noticed() -> None:
     with simulation() as loop:
 

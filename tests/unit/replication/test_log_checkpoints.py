@@ -89,6 +89,7 @@ class Node(BrokerReplicas):
 
     def crash(self, power=False):
         self.device.crash(power)
+        self.replicas._full_directories.close()  # A dead process runs no timers.
         self.disk = self.device.mount()
         self.replicas = self.fresh_replicas()
         self.replicas.load()
