@@ -50,7 +50,7 @@ func main() {
 	}
 	roles := map[string]func(settings){
 		"member": runMember, "producer": runProducer, "copier": runCopier, "worker": runWorker,
-		"registry": runRegistryClient,
+		"registry": runRegistryClient, "producer_pool": runProducerPool,
 	}
 	roles[given["role"]](given)
 }
