@@ -101,9 +101,14 @@ class Cluster:
 
     def startup_timeout_s(self) -> float:
         """Return `connect_timeout_ms` in seconds, plus an allowance for the measured latency."""
-        needed_s = _STARTUP_HANDSHAKES * self._connections.reachability.handshake_s
+        needed_s = _STARTUP_HANDSHAKES * self.handshake_s
         allowance_s = min(needed_s, 3 * self.config.connect_timeout_s)
         return self.config.connect_timeout_ms / 1000 + allowance_s
+
+    @property
+    def handshake_s(self) -> float:
+        """How long it takes to open a connection to the most distant broker, or 0 if unknown."""
+        return self._connections.reachability.handshake_s
 
     @property
     def closed(self) -> bool:
@@ -229,6 +234,10 @@ class Cluster:
             raise NotConnected(self.explain(text)) from None
 
     # --- deadlines and retries
+
+    def now(self) -> float:
+        """Return the event loop's time."""
+        return self._loop.time()
 
     def deadline(self, timeout_s: float | None = None) -> float:
         """Return the event loop time that is `timeout_s` seconds from now.

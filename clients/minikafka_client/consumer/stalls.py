@@ -49,7 +49,7 @@ class StallWatch:
         A partition counts as stuck if it was also blocked, at the same position, in the previous
         call.
         """
-        now, since, stalls = self._cluster.deadline(0), {}, {}
+        now, since, stalls = self._cluster.now(), {}, {}
         # An explanation examines all partitions of its topic.
         explain = cache(self._cluster.explain)
         for state in states:

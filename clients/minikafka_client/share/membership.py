@@ -111,7 +111,7 @@ class ShareMembership:
             else:
                 self._trouble.clear("heartbeats")
                 backoff.reset()
-                if not self.assignment and self._cluster.deadline(0) > warn_at:
+                if not self.assignment and self._cluster.now() > warn_at:
                     logger.warning(_NO_PARTITIONS, self._settings.group)
                     warn_at = inf
                 self._delay_s = min(1.5 * self._delay_s, interval_s)
