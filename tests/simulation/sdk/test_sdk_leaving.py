@@ -91,6 +91,19 @@ async def test_offsets_on_a_dead_connection_leave_time_to_leave(
 
 
 @every_kind
+@pytest.mark.parametrize(("is_connected", "limit_ms"), [(False, 5000), (True, 1600)])
+@simulated(1, SHARE_STATE)
+async def test_a_slow_link_is_not_taken_for_a_dead_one(world, caplog, kind, is_connected, limit_ms):
+    world.shape("b1", latency_s=0.5)
+    consumer = await joined(world, kind)
+    if not is_connected:
+        consumer._runtime.cluster.connected(COORDINATOR - 1).close()
+    await consumer.close(limit_ms)
+    assert "could not leave" not in caplog.text
+    assert not await members(world, kind)
+
+
+@every_kind
 @pytest.mark.parametrize("fault", ["kill", "power cut", "pause"])
 @simulated(3, SHARE_STATE)
 async def test_a_member_leaves_after_its_coordinator_has_failed(world, kind, fault):
