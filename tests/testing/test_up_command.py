@@ -24,7 +24,7 @@ def say(value):
 def ask():
     return json.load(build_opener(ProxyHandler({})).open(os.environ["MINIKAFKA_TEST_URL"]))
 
-handled = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1}
+handled = {signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1}
 signal.pthread_sigmask(signal.SIG_BLOCK, handled)
 say({"pid": os.getpid(), "words": sys.argv[1:], "variables": dict(os.environ), **ask()})
 while (number := signal.sigwait(handled)) != signal.SIGUSR1:
@@ -38,7 +38,7 @@ needs_posix = pytest.mark.skipif(sys.platform == "win32", reason="it uses proces
 
 
 def with_default_signals():
-    for number in (signal.SIGINT, signal.SIGHUP):  # A test run in the background ignores them.
+    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP):  # Background runs ignore them.
         signal.signal(number, signal.SIG_DFL)
 
 
@@ -85,15 +85,71 @@ def test_the_command_gets_its_words_variables_streams_and_signals(tmp_path):
         assert variables["MINIKAFKA_BOOTSTRAP_SERVER"] == bootstrap
         assert not other.keys() & variables.keys()
 
-        os.killpg(up.pid, signal.SIGINT)
-        assert said(up) == signal.SIGINT
-        up.send_signal(signal.SIGINT)  # If this were forwarded, the command would report it next.
+        for number in (signal.SIGQUIT, signal.SIGINT):
+            os.killpg(up.pid, number)
+            assert said(up) == number
+        for number in (signal.SIGQUIT, signal.SIGINT):
+            up.send_signal(number)  # If this were forwarded, the command would report it next.
         for number in (signal.SIGTERM, signal.SIGHUP):
             up.send_signal(number)
             assert said(up) == number
         finish(up, seen["pid"])
         assert up.wait() == 7
         assert list(tmp_path.iterdir()) == []
+
+
+ON_TERMINAL = """
+import fcntl, os, pty, subprocess, sys, termios
+
+keyboard, terminal = pty.openpty()
+fcntl.ioctl(terminal, termios.TIOCSCTTY, 0)
+where, *words = sys.argv[1:]
+pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
+up = subprocess.Popen(words, process_group=0, **pipes)
+if where == "foreground":
+    os.tcsetpgrp(terminal, up.pid)
+if up.stdout.readline():
+    os.write(keyboard, b"\\x03") if where == "foreground" else os.killpg(up.pid, 2)
+os.write(1, b"%d\\n" % up.wait())
+"""
+WAITS = "echo started; read line"
+
+
+@needs_posix
+@pytest.mark.parametrize(
+    ("where", "script", "status"),
+    [
+        ("foreground", WAITS, -signal.SIGINT),
+        ("background", WAITS, 130),
+        pytest.param("foreground", f"trap 'exit 130' INT; {WAITS}", 130, marks=pytest.mark.slow),
+        pytest.param("foreground", "kill -INT $$", 130, marks=pytest.mark.slow),
+    ],
+)
+def test_up_dies_only_if_ctrl_c_has_killed_the_command(tmp_path, where, script, status):
+    words = [sys.executable, "-c", ON_TERMINAL, where, *UP, "--", "sh", "-c", script]
+    with running(tmp_path, *words) as terminal:
+        assert said(terminal) == status
+        assert list(tmp_path.iterdir()) == []
+
+
+@needs_posix
+def test_up_dies_of_ctrl_c_while_its_cluster_starts(tmp_path):
+    program = (
+        "import sys; from minikafka import commands, testing\n"
+        "def start(_): print('starting', flush=True); sys.stdin.read()\n"
+        "testing.Cluster.__enter__ = start; sys.exit(commands.minikafka())"
+    )
+    up = [sys.executable, "-c", program, "up", "--", "true"]
+    with running(tmp_path, sys.executable, "-c", ON_TERMINAL, "foreground", *up) as terminal:
+        assert said(terminal) == -signal.SIGINT
+
+
+@needs_posix
+def test_without_a_terminal_an_interrupt_gives_130(tmp_path):
+    with running(tmp_path, *UP, "--", "sh", "-c", WAITS) as up:
+        up.stdout.readline()
+        os.killpg(up.pid, signal.SIGINT)
+        assert up.wait() == 130
 
 
 @needs_posix
@@ -163,6 +219,13 @@ def test_a_batch_file_is_found_and_uses_the_cluster(tmp_path):
     ("words", "message"),
     [
         (["echo"], "unrecognized arguments: echo"),
+        (["go", "test", "-v"], "go test -v; to run a command, put -- before it"),
+        (["--topic", "orders"], "--topic needs a test cluster"),
+        (["--dev", "--listener", "A:plain"], "--listener needs a test cluster"),
+        (["--topic", "a:b", "--", "echo"], "--topic: 'a:b' does not have the form NAME[:"),
+        (["--listener", "A", "--faults"], "--listener: 'A' does not have the form NAME:KIND"),
+        (["--listener", "A:other", "--", "echo"], "listener A must be one of plaintext"),
+        (["--listener", "A:plain", "--user", "u", "--", "echo"], "--right need --security"),
         (["stray", "--", "echo"], "unrecognized arguments: stray"),
         (["--override", "--", "echo"], "expected one argument"),
         (["--"], "must be followed by a command"),

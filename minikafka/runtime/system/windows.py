@@ -248,6 +248,7 @@ def release_pages(mapping: mmap.mmap) -> None:
 INTERRUPT_SIGNALS: Final = (signal.SIGINT, signal.SIGBREAK)
 HANGUP: Final[signal.Signals] = signal.SIGTERM
 """Windows has no SIGHUP. SIGTERM is free for this role, because no other process can send it."""
+QUIT_SIGNALS: Final[tuple[signal.Signals, ...]] = ()
 RUNS_BATCH_FILES: Final[bool] = True
 SHIELDED_CHILD: Final[dict[str, Any]] = {
     # A process group only shields from Ctrl-C. A hidden console also shields from Ctrl-Break.
@@ -261,6 +262,14 @@ def allow_background_output() -> None:
     """Do nothing, because Windows never suspends a background process for writing to the
     terminal.
     """
+
+
+def keep_exit_statuses() -> None:
+    """Do nothing, because Windows has no SIGCHLD."""
+
+
+def is_in_foreground() -> bool:
+    return False
 
 
 def is_detached() -> bool:

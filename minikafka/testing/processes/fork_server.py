@@ -29,6 +29,7 @@ from minikafka.runtime.children import (
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk.local_disk import remove_paths
 from minikafka.runtime.entropy import random_source
+from minikafka.runtime.system import keep_exit_statuses
 from minikafka.testing.ipc.control import READ_BYTES, new_unpacker, pack
 
 _PREFIX: Final = "minikafka-testing-"
@@ -128,6 +129,7 @@ def main(parent: str, temporary: str) -> None:
     the pid of the test process.
     """
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
+    keep_exit_statuses()
     server = ForkServer(helper_socket(), temporary)
     try:
         with suppress(ConnectionError):

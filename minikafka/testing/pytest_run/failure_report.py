@@ -1,4 +1,4 @@
-"""Builds the sections with cluster events for the report of a failed or interrupted test."""
+"""Reports a cluster's events after a failed or interrupted test, or after `minikafka up -- …`."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
 _OBSTACLES: Final = ("error", "connection", "fault")
 """The kinds of events that may explain why a client did no work."""
+_TROUBLES: Final = (*_OBSTACLES, "broker", "log", "registry")
+_LAST_EVENTS: Final = 20
 
 
 def sections(
@@ -44,6 +46,20 @@ def sections(
         yield from _section(f" ({history.bootstrap})", history, left_open)
 
 
+def command_report(cluster: Cluster, *, has_failed: bool) -> Iterator[str]:
+    """Yield what only the cluster knows about a command that has ended."""
+    history = RUNNING[cluster].history()
+    if has_failed and history.events:
+        # A whole suite has run, so routine and repeated events must not displace an early error.
+        distinct = {each[1:]: each for each in history.events}.values()
+        last = sorted(distinct, key=lambda each: (each.kind in _TROUBLES, each.time_s))
+        shown = sorted(last[-_LAST_EVENTS:], key=lambda each: each.time_s)
+        yield f"The cluster's last events were:\n{format_events(shown)}"
+    for node in sorted(RUNNING[cluster].nodes.exited):
+        yield f"Broker {node} exited while the command ran."
+    yield from _remarks_on_clients(history, "while the command ran", names_idle=has_failed)
+
+
 def _section(
     suffix: str, history: History, left_open: Mapping[str, str], *, expects_clients: bool = True
 ) -> Iterator[tuple[str, str]]:
@@ -56,23 +72,24 @@ def _section(
         if f" {client} " in f" {event_text} "
     ]
     if expects_clients:
-        lines += _remarks_on_clients(history)
+        lines += _remarks_on_clients(history, "during this test")
     if lines:
         yield f"Kafka cluster events{suffix}", "\n".join(lines)
 
 
-def _remarks_on_clients(history: History) -> Iterator[str]:
+def _remarks_on_clients(history: History, when: str, *, names_idle: bool = True) -> Iterator[str]:
     own = {name: used for name, used in history.clients.items() if name not in FIXTURE_CLIENTS}
     if not own:
         besides = ", apart from the test kit's fixtures" if history.clients else ""
         yield (
-            f"No client connected to {history.bootstrap} during this test{besides}. "
+            f"No client connected to {history.bootstrap} {when}{besides}. "
             "If your code should have, check that it ran and that it uses this address."
         )
-    elif idle := sorted(name or "a client without an id" for name in own if not own[name]):
+    idle = sorted(name or "a client without an id" for name in own if not own[name])
+    if idle and names_idle:
         was_hindered = any(each.kind in _OBSTACLES for each in history.events)
         opening = "Unless the events above explain that, a" if was_hindered else "A"
         yield (
-            f"{', '.join(idle)} connected, but neither sent nor requested records during this "
-            f"test. {opening} producer may need a flush, and a consumer must subscribe and poll."
+            f"{', '.join(idle)} connected, but neither sent nor requested records {when}. "
+            f"{opening} producer may need a flush, and a consumer must subscribe and poll."
         )

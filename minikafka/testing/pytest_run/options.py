@@ -1,4 +1,4 @@
-"""Parses pytest's `minikafka_*` ini options and flags into arguments for `Cluster`."""
+"""Parses pytest's `minikafka_*` options, and two of `minikafka up`, into `Cluster` arguments."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ def _by_node(lines: Iterable[str]) -> dict[int, dict[str, str]]:
     return nodes
 
 
-def _topics(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
+def parse_topics(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
     topics: dict[str, dict[str, Any]] = {}
     for line in lines:
         name = None
@@ -120,7 +120,7 @@ def _topics(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
     return topics
 
 
-def _listeners(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
+def parse_listeners(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
     listeners: dict[str, dict[str, Any]] = {}
     for line in lines:
         found = re.fullmatch(r"([\w-]+):([\w-]+)(?::(\d+))?(\s+tls=false)?", line.strip())
@@ -154,12 +154,12 @@ _PARSERS: Final[Mapping[str, Callable[[Sequence[str]], Any]]] = {
     "broker_config": _by_node,
     "features": _levels,
     "api_versions": _levels,
-    "topics": _topics,
+    "topics": parse_topics,
     "port": lambda lines: _number(lines[-1]),
     "first_node_id": lambda lines: _number(lines[-1]),
     "advertised_host": lambda lines: lines[-1],
     "security": lambda lines: {"kind": lines[-1]},
-    "listeners": _listeners,
+    "listeners": parse_listeners,
     "env": _templates,
     "registry_env": lambda lines: _templates(lines, "{registry}"),
     "registry_port": lambda lines: _number(lines[-1]),
