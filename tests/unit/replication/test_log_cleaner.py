@@ -165,9 +165,8 @@ async def test_compaction_resumes_when_the_damaged_segment_is_deleted(cleaning: 
     await cleaning.wake()
     assert damage_of(log)
     partition.delete_records(2)
-    await cleaning.wake()  # The damaged segment is still there, below the log start offset.
-    assert log.delete_old_segments(cleaning.broker.wall_clock.now_ms(), partition.high_watermark)
     await cleaning.wake()
+    assert not path.exists()
     assert texts(log) == ["3 other=2"]
 
 
