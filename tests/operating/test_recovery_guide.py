@@ -25,7 +25,7 @@ from harness.hosts.machines import (
 )
 from harness.hosts.terminal import Terminal
 from harness.project_files import ROOT
-from harness.promises import plain, shows
+from harness.promises import needs, plain, shows
 from harness.tools.advice import flip_bit
 from harness.waiting import wait_until
 
@@ -64,6 +64,7 @@ async def test_a_partition_without_an_intact_replica_is_repaired() -> None:
 
 
 @shows("A restored node wins", "Follow all three steps, including the election.")
+@needs("Linux")
 async def test_a_node_that_is_restored_after_a_crash_catches_up() -> None:
     saving, restoring = shell_blocks("operating/backups.md", "Back up and restore")
     page = plain((ROOT / "docs" / PAGE).read_text())
@@ -90,6 +91,7 @@ async def test_a_node_that_is_restored_after_a_crash_catches_up() -> None:
 
 
 @shows("A majority of the voters", "or recover the metadata.")
+@needs("Linux")
 async def test_the_metadata_is_recovered_after_two_voters_have_lost_their_disks() -> None:
     with machines(3) as nodes, Terminal(nodes[0]) as terminal:
         first, second, third = nodes
@@ -143,6 +145,7 @@ async def outdate_the_metadata(machine: Machine, loss: str) -> None:
 
 
 @shows("A node starts with older metadata", "Use another broker's copy of the metadata")
+@needs("Linux")
 @pytest.mark.parametrize("loss", ["corrupt", "gone"])
 async def test_another_brokers_copy_of_the_metadata_keeps_everything(loss: str) -> None:
     heading = "Using another broker's copy"
@@ -164,6 +167,7 @@ async def test_another_brokers_copy_of_the_metadata_keeps_everything(loss: str) 
 
 
 @shows("A node starts with older metadata", "or export the records and restore the whole node.")
+@needs("Linux")
 @pytest.mark.parametrize(("loss", "is_restored"), [("corrupt", True), ("gone", False)])
 async def test_newer_records_are_exported_from_a_copy(loss: str, is_restored: bool) -> None:
     """The first case has a dynamic quorum, and the second has a static one."""

@@ -154,6 +154,7 @@ class _CarelessProducer(TransactionalProducer):
     def _check_error(self, where: TopicPartition, error: KafkaError) -> None:
         world = self._world
         # As in Kafka, a log that has forgotten a producer's batches cannot know its next number.
+        # That is no loss, because the transaction fails. The ledger still checks every commit.
         has_deleted = world.cluster.partitions.log(world.log_of(where).key).deleted_end > 0
         may_forget = has_deleted or "producers expire" in world.parts
         if error.code is ErrorCode.UNKNOWN_PRODUCER_ID:
