@@ -72,6 +72,9 @@ class Service:
         while self.producer.flush(0.1):
             if "short_flush" in self.traits or ("hasty_stop" in self.traits and self.stop.is_set()):
                 return
+            if "stop_deadline" in self.traits and self.stop.is_set():
+                self.producer.flush(5)
+                return
         if error := self.errors.pop():
             raise OSError(error.name())
 

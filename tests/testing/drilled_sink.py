@@ -1,6 +1,7 @@
 """A service that writes `orders` to the store at `STORE`. Its arguments name its bugs."""
 
 import os
+import queue
 import signal
 import socket
 import sys
@@ -17,6 +18,7 @@ TRAITS, STOP = sys.argv[1:], threading.Event()
 def ask(request):
     """Repeat a request until the store answers it. Raises InterruptedError after SIGTERM."""
     host, port = os.environ["STORE"].split(":")
+    began = time.monotonic()
     while not STOP.is_set():
         try:
             with socket.create_connection((host, int(port)), 2) as store:
@@ -26,7 +28,11 @@ def ask(request):
         except TimeoutError:
             if "skips_timeouts" in TRAITS:
                 return b""
-        except OSError:
+        except OSError as error:
+            if "skips_refusals" in TRAITS and isinstance(error, ConnectionRefusedError):
+                return b""
+            if "gives_up" in TRAITS and time.monotonic() > began + 4:
+                return b""
             if "skips_resets" in TRAITS:
                 return b""
             if "dies_quietly" in TRAITS:
@@ -42,8 +48,16 @@ def store(value):
         host, port = os.environ["CACHE"].split(":")
         with suppress(OSError):
             socket.create_connection((host, int(port))).close()
+    for _ in range(8 if "chatters" in TRAITS else 0):
+        ask(b"mark " + value)
     if "marks_first" not in TRAITS or ask(b"mark " + value) == b"new":
         ask(b"add " + value)
+
+
+def work_off(inbox):
+    """Store the records that have already been committed."""
+    while True:
+        store(inbox.get())
 
 
 def consume(group, topic, handle):
@@ -65,6 +79,7 @@ def consume(group, topic, handle):
 
     def revoked(*_):
         pending.clear()
+        assert "crashes_on_revoke" not in TRAITS, "cannot flush"
         if "commits_on_revoke" in TRAITS:
             commit()
 
@@ -86,6 +101,9 @@ def consume(group, topic, handle):
 
 def main():
     signal.signal(signal.SIGTERM, lambda *_: STOP.set())
+    if "has_inbox" in TRAITS:
+        threading.Thread(target=work_off, args=[inbox := queue.Queue()], daemon=True).start()
+        return consume("billing", "orders", inbox.put)
     if "two_groups" not in TRAITS:
         return consume("billing", "orders", store)
     producer = Producer(BROKERS | {"enable.idempotence": True})

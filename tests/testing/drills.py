@@ -1,11 +1,14 @@
-"""Drills `drilled_service.py` and `drilled_sink.py`, and lists a bug for each incident."""
+"""Drills the services in `drilled_*.py`, and lists a bug for each incident."""
 
 import sys
 import threading
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import partial
+from http.client import HTTPConnection
 from pathlib import Path
 from socketserver import StreamRequestHandler, TCPServer
+
+from harness.brokers.broker import free_port
 
 from minikafka.testing.drill.engine import run_case
 from minikafka.testing.drill.plan import Plan
@@ -34,10 +37,28 @@ SINK_BUGS = [
     ("crash_after_commit", "starts_at_end", "lost"),
     ("dependency_down", "skips_resets", "lost"),
     ("dependency_down", "skips_timeouts", "lost"),
+    ("dependency_down", "skips_refusals", "lost"),
+    ("dependency_down", "gives_up", "lost"),
     ("stop_in_dependency_down", "commits_at_stop", "lost"),
     ("lost_reply", "marks_first", "lost"),
     ("lost_reply", "retries", "repeated"),
     ("scale_out", "commits_on_revoke", "lost"),
+]
+PRODUCER = [sys.executable, "-P", str(Path(__file__).with_name("drilled_producer.py"))]
+PRODUCER_BUGS = [
+    ("calm", "endpoint drops_some", "lost"),
+    ("retry", "endpoint acks_one", "repeated"),
+    ("retry", "endpoint no_retries stays_broken", "stuck"),
+    ("retry", "outbox no_retries passes_failures", "reordered"),
+    ("crash_in_outage", "endpoint answers_early flushes_at_stop", "lost"),
+    ("crash_in_outage", "shipper answers_early", "lost"),
+    ("dependency_down", "endpoint ignores_store", "lost"),
+    ("stop_in_outage", "endpoint answers_early", "lost"),
+    ("refused_write", "endpoint ignores_errors", "lost"),
+    ("refused_write", "outbox ignores_errors", "lost"),
+    ("leader_lost", "endpoint acks_one", "lost"),
+    ("stop_in_dependency_down", "endpoint ignores_store", "lost"),
+    ("lost_reply", "endpoint marks_first", "lost"),
 ]
 
 
@@ -99,3 +120,33 @@ def arguments(kafka, directory):
 def drill(kafka, directory, incident, *traits, command=SERVICE, **options):
     plan = Plan([*command, *traits], **arguments(kafka, directory) | options)
     return run_case(kafka, plan, incident)
+
+
+def drill_producer(kafka, directory, incident, service, **options):
+    """Drill `drilled_producer.py`, whose arguments are the words of `service`."""
+    port = free_port()
+
+    def post(number):
+        with closing(HTTPConnection("127.0.0.1", port)) as api:
+            api.request("POST", "/", str(number))
+            return api.getresponse().status == 200
+
+    def append(number):
+        with (directory / "app.log").open("a") as log:
+            log.write(f"{number}\n")
+        return True
+
+    def insert(number):
+        (directory / f"{number}.row").touch()
+        return True
+
+    (directory / "app.log").touch()
+    defaults = {
+        "send": {"endpoint": post, "shipper": append, "outbox": insert}[service.split()[0]],
+        "results": lambda: [each.value for each in kafka.records("orders")],
+        "outputs": ["orders"],
+        "command": [*PRODUCER, *service.split()],
+        "cwd": directory,
+    }
+    env = {"PORT": port, "STORE": "{db}" if "dependencies" in options else ""}
+    return run_case(kafka, Plan(**defaults | options, env=env), incident)

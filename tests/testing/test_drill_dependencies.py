@@ -78,6 +78,22 @@ def test_a_reset_ends_both_sides_and_every_new_connection(bench):
     assert exchange(bench.connect(), bench.accept(), b"1") == b"1"
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="macOS is reported to hang instead")
+def test_a_stop_refuses_connections_and_keeps_its_port(bench):
+    for _ in range(2):
+        service, server = bench.connect(), bench.accept()
+        with bench.db.failing("stop"):
+            for each in service, server:
+                with pytest.raises(ConnectionResetError):
+                    each.recv(1)
+            with pytest.raises(ConnectionRefusedError):
+                bench.connect()
+            with pytest.raises(OSError, match="in use"):
+                socket.create_server(("127.0.0.1", bench.db.status().port))
+        assert exchange(bench.connect(), bench.accept(), b"1") == b"1"
+    assert (bench.db.status().hits, bench.db.status().failures) == (0, 0)
+
+
 def test_a_hang_delivers_only_what_the_service_still_waits_for(bench):
     patient, patients_server = bench.connect(), bench.accept()
     hasty, hastys_server = bench.connect(), bench.accept()
@@ -134,8 +150,8 @@ def plan(word="{db}", **options):
 
 
 def test_only_declared_names_are_replaced():
-    text = "{db} {db.host} {db.port} {db.name} {cache} {drill.instance} {instance}"
-    expected = "[::1]:5432 ::1 5432 {db.name} {cache} 2 {instance}"
+    text = "{db} {db.host} {db.port} {db.name} {cache} {drill.instance} {instance} ${db}"
+    expected = "[::1]:5432 ::1 5432 {db.name} {cache} 2 {instance} ${db}"
     assert plan(**DB).fill(text, DB["dependencies"], 2) == expected
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from minikafka.testing.drill.judging import Evidence, Tally
 from minikafka.testing.drill.ledger import Input, Ledger
-from minikafka.testing.drill.verdicts import named
+from minikafka.testing.drill.verdicts import Verdict, named
 
 INPUTS = [Input(10, 0, b"a", b"10"), Input(11, 0, b"b", b"11"), Input(12, 0, b"a", b"12")]
 
@@ -90,3 +90,25 @@ def test_every_partition_gets_a_record(key):
 
 def test_records_are_named_in_ranges():
     assert (named([3]), named([9, 3, 7, 8])) == ("record 3", "records 3, 7 to 9")
+
+
+def test_a_record_that_was_not_accepted_may_arrive_or_not_in_any_order():
+    inputs = [INPUTS[0]._replace(is_due=False), *INPUTS[1:]]
+    without, late = tally([11, 12], inputs=inputs), tally([11, 12, 10], inputs=inputs)
+    assert (without.is_complete, kinds(late)) == (True, [])
+    assert late.achievements() == without.achievements()
+    assert kinds(tally([10, 10, 11, 12], inputs=inputs)) == ["repeated"]
+
+
+def test_only_a_later_result_shows_that_a_producer_has_lost_a_record():
+    assert tally([10, 12]).producer_shortfall(90, "")[::2] == ("lost", (11,))
+    assert tally([11]).producer_shortfall(90, "")[::2] == ("stuck", (10, 12))
+
+
+def test_a_long_timeline_keeps_the_outages_of_the_failing_round():
+    crashes = ["the service exits", "the service starts"] * 10
+    passed = ["an outage begins: cache", *crashes, "every record is handled and committed"]
+    failed = ["an outage begins: api", *crashes, "a second outage begins: api", *crashes, "last"]
+    report = Verdict("dependency_down", "failed", timeline=[*passed, *failed]).report()
+    assert [line.strip() for line in report if "outage" in line] == [failed[0], failed[21]]
+    assert ("  last" in report, len(report) < len(failed)) == (True, True)

@@ -69,6 +69,7 @@ class LeftOverClients:
         relay.identify(call.client_id)
         relay.is_dormant = False
         relay.only_produces &= call.key in _PRODUCER_APIS
+        relay.has_written |= call.key == ApiKey.PRODUCE
         if call.key == ApiKey.PRODUCE and relay.was_spared:
             return _creatable((topic for (topic, _), _ in call.partition_entries()), context)
         is_left_over = relay.was_spared or call.client_id in self._ids

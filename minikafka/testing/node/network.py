@@ -73,16 +73,17 @@ class Network:
         """
         return self._client_relays.get(address)
 
-    def client_ids(self) -> list[str]:
+    def client_ids(self, only_writers: bool = False) -> list[str]:
         """Return the client id of each open client connection that has sent a request.
 
         A connection that stayed open during a cluster reset is included only if it has been used
-        since that reset.
+        since that reset. With `only_writers`, the request must have been Produce.
         """
         return [
             relay.client_id
             for relay in self._relays
             if relay.client_id is not None and relay.has_socket and not relay.is_dormant
+            if relay.has_written or not only_writers
         ]
 
     def note_clients(self) -> None:

@@ -7,8 +7,12 @@ import pytest
 
 from minikafka.testing.awaitable import running_library
 from minikafka.testing.cluster import Cluster
-from minikafka.testing.drill.engine import require_incidents, run_case, skip_case
-from minikafka.testing.drill.incidents import OPTIONAL
+from minikafka.testing.drill.engine import (
+    optional_incidents,
+    require_incidents,
+    run_case,
+    skip_case,
+)
 from minikafka.testing.drill.plan import Plan
 from minikafka.testing.drill.verdicts import Verdict, summary
 from minikafka.testing.environment import ignored_addresses
@@ -50,7 +54,9 @@ def drill_for_test(
     if verdict.has_run and not any(each.has_run for each in earlier):
         verdict = verdict._replace(remarks=[*ignored_addresses(plan.variables), *verdict.remarks])
     earlier.append(verdict)
-    drills.unreported.append((drill, plan.can_hinder_work, tuple(verdict)))
+    drills.unreported.append(
+        ((drill, plan.can_hinder_work, optional_incidents(plan)), tuple(verdict))
+    )
     if verdict.verdict == "failed":
         pytest.fail("\n".join(verdict.report()), pytrace=False)
     if verdict.verdict == "skipped":
@@ -59,15 +65,16 @@ def drill_for_test(
 
 def summary_lines(cases: Iterable[Any]) -> Iterator[str]:
     """Summarize each drill. `cases` are the items of the reports' attribute `kafka_drills`."""
-    drills: dict[tuple[str, bool], list[Verdict]] = {}
-    for drill, can_hinder_work, fields in cases:
-        drills.setdefault((drill, can_hinder_work), []).append(Verdict(*fields))
-    for (drill, can_hinder_work), verdicts in sorted(drills.items()):
-        counts, *advice = summary(verdicts, OPTIONAL, can_hinder_work=can_hinder_work)
+    drills: dict[tuple[str, bool, tuple[str, ...]], list[Verdict]] = {}
+    for key, fields in cases:
+        drills.setdefault(key, []).append(Verdict(*fields))
+    for (drill, can_hinder_work, optional), verdicts in sorted(drills.items()):
+        counts, *advice = summary(verdicts, optional, can_hinder_work=can_hinder_work)
         yield f"minikafka: drill {drill}: {counts}"
         for each in verdicts:
             missed = [f"skipped, because {each.reason}"] if each.kind == "unreached" else []
             yield from (f"  {each.incident}: {text}" for text in (*missed, *each.remarks))
+            yield from (f"    {line}" for line in each.output if missed)
         yield from (f"  {line}" for line in advice)
 
 

@@ -1,13 +1,32 @@
 """Each incident finds a planted bug, and accuses no service without one."""
 
+import shlex
+import time
+
 import pytest
 from harness import guides
-from testing.drills import BUGS, SERVICE, SINK_BUGS, Store, arguments, drill
+from harness.brokers.broker import free_port
+from testing.drills import (
+    BUGS,
+    PRODUCER,
+    PRODUCER_BUGS,
+    SERVICE,
+    SINK,
+    SINK_BUGS,
+    Store,
+    arguments,
+    drill,
+    drill_producer,
+)
 from testing.projects import reader
 
 from long_runs.drills.postgresql import installed_driver, running_server
+from minikafka.testing.drill.engine import run_case
+from minikafka.testing.drill.incidents import INCIDENTS
+from minikafka.testing.drill.plan import Plan
 
 GUIDE = "testing/drill.md"
+PRODUCERS_GUIDE = "testing/drill-producers.md"
 
 
 @pytest.mark.parametrize(("incident", "trait", "kind"), BUGS)
@@ -111,9 +130,110 @@ def test_an_outage_can_outlast_the_timeout(kafka_cluster, tmp_path, incident, be
     assert min(ended - began for began, ended in zip(begins, ends, strict=True)) > 20.5
 
 
-def follow(person, heading):
+def test_an_outage_of_a_given_length_outlasts_the_commit(kafka_cluster, store):
+    options = {"outage_length": 7, "timeout": 15}
+    verdict = store.drill(kafka_cluster, "dependency_down", "has_inbox", "gives_up", **options)
+    assert (verdict.kind, verdict.reason.split(",")[0]) == ("lost", "after the reset of db")
+    begins, ends = (float(line.split()[0]) for line in verdict.timeline[3:6:2])
+    assert ends - begins > 6.5
+
+
+def test_a_missing_result_gets_twice_the_outage_length_more(kafka_cluster, tmp_path):
+    options = {"outage_length": 3, "timeout": 15}
+    verdict = drill(kafka_cluster, tmp_path, "tombstone", "needs_value", **options)
+    assert "no progress for 21 s" in verdict.reason
+
+
+@pytest.mark.parametrize(("length", "kind"), [(None, ""), (10, "lost")])
+def test_an_outage_outlasts_a_shutdowns_deadline_on_request(kafka_cluster, tmp_path, length, kind):
+    options = {"outage_length": length, "timeout": 15}
+    assert drill(kafka_cluster, tmp_path, "stop_in_outage", "stop_deadline", **options).kind == kind
+
+
+def test_the_grace_period_counts_from_sigterm_and_ends_the_outage(kafka_cluster, tmp_path):
+    verdict = drill(kafka_cluster, tmp_path, "stop_in_outage", outage_length="1h", timeout=15)
+    assert verdict.remarks == ["the service was killed 15 s after SIGTERM"]
+    events = [line.partition(" s  ")[2] for line in verdict.timeline]
+    at = events.index("the service gets SIGTERM")
+    assert events[at + 1 : at + 3] == [
+        "the service is killed, because it has not stopped",
+        "the outage ends",
+    ]
+
+
+def test_a_stop_does_not_reach_a_service_that_only_greets_the_proxy(kafka_cluster, store, tmp_path):
+    greet = "import socket; socket.create_connection(('{db.host}', {db.port}))"
+    command = [
+        "sh",
+        "-c",
+        'test -e greeted || "$1" -c "$0"; touch greeted; exec "$@"',
+        greet,
+        *SINK,
+    ]
+    late = []
+
+    def results():
+        """Show each result so late that work is undone at the end of every outage."""
+        late.append((time.monotonic(), [*store.added]))
+        return next((seen for at, seen in reversed(late) if at < time.monotonic() - 2), [])
+
+    options = {"env": {"STORE": store.address}, "results": results, "cwd": tmp_path}
+    verdict = run_case(
+        kafka_cluster, Plan(command, **store.arguments() | options), "dependency_down"
+    )
+    assert verdict.kind == "unreached"
+    assert "did not use its proxy during the stop of db" in verdict.reason
+
+
+def test_lost_replies_that_meet_no_write_get_a_remark(kafka_cluster, store):
+    assert store.drill(kafka_cluster, "lost_reply").remarks == []
+    kafka_cluster.reset()
+    # Eight requests come before each write.
+    (remark,) = store.drill(kafka_cluster, "lost_reply", "chatters").remarks
+    assert "none may have belonged to a write" in remark
+
+
+def test_an_instance_that_crashes_in_a_scale_out_shows_its_output(kafka_cluster, store):
+    verdict = store.drill(kafka_cluster, "scale_out", "crashes_on_revoke")
+    assert (verdict.kind, "cannot flush" in "".join(verdict.output)) == ("unreached", True)
+
+
+@pytest.mark.parametrize(("incident", "service", "kind"), PRODUCER_BUGS)
+def test_a_bug_of_a_producer_is_found(kafka_cluster, tmp_path, store, incident, service, kind):
+    options = {"once": kind == "repeated", "ordered": kind == "reordered", "timeout": 15}
+    if INCIDENTS[incident].targets in ("outages", "dependencies"):
+        options["dependencies"] = {"db": store.address}
+    verdict = drill_producer(kafka_cluster, tmp_path, incident, service, **options)
+    assert verdict.kind == kind, "\n".join(verdict.report())
+    assert (verdict.stops_drill, bool(verdict.causes)) == (incident == "calm", True)
+
+
+@pytest.mark.parametrize(
+    ("incident", "service", "options"),
+    [
+        ("crash_in_outage", "endpoint", {"once": True, "ordered": True}),
+        ("retry", "endpoint impatient", {"once": True, "ordered": True}),
+        ("refused_write", "outbox", {"ordered": True}),
+        ("stop_in_outage", "shipper", {}),
+        ("stop_in_outage", "endpoint answers_early flushes_at_stop", {}),
+        ("leader_lost", "endpoint", {}),
+    ],
+)
+def test_a_producer_without_a_bug_passes(kafka_cluster, tmp_path, incident, service, options):
+    verdict = drill_producer(kafka_cluster, tmp_path, incident, service, **options)
+    assert verdict.verdict == "passed", "\n".join(verdict.report())
+
+
+def test_records_that_need_a_restart_get_a_remark(kafka_cluster, tmp_path):
+    service = "endpoint no_retries spools"
+    verdict = drill_producer(kafka_cluster, tmp_path, "retry", service, timeout=15)
+    assert verdict.verdict == "passed", "\n".join(verdict.report())
+    assert "arrived only after a restart" in verdict.remarks[0]
+
+
+def follow(person, heading, page=GUIDE):
     """Run the commands of a section of the guide, and return the status of the last."""
-    for block in (each for each in guides.blocks(GUIDE, heading) if each.language == "console"):
+    for block in (each for each in guides.blocks(page, heading) if each.language == "console"):
         text, *shown = block.text.replace("\\\n", "").splitlines()
         command = person.start(text.removeprefix("$ "))
         status = command.wait(timeout_s=400)
@@ -144,3 +264,50 @@ def test_the_guide_shows_the_verdicts_on_its_database_sink(tmp_path):
         assert follow(person, "Give the database outages") == 1
         apply_fix("Fix the sink", tmp_path / "biller.py")
         assert follow(person, "Fix the sink") == follow(person, "Drill a rolling deployment") == 0
+
+
+def test_the_producers_guide_shows_the_verdicts_before_and_after_its_fix(tmp_path):
+    with reader(tmp_path, replace={"8080": str(free_port())}) as person:
+        person.write_files(PRODUCERS_GUIDE)
+        assert follow(person, "Read the verdict", PRODUCERS_GUIDE) == 1
+        fix, api = (
+            next(guides.blocks(PRODUCERS_GUIDE, "Fix the bug")).text,
+            tmp_path / "order_api.py",
+        )
+        api.write_text(api.read_text().replace("class Orders", f"{fix}class Orders"))
+        assert follow(person, "Fix the bug", PRODUCERS_GUIDE) == 0
+        assert follow(person, "Drill from pytest", PRODUCERS_GUIDE) == 0
+
+
+def follow_recipe(person, heading, program, *words):
+    """Run a section's command, in which `program` is the planted producer with these arguments."""
+    script = person.directory / program
+    script.write_text(f'#!/bin/sh\nexec {shlex.join([*PRODUCER, *words])} "$@"\n')
+    script.chmod(0o755)
+    command = person.start(next(guides.blocks(PRODUCERS_GUIDE, heading)).text)
+    assert command.wait(timeout_s=500) == 0, "\n".join(command.lines)
+    return "\n".join(command.lines)
+
+
+def test_the_producers_guide_drills_a_relay(tmp_path):
+    with (
+        running_server("shop") as address,
+        reader(tmp_path, replace={"127.0.0.1:5432": address}) as person,
+    ):
+        person.run(f"export PYTHONPATH={installed_driver(tmp_path / 'packages')} PGUSER=postgres")
+        person.run(f"psql postgresql://{address}/shop -c 'CREATE TABLE outbox (order_id bigint)'")
+        assert "9 passed, 0 failed" in follow_recipe(
+            person, "Drill an outbox relay", "relay", "relay"
+        )
+
+
+@pytest.mark.parametrize(
+    ("heading", "program", "words"),
+    [
+        ("Drill a log shipper", "shipper", ["shipper", "to_logs"]),
+        ("Drill a batch job", "export-order", ["job"]),
+    ],
+)
+def test_the_producers_guide_drills_a_shipper_and_a_job(tmp_path, heading, program, words):
+    with reader(tmp_path) as person:
+        assert "6 passed, 0 failed" in follow_recipe(person, heading, program, *words)

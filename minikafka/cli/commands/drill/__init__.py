@@ -1,1 +1,1 @@
-"""The `minikafka drill` command, which puts a consumer through incidents on a temporary cluster."""
+"""The `minikafka drill` command, which puts a service through incidents on a temporary cluster."""
