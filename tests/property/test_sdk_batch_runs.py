@@ -92,3 +92,20 @@ def test_run_has_the_records_of_its_batches_and_fails_if_one_does(seed):
                 assert records_of(run) == expected
                 outcomes.add(expected is None)
     assert outcomes == {False, True}
+
+
+@pytest.mark.parametrize("counts", [(3, 3, 3), (4, 1), (1, 4)])
+def test_reused_headers_count_towards_the_limit_of_their_own_batch(counts):
+    """A run and its batches share one decoder, so comparing them would not show this."""
+    record, limits = (1, None, b"v", [("a", b"12")]), CONSUMER_LIMITS._replace(headers=3)
+    # The first batch of a response never joins a run.
+    log = [build_batch([record] * n, base_offset=10 * at) for at, n in enumerate([1, *counts])]
+    state = PartitionState(TopicPartition("t", 0), None, fetch_offset=0)
+    response = PartitionData(records=memoryview(b"".join(log)))
+    buffer_records(state, response, read_committed=False, check_crcs=True, limits=limits)
+    _, run = state.batches
+    if max(counts) <= limits.headers:
+        assert [each.headers for each in run] == [(("a", b"12"),)] * sum(counts)
+    else:
+        with pytest.raises(CorruptData, match="max_decompressed_headers"):
+            list(run)

@@ -98,6 +98,15 @@ def test_topic_ids_with_equal_hashes_are_compared_in_many_steps():
     assert len([*splitting.drop_repeats(request, 3)]) >= len(ids)
 
 
+@pytest.mark.parametrize(("width", "depth"), [(1, 5000), (30, 1000)])
+def test_many_numbers_are_compared_in_many_steps(width, depth):
+    topics = [
+        messages.OffsetFetchRequestTopic(name=str(n), partition_indexes=[*range(depth)])
+        for n in range(width)
+    ]
+    assert len([*splitting.drop_repeats(messages.OffsetFetchRequest(topics=topics), 3)]) >= 30
+
+
 def test_distinct_topics_are_not_examined_one_by_one():
     topics = [
         messages.OffsetFetchRequestTopic(name=str(n), partition_indexes=[0, 1]) for n in range(300)

@@ -114,16 +114,17 @@ def test_intact_batches_are_delivered_before_a_damaged_one() -> None:
 
 @pytest.mark.parametrize("field", ["record_count", "last_offset_delta"])
 @pytest.mark.parametrize("before", [0, 1, 3])
-def test_a_negative_count_is_corrupt_data(field: str, before: int) -> None:
-    damaged = data(9, -1, b"evil")
+@pytest.mark.parametrize("gap", [0, 5])
+def test_a_negative_count_is_corrupt_data(field: str, before: int, gap: int) -> None:
+    damaged, after = data(before + gap, -1, b"evil"), before + gap + 1
     damaged = encode_batch(read_header(damaged)._replace(**{field: -2}), damaged[HEADER_BYTES:])
-    log = [*(data(offset, -1, b"a") for offset in range(before)), damaged, data(10, -1, b"b")]
+    log = [*(data(offset, -1, b"a") for offset in range(before)), damaged, data(after, -1, b"b")]
     answer = PartitionData(records=memoryview(b"".join(log)))
     state = buffered(answer, 0, read_committed=False)
     assert (state.buffered_count, state.fetch_offset) == (before, before)
     assert isinstance(state.error, CorruptData)
-    assert "seek to 10" in str(state.error)
-    assert taken(buffered(answer, 10, read_committed=False)) == [b"b"]
+    assert f"seek to {after} " in str(state.error)
+    assert taken(buffered(answer, after, read_committed=False)) == [b"b"]
 
 
 def test_a_batch_that_cannot_be_decoded_is_not_skipped() -> None:
