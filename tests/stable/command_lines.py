@@ -1,4 +1,9 @@
-"""Derives the commands with their flags and abbreviations, and their exit statuses."""
+"""Derives the commands with their flags and abbreviations, and their exit statuses.
+
+Most commands are started, and stopped as soon as they use their parser. A command that has no
+parser is looked for in the source: in the `match` statement of its `main`, or in the `case`
+patterns of its shell script.
+"""
 
 import inspect
 import re
@@ -43,6 +48,7 @@ def _installed() -> Iterator[Entry]:
     yield from (Entry(f"extra {name}") for name in project["project"]["optional-dependencies"])
     wheel = project["tool"]["hatch"]["build"]["targets"]["wheel"]
     for path, name in wheel["shared-scripts"].items():
+        # A shell script lists its flags in patterns such as `-h | --help)`.
         patterns = re.findall(r"(?m)^ +(-[^)\n]*)\)", (ROOT / path).read_text(encoding="utf-8"))
         flags = _FLAG.findall(" ".join(patterns))
         yield from entries(f"command {name}", (f"optional {flag}" for flag in flags))

@@ -58,6 +58,7 @@ _SOURCES: dict[str, tuple[Any, ...]] = {
     "minikafka-broker": (banner.ready_line,),
     "minikafka-broker --log-format": (log_output.JsonFormatter,),
 }
+"""The commands that do not run here, each with the functions or modules that build its JSON."""
 _SCRIPT = f"""
     consume dead -n 1 -o beginning
     dead-letters list dead

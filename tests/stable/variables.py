@@ -95,6 +95,7 @@ def variables() -> set[Entry]:
 
 
 def _in_manual() -> set[str]:
+    """The manual has no list of all variables, so take each word that looks like one."""
     text = " ".join(page.read_text(encoding="utf-8") for page in (ROOT / "docs").rglob("*.md"))
     names = set(re.findall(rf"\b{_NAME}\b", text))
     return {name for name in names if _VARIABLE.fullmatch(name)}
@@ -111,6 +112,7 @@ def defined_twice(source: str) -> set[str]:
 
 
 def _in_source() -> set[str]:
+    """Return the strings in capitals, and the names that the image's start script assembles."""
     start = (ROOT / "container/root/usr/local/bin/minikafka-start").read_text(encoding="utf-8")
     computed = " ".join(re.findall(r"(?m)^for name in (.*); do\n +command=\$.name._COMMAND", start))
     return {*_STRING.findall(product_source()), *(f"{name}_COMMAND" for name in computed.split())}
