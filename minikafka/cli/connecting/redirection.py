@@ -25,6 +25,7 @@ from minikafka_client import ConfigError
 from minikafka_client.config import parse_bootstrap
 
 _LOCALHOST: Final = ("127.0.0.1", "0:0:0:0:0:0:0:1")
+_HOST_AND_PORT: Final = re.compile(r"(?<=://)[^/,]+:\d+")
 _REMOVES_RECORDS: Final = re.compile(r"[^=]*(retention\.|cleanup\.policy|compaction\.lag)")
 
 
@@ -79,8 +80,9 @@ def _normalized(address: str) -> str:
 
 
 def registry_urls(text: str) -> set[str]:
-    """Return the URLs in a list of schema registries, without their credentials."""
-    return {each.strip().rstrip("/") for each in _without_credentials(text).split(",")} - {""}
+    """Return the URLs in a list of schema registries, comparable and without their credentials."""
+    urls = _HOST_AND_PORT.sub(lambda found: _normalized(found[0]), _without_credentials(text))
+    return {each.strip().rstrip("/") for each in urls.split(",")} - {""}
 
 
 def _without_credentials(urls: str) -> str:

@@ -169,6 +169,29 @@ def test_the_variable_of_the_registry_follows_the_same_rule(
     assert "hush" not in message
 
 
+@pytest.mark.parametrize(
+    ("variable", "is_other"),
+    [
+        ("http://127.0.0.1:8081", False),  # This is how `minikafka up` spells it.
+        ("http://u:1@LOCALHOST:8081/", False),
+        ("http://127.0.0.1:8082", True),
+        ("https://127.0.0.1:8081", True),
+        ("http://127.0.0.1:8081/other", True),
+    ],
+)
+def test_the_spelling_of_a_registrys_address_does_not_matter(
+    variable: str,
+    is_other: bool,
+    file: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    file.write_text("schema.registry.url=http://localhost:8081")
+    monkeypatch.setenv("MINIKAFKA_SCHEMA_REGISTRY", variable)
+    configured_arguments(parsed("schemas list"), REGISTRY)
+    assert bool(capsys.readouterr().err) == is_other
+
+
 LOGIN = "security.protocol=SASL_SSL sasl.mechanism=PLAIN sasl.username=u sasl.password=p"
 
 
