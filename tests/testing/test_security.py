@@ -26,6 +26,7 @@ from minikafka.protocol.messages.describe_delegation_token import (
     DescribeDelegationTokenResponse,
 )
 from minikafka.protocol.messages.produce import ProduceResponse
+from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.testing import Cluster, connect
 from minikafka_client import Admin, AuthenticationError, AuthorizationError, Producer
 
@@ -139,6 +140,20 @@ async def test_snapshot_includes_delegation_tokens(launcher):
         assert await token_ids() == []
         await cluster.aio.restore(snapshot)
         assert await token_ids() == [token.token_id]
+
+
+def test_a_cluster_without_acls_does_not_warn_of_its_own_settings(launcher):
+    with Cluster(launcher=launcher, security={"kind": "plain", "tls": False}) as cluster:
+        assert "no effect" not in texts(cluster, "log")
+
+
+def test_admin_is_a_super_user_if_the_config_adds_an_authorizer(launcher):
+    config = {"authorizer.class.name": STANDARD_AUTHORIZER}
+    security = {"kind": "plain", "tls": False, "users": USERS}
+    with Cluster(launcher=launcher, config=config, topics="orders", security=security) as cluster:
+        send(cluster, user="admin")
+        with pytest.raises(AuthorizationError):
+            send(cluster)
 
 
 def test_revoke_and_other_faults_on_a_secured_three_node_cluster(launcher):
