@@ -220,6 +220,7 @@ def test_a_batch_file_is_found_and_uses_the_cluster(tmp_path):
     [
         (["echo"], "unrecognized arguments: echo"),
         (["go", "test", "-v"], "go test -v; to run a command, put -- before it"),
+        (["npm", "test", "--", "--watch"], "npm test; to run a command, put -- before it"),
         (["--topic", "orders"], "--topic needs a test cluster"),
         (["--dev", "--listener", "A:plain"], "--listener needs a test cluster"),
         (["--topic", "a:b", "--", "echo"], "--topic: 'a:b' does not have the form NAME[:"),
