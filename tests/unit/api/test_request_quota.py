@@ -30,7 +30,7 @@ from minikafka.protocol.messages.produce import (
     ProduceRequest,
     TopicProduceData,
 )
-from minikafka.protocol.records.metadata.client_quota_record import ClientQuotaRecord, EntityData
+from minikafka.protocol.records.metadata import ClientQuotaRecord, EntityData
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.slices import slices_of
 from minikafka.server.api.admin import alter_configs, configs, records_deletion

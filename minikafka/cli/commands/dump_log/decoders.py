@@ -7,13 +7,14 @@ print.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any, Final
 
 from minikafka.protocol.coordinator_records import GROUP, SHARE, TRANSACTION, Schemas
 from minikafka.protocol.errors import ProtocolError, UnsupportedVersion
 from minikafka.protocol.json_form import to_json
-from minikafka.protocol.metadata_records import decode_record, module_name
+from minikafka.protocol.metadata_records import decode_record
 from minikafka.records.coordinator_json import value_json
 from minikafka.records.record import Record
 
@@ -53,7 +54,7 @@ def _metadata(record: Record) -> tuple[Shown, Shown]:
     if record.value is None:
         raise ProtocolError(f"the record at offset {record.offset} has no value")
     message, version = decode_record(record.value)
-    name = module_name(type(message).__name__).upper()
+    name = re.sub(r"\B(?=[A-Z])", "_", type(message).__name__).upper()
     return None, {"type": name, "version": version, "data": to_json(message, version)}
 
 

@@ -1,1 +1,0 @@
-"""The schemas of control record keys and of transaction markers."""

@@ -1,1 +1,0 @@
-"""The schemas of producer snapshot files and of tiered storage metadata records."""

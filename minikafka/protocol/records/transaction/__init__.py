@@ -1,1 +1,0 @@
-"""The schemas of the keys and values in `__transaction_state`."""
