@@ -65,6 +65,7 @@ def run(
             say(f"{number}. recovered after {recovery_s:.1f} s")
             cluster.elect_preferred(TOPIC, PARTITIONS)
             cluster.elect_preferred(IDLE_TOPIC, idle.partitions)
+        idle.close()  # The check kills the nodes, after which librdkafka's consumer may never close.
         return load.verify()
 
 
