@@ -65,7 +65,7 @@ def run(
             say(f"{number}. recovered after {recovery_s:.1f} s")
             cluster.elect_preferred(TOPIC, PARTITIONS)
             cluster.elect_preferred(IDLE_TOPIC, idle.partitions)
-        idle.close()  # The check kills the nodes, after which librdkafka's consumer may never close.
+        idle.close()  # The check kills the nodes, and librdkafka may then hang in `close`.
         return load.verify()
 
 
