@@ -5,7 +5,6 @@ from collections.abc import AsyncGenerator
 from minikafka.records.batch import ATTRIBUTES_AT, compute_crc
 from minikafka.records.crc import crc32c
 from minikafka.runtime.slices import Steps, in_slices
-from minikafka.server.log.damage.marked_segments import damage_matters_from
 from minikafka.server.log.errors import is_unreadable
 from minikafka.server.log.formats.batches import WRONG_CRC, NoBatchError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
@@ -27,7 +26,7 @@ class SegmentCheck:
         segment = self._segment = log.segments.from_offset(offset)[0]
         self.end_offset = log.segments.end_offset(segment, log.log_end_offset)
         # Only a check of all records that matter can show that earlier damage is gone.
-        first_needed = max(segment.base_offset, damage_matters_from(log))
+        first_needed = max(segment.base_offset, log.damage_matters_from())
         self._may_clear = bool(segment.damage) and offset <= first_needed
 
     @property

@@ -12,17 +12,8 @@ from minikafka.server.log.partition_log import PartitionLog
 
 def damage_of(log: PartitionLog) -> str:
     """Return the path and the fault of the first damaged segment that still matters, or ""."""
-    found = log.segments.first_damaged(damage_matters_from(log))
+    found = log.segments.first_damaged(log.damage_matters_from())
     return f"{found.files.path(LOG_SUFFIX)}: {found.damage}" if found else ""
-
-
-def damage_matters_from(log: PartitionLog) -> int:
-    """Return the lowest offset at which damage can do harm.
-
-    Deleted records still matter if they may hide the marker of an open transaction.
-    """
-    start, oldest_open = log.log_start_offset, log.producers.transactions.oldest_open
-    return start if oldest_open is None else min(start, oldest_open)
 
 
 def mark_unreadable(log: PartitionLog, offset: int, error: OSError) -> CorruptLogError:
