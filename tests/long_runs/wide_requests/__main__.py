@@ -14,6 +14,7 @@ from long_runs.wide_requests.frames import Target, targets, with_tags
 from long_runs.wide_requests.products.table import PRODUCTS, try_product
 from long_runs.wide_requests.run import USERS, Run, limit_of, running
 from minikafka.protocol.apis import request_class
+from minikafka.protocol.primitives import MAX_TAGS
 from minikafka.server.api.served_apis import served_apis
 from minikafka.server.dispatch.request_limits import limits_of
 from minikafka.server.settings.keys.requests import DEFAULT_MAX_REQUEST_ELEMENTS
@@ -35,8 +36,8 @@ def _try_tags(run: Run) -> None:
     for on_controller in (False, True):
         for key, (_, version) in served_apis(controller=on_controller).items():
             if version >= request_class(key).flexible:
-                frame = with_tags(key, version, 2000)
-                run.expect_refusal(f"{key.name} with 2000 tags", frame, "nobody", on_controller)
+                frame = with_tags(key, version, MAX_TAGS + 1)
+                run.expect_refusal(f"{key.name} with too many tags", frame, "nobody", on_controller)
 
 
 def _say(line: str) -> None:
