@@ -1,5 +1,6 @@
 # These checks are too long for each push, or can start to fail without a change to the code.
-# They follow the table in tests/README.md#gates. This workflow has not run yet.
+# This workflow has not run yet. A release does not rely on it, and runs all of the long runs itself:
+# see RELEASING.md#the-long-runs.
 name: Scheduled
 
 on:

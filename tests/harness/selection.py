@@ -20,9 +20,9 @@ OWN_TARGETS = (
     "long_runs",
     "operating",
     "test_docs.py",
-    "test_gates.py",
     "test_packaging.py",
     "test_promises.py",
+    "test_releasing.py",
     "test_tidy.py",
 )
 """These have their own targets, so pytest collects them only if the command line names them."""

@@ -59,6 +59,9 @@ def main() -> int:
         "--unforced", action="store_true", help="search with ordinary seeds of 'combined'"
     )
     options = parser.parse_args()
+    for part in options.names:
+        if not any(part in name for name in MUTANTS):
+            parser.error(f"no planted bug has {part!r} in its name")
     logging.basicConfig(level=logging.WARNING, handlers=[logging.NullHandler()])
     missed = 0
     for name, mutant in MUTANTS.items():

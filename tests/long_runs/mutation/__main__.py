@@ -182,6 +182,9 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default=30, help="0 only prints the results")
     parser.add_argument("--only", choices=SUBJECTS, help="remove only the guards of this subject")
     parser.add_argument("--cpu-per-guard", type=float, default=1, help="in seconds")
+    parser.add_argument(
+        "--min-noticed", type=int, default=0, help="fail if the tests notice fewer guards than this"
+    )
     parser.add_argument("tests", nargs="*", type=Path, help="try only these files or directories")
     options = parser.parse_args()
     deadline_s = time.monotonic() + 60 * options.minutes
@@ -198,6 +201,8 @@ def main() -> None:
     (OUTPUT / "unnoticed.txt").write_text("".join(unnoticed))
     say("\n".join(results.table(guards)))
     say(f"Unfinished selections of tests: {unfinished_count}. See {OUTPUT / 'unnoticed.txt'}.")
+    if (noticed_count := len(guards) - len(unnoticed)) < options.min_noticed:
+        sys.exit(f"The tests noticed {noticed_count} guards, fewer than {options.min_noticed}.")
 
 
 if __name__ == "__main__":

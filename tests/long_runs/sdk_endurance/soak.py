@@ -28,7 +28,6 @@ from long_runs.sdk_endurance.load import Load, say
 from minikafka_client import Admin, Consumer, Producer
 from minikafka_client.observability.metrics import LATENCY_WINDOW
 
-_ALLOWED_GROWTH = 0.02
 _ALLOWED_IDLE_CPU = 0.005
 _VISIT_S = 10
 _IDLE_S = 15
@@ -75,7 +74,7 @@ async def idle_cpu() -> float:
     return (time.process_time() - before) / _IDLE_S
 
 
-def is_flat(samples: list[Usage]) -> bool:
+def is_flat(samples: list[Usage], max_growth: float) -> bool:
     """Return whether memory use in the last quarter of the run is close to that in the second."""
     quarter = max(1, len(samples) // 4)
     flat = True
@@ -83,11 +82,11 @@ def is_flat(samples: list[Usage]) -> bool:
         values = [getattr(each, name) for each in samples]
         early, late = map(statistics.median, (values[quarter : 2 * quarter], values[-quarter:]))
         say(f"{name}: {early:.0f} after warm-up, {late:.0f} at the end ({late / early - 1:+.1%})")
-        flat &= late <= early * (1 + _ALLOWED_GROWTH)
+        flat &= late <= early * (1 + max_growth)
     return flat
 
 
-async def run(bootstrap: str, minutes: float) -> bool:
+async def run(bootstrap: str, minutes: float, max_growth: float) -> bool:
     async with Admin(bootstrap):
         pass  # The event loop opens some descriptors with its first connection.
     await asyncio.sleep(0.1)
@@ -110,7 +109,8 @@ async def run(bootstrap: str, minutes: float) -> bool:
     after = usage()
     left = (after.tasks - before.tasks, after.descriptors - before.descriptors)
     say(f"leaked: {left[0]} tasks, {left[1]} descriptors")
-    return all([load.report(), is_flat(samples), idle < _ALLOWED_IDLE_CPU, not any(left)])
+    is_exact, has_flat_memory = load.report(), is_flat(samples, max_growth)
+    return is_exact and has_flat_memory and idle < _ALLOWED_IDLE_CPU and not any(left)
 
 
 def main() -> int:
@@ -118,10 +118,16 @@ def main() -> int:
         prog="python -m long_runs.sdk_endurance.soak", description=__doc__
     )
     parser.add_argument("--minutes", type=float, default=20)
-    minutes = parser.parse_args().minutes
+    parser.add_argument(
+        "--max-growth",
+        type=float,
+        default=0.02,
+        help="the share by which memory may grow; a short run is noisier, and needs more",
+    )
+    options = parser.parse_args()
     logging.basicConfig(level=logging.ERROR)
     with tempfile.TemporaryDirectory() as directory, RunningBroker(Path(directory)) as broker:
-        return 0 if uvloop.run(run(broker.bootstrap, minutes)) else 1
+        return 0 if uvloop.run(run(broker.bootstrap, options.minutes, options.max_growth)) else 1
 
 
 if __name__ == "__main__":
