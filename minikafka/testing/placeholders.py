@@ -4,9 +4,9 @@ import re
 from typing import Final
 
 ADDRESS_PARTS: Final = ("bootstrap", "host", "port", "registry")
+PLACEHOLDER: Final = re.compile(r"\{(\w+)\}")
 OPENING: Final = r"(?<!\$)\{"
-"""After a dollar sign, a name in braces is a variable of a shell, of Maven or of JavaScript."""
-PLACEHOLDER: Final = re.compile(rf"{OPENING}(\w+)\}}")
+"""In a command, a name in braces after `$` is a variable of a shell, of Maven or of JavaScript."""
 
 
 def with_addresses(template: str, bootstrap: str, registry: str) -> str:
