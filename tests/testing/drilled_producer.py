@@ -96,7 +96,9 @@ def send_rows():
 
 def outbox():
     while True:
-        send_rows()
+        newest_s = max((row.stat().st_mtime for row in Path().glob("*.row")), default=0)
+        if "awaits_pause" not in TRAITS or time.time() > newest_s + 3:
+            send_rows()
         time.sleep(0.5)
 
 

@@ -114,10 +114,13 @@ class ProducerFeed(Feed):
         self._case.send()
 
     def remind(self, tally: Tally, earlier: int) -> bool:
-        """Some services retry only with their next record, and only a later result shows a loss."""
+        """Some services retry only with their next record, and only a later result shows a loss.
+
+        The pauses grow, because others write a batch only once their input has paused.
+        """
         case = self._case
         quiet_s = min(case.idle_s, case.age_s - self._reminded_s)
-        if is_due := bool(tally.missing) and quiet_s > BRIEF_S:
+        if is_due := bool(tally.missing) and quiet_s > max(BRIEF_S, case.idle_s / 3):
             self._sender.ask(0)
             self._reminded_s = case.age_s
         return is_due

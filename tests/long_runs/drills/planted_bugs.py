@@ -211,6 +211,7 @@ def test_a_bug_of_a_producer_is_found(kafka_cluster, tmp_path, store, incident, 
 @pytest.mark.parametrize(
     ("incident", "service", "options"),
     [
+        ("calm", "outbox awaits_pause", {"timeout": 30}),
         ("crash_in_outage", "endpoint", {"once": True, "ordered": True}),
         ("retry", "endpoint impatient", {"once": True, "ordered": True}),
         ("refused_write", "outbox", {"ordered": True}),
