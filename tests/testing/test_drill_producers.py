@@ -6,7 +6,8 @@ import shlex
 import signal
 import sys
 import threading
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
+from functools import cache
 
 import pytest
 from harness.waiting import TIMEOUT_S, wait_until
@@ -140,10 +141,15 @@ def test_results_from_another_cluster_are_no_pass(three, tmp_path):
 
 def test_a_client_that_has_only_read_is_no_survivor(three, tmp_path, monkeypatch):
     monkeypatch.setattr(supervisor, "_DISCONNECT_S", 5)
-    with connect(Admin, three.bootstrap, client_id="rdkafka") as admin:
+    with ExitStack() as clients:
+
+        @cache
+        def admin():
+            """It connects only during the case, because earlier clients never count."""
+            return clients.enter_context(connect(Admin, three.bootstrap, client_id="rdkafka"))
 
         def results():
-            admin.describe_topic("orders")
+            admin().describe_topic("orders")
             return [each.value for each in three.records("orders")]
 
         verdict = drill_producer(three, tmp_path, "calm", "shipper", results=results)
