@@ -39,9 +39,13 @@ class _Watcher:
 
     def _note(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         handler = loop._handler if isinstance(loop, SimLoop) else loop.get_exception_handler()
-        if loop in self._own_loops and handler is None:
+        error = context.get("exception")
+        # Some versions of asyncio report it if a stream server's handler is cancelled at teardown.
+        is_cancelled_handler = isinstance(error, asyncio.CancelledError) and (
+            "StreamReaderProtocol" in context["message"]
+        )
+        if loop in self._own_loops and handler is None and not is_cancelled_handler:
             # Keeping the exception itself would keep the objects in its frames alive.
-            error = context.get("exception")
             lines = [] if error is None else traceback.format_exception(error)
             self._errors.append("".join([f"{context['message']}\n", *lines]))
 

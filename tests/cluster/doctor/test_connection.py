@@ -6,6 +6,7 @@ import asyncio
 import json
 import socket
 from collections.abc import Iterator
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -155,11 +156,9 @@ async def test_security_mismatch_between_client_and_listener_is_reported(
 )
 async def test_non_kafka_server_on_the_port_is_reported(answer: bytes, code: str) -> None:
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        try:
+        with closing(writer), suppress(ConnectionError):
             if await reader.read(4096):
                 writer.write(answer)
-        finally:
-            writer.close()
 
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
         report = await examine(f"127.0.0.1:{server.sockets[0].getsockname()[1]}")

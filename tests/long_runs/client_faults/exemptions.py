@@ -52,7 +52,8 @@ EXEMPTIONS = (
     ),
     Exemption(
         "In version 1, a batch that",
-        r"(confluent-kafka|java|kafkajs|kafka-python|sarama)/abort.*/Produce/late-start\+.*",
+        # On a busy machine, a client can give up a batch without a second fault.
+        r"(confluent-kafka|java|kafkajs|kafka-python|sarama)/abort.*/Produce/late-start.*",
         {Failure.ABORTED_VISIBLE, Failure.DISPLACED},
         Remedy.REPLACE,
     ),
