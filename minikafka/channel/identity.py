@@ -22,6 +22,11 @@ from minikafka.protocol.types import FRESH, Message, Struct
 
 RAFT_CLIENT: Final = "raft-client-"
 """The start of the client id with which a node sends Raft requests, as in Kafka."""
+BROKER_CLIENT: Final = "broker-{}"
+FETCHER_CLIENT: Final = "broker-{}-fetcher-{}"
+REPAIR_CLIENT: Final = "broker-{}-repair"
+BROKER_CLIENTS: Final = (BROKER_CLIENT, FETCHER_CLIENT, REPAIR_CLIENT)
+"""The formats of the client ids with which a broker connects to others. Each field is a number."""
 
 _DENIED_FOR_S: Final = 3.0
 _DENIALS: Final = 3

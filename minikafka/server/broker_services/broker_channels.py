@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ChannelError, ConnectFailed, ConnectionLost, UnsupportedApi
-from minikafka.channel.identity import ExpectedNode
+from minikafka.channel.identity import BROKER_CLIENT, ExpectedNode
 from minikafka.protocol.apis import response_class
 from minikafka.protocol.errors import UnsupportedVersion
 from minikafka.protocol.types import Message
@@ -256,7 +256,7 @@ class _Connection:
             self._channel = await self._connector.open(
                 endpoint.host,
                 endpoint.port,
-                client_id=f"broker-{self._settings.node_id}",
+                client_id=BROKER_CLIENT.format(self._settings.node_id),
                 timeout_s=timeout_s,
                 expected=self._expected,
             )

@@ -40,7 +40,6 @@ from minikafka.server.dispatch.request_limits import (
     limits_of,
 )
 from minikafka.server.dispatch.splitting import Part, count_elements, drop_repeats, split
-from minikafka.server.quotas.lookup import REQUEST_PERCENTAGE, find_quota
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.settings.keys.requests import DEFAULT_MAX_REQUEST_ELEMENTS
 
@@ -72,18 +71,20 @@ class _Turns:
 class WideRequests:
     """Serves requests that have too many elements to be handled in one event loop iteration.
 
-    The dispatcher supplies two callbacks. `serve_decoded` takes a decoded request and its size in
+    The dispatcher supplies three callbacks. `serve_decoded` takes a decoded request and its size in
     bytes, and applies the client quotas and the request interceptor. `handle` calls an API's
-    handler.
+    handler. `is_timed` returns whether a request's client has a quota on its time.
     """
 
     def __init__(
         self,
         serve_decoded: Callable[[Api, NodeContext, Message, int], None],
         handle: Callable[[Api, NodeContext, Message], None],
+        is_timed: Callable[[NodeContext], bool],
     ) -> None:
         self._serve_decoded = serve_decoded
         self._handle = handle
+        self._is_timed = is_timed
         self._turns: dict[tuple[KafkaPrincipal, bool], _Turns] = {}
         self._garbage = GarbageBound()
 
@@ -141,7 +142,7 @@ class WideRequests:
         steps = decode_in_steps(request_class(api.key), context.version, body, 0, limit)
         # Only the decoded request shows whether it is exempt from quotas, so `start` charges these.
         slices_ns: list[int] = []
-        note_slice = slices_ns.append if _has_request_quota(context) else None
+        note_slice = slices_ns.append if self._is_timed(context) else None
         request, count = await charged(in_slices, note_slice)(steps)
         started: list[asyncio.Task[None]] = []
 
@@ -268,11 +269,6 @@ def _is_from_node(context: NodeContext) -> bool:
         return context.api_key in BETWEEN_NODES and context.caller.may(Permission.CLUSTER_ACTION)
     except KafkaError:  # The controller has not loaded the ACLs yet, and will refuse the request.
         return False
-
-
-def _has_request_quota(context: NodeContext) -> bool:
-    quotas, user = context.services.image.client_quotas, context.principal.name
-    return find_quota(quotas, REQUEST_PERCENTAGE, user, context.client_id or "") is not None
 
 
 def _is_abandoned(context: NodeContext) -> bool:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, cast
 
+from minikafka.channel.identity import REPAIR_CLIENT
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.records.batch import in_groups
 from minikafka.records.errors import CorruptRecordError
@@ -40,7 +41,7 @@ class LeaderCopy:
         self._context = context
         self._partition = partition
         self._future = future
-        client_id = f"broker-{partition.node_id}-repair"
+        client_id = REPAIR_CLIENT.format(partition.node_id)
         self._leader = LeaderEndpoint(partition.leader, client_id, context)
         copy = Partition(
             partition.node_id, partition.topic, partition.topic_id, partition.index, future

@@ -16,6 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import ChannelError
+from minikafka.channel.identity import REPAIR_CLIENT
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.describe_log_dirs import (
     DescribableLogDirTopic,
@@ -79,7 +80,7 @@ class PeerReports:
 
     async def _watch(self, peer: int, is_due: asyncio.Event) -> None:
         context = self._context
-        endpoint = LeaderEndpoint(peer, f"broker-{context.settings.node_id}-repair", context)
+        endpoint = LeaderEndpoint(peer, REPAIR_CLIENT.format(context.settings.node_id), context)
         try:
             while shared := [each for each in self._damaged if peer in each.active_peers()]:
                 is_due.clear()
