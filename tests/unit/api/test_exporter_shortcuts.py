@@ -114,3 +114,12 @@ def test_distinct_topics_are_not_examined_one_by_one():
     request = messages.OffsetFetchRequest(topics=topics)
     run_to_completion(splitting.drop_repeats(request, 3))  # This loads the schemas.
     assert calls_of(lambda: run_to_completion(splitting.drop_repeats(request, 3))) < 100
+
+
+def test_topic_that_exceeds_the_cache_does_not_evict_it(monkeypatch):
+    no_offsets, usual = offset_fetch._no_offsets_in(5), list(range(10))
+    no_offsets(usual)
+    for first in range(0, 3000, 1000):  # These are the parts of a split request.
+        no_offsets(list(range(first, first + 1000)))
+    monkeypatch.setattr(offset_fetch.fetches, "no_offset", lambda _: pytest.fail("encoded again"))
+    assert len(no_offsets(usual)) == len(usual)
