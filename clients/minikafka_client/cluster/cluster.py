@@ -55,7 +55,7 @@ class Cluster:
         self.metrics = Metrics() if metrics is None else metrics
         self.random = random_source()
         self._loop = asyncio.get_running_loop()
-        self.started_at = self._loop.time()
+        self.started_at = self.now()
         self._lifetime = lifetime = Lifetime()
         self._metadata = metadata = Metadata()
         self._connections = Connections(config, metadata, lifetime, self.metrics, self.random)
@@ -82,13 +82,13 @@ class Cluster:
 
     async def start(self, timeout_s: float) -> None:
         """Connect and fetch the list of brokers. Raise Timeout if no broker responds in time."""
-        self.started_at = self._loop.time()
+        self.started_at = self.now()
         try:
             await self.refresh([], timeout_s)
         except Timeout as error:
             # A handshake may have shown by now that the brokers are distant.
             deadline = min(self.startup_deadline(), self.started_at + self.config.api_timeout_s)
-            if (left_s := deadline - self._loop.time()) <= 0:
+            if (left_s := deadline - self.now()) <= 0:
                 raise
             try:
                 await self.refresh([], left_s)
@@ -219,7 +219,7 @@ class Cluster:
                 await asyncio.sleep(_RECHECK_BROKER_S)
                 with suppress(ClientError):
                     if await has_moved():
-                        limit.reschedule(self._loop.time())
+                        limit.reschedule(self.now())
                         return
 
         try:
@@ -244,7 +244,7 @@ class Cluster:
 
         If `timeout_s` is None, the client's `api_timeout_ms` setting is used.
         """
-        return self._loop.time() + (self.config.api_timeout_s if timeout_s is None else timeout_s)
+        return self.now() + (self.config.api_timeout_s if timeout_s is None else timeout_s)
 
     def remaining(self, deadline: float) -> float:
         """Return the seconds until `deadline`, or raise Timeout if it has passed.
@@ -254,7 +254,7 @@ class Cluster:
         if self.closed:
             raise Closed("the client is closed")
         check_loop(self._loop)
-        left = deadline - self._loop.time()
+        left = deadline - self.now()
         if left <= 0.0005:
             raise Timeout(self.explain("timed out"))
         return left
@@ -273,9 +273,9 @@ class Cluster:
         """
         if self.closed:
             raise Closed("the client is closed")
-        delay, left = backoff.next_delay_s(), deadline - self._loop.time()
+        delay, left = backoff.next_delay_s(), deadline - self.now()
         await asyncio.sleep(min(delay, left))
-        if left <= delay or self._loop.time() >= deadline:
+        if left <= delay or self.now() >= deadline:
             text = "timed out" if cause is None else f"timed out: {cause}"
             raise Timeout(
                 self.explain(str(cause) if isinstance(cause, Timeout) else text)
@@ -298,7 +298,7 @@ class Cluster:
             except ClientError as error:
                 if not error.retriable:
                     raise
-                if reason is None or deadline - self._loop.time() > 0.002:
+                if reason is None or deadline - self.now() > 0.002:
                     reason = error
             await self.pause(backoff, deadline, reason)
 
