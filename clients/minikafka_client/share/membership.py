@@ -21,6 +21,7 @@ from minikafka.protocol.messages.share_group_heartbeat import (
 from minikafka.runtime.entropy import random_uuid
 from minikafka_client.cluster import Cluster
 from minikafka_client.errors import ClientError, is_transient
+from minikafka_client.group.settings import SESSION_TIMEOUT_MS
 from minikafka_client.group_coordinator import GroupCoordinator
 from minikafka_client.share.settings import ShareSettings
 from minikafka_client.share.trouble import FailureTracker
@@ -40,7 +41,6 @@ _FIRST_INTERVAL_S: Final = 0.05
 partitions shortly after the first member joins.
 """
 _HEARTBEAT_TIMEOUT_S: Final = 10.0
-_SESSION_TIMEOUT_S: Final = 45.0  # This is the brokers' default. They do not report their value.
 _NO_PARTITIONS_AFTER_S: Final = 15.0
 _NO_PARTITIONS: Final = (
     "group %s gives this worker no partitions: either its topics do not exist, or the brokers "
@@ -76,7 +76,7 @@ class ShareMembership:
         self._on_assignment = on_assignment
         self._coordinator = GroupCoordinator(cluster, settings.group)
         self._epoch = _JOIN_EPOCH
-        self._may_have_joined = False
+        self.may_have_joined = False
         """Whether the coordinator may count this member, even if its response has not arrived."""
         self._is_known = False
         """Whether the coordinator has answered the last heartbeat successfully. If not, the next
@@ -125,9 +125,10 @@ class ShareMembership:
         self.assignment, self._epoch = [], _JOIN_EPOCH
         self._on_assignment()
         self._trouble.clear("heartbeats")
-        if self._may_have_joined:
-            await self._coordinator.keep_leaving(self._send_leave, deadline, _SESSION_TIMEOUT_S)
-            self._may_have_joined = False
+        if self.may_have_joined:
+            session_s = SESSION_TIMEOUT_MS / 1000
+            await self._coordinator.keep_leaving(self._send_leave, deadline, session_s)
+            self.may_have_joined = False
 
     async def _send_leave(self, deadline: float) -> None:
         answer = await self._ask(_LEAVE_EPOCH, deadline)
@@ -136,13 +137,14 @@ class ShareMembership:
 
     async def _heartbeat(self) -> float:
         """Send one heartbeat, and return the seconds until the next one is due."""
-        deadline = self._cluster.deadline(_HEARTBEAT_TIMEOUT_S)
+        # A timeout closes the connection, so a distant coordinator's handshake must not cause one.
+        deadline = self._cluster.deadline(_HEARTBEAT_TIMEOUT_S + self._cluster.handshake_s)
         await self._coordinator.node_id(deadline)
         if not self._topics:  # The consumer has unsubscribed during the lookup.
             return _FIRST_INTERVAL_S
-        had_joined, self._may_have_joined = self._may_have_joined, True
+        had_joined, self.may_have_joined = self.may_have_joined, True
         answer = await self._ask(self._epoch, deadline)
-        self._may_have_joined = had_joined or not answer.error_code
+        self.may_have_joined = had_joined or not answer.error_code
         if answer.error_code in _DROPPED and self._epoch != _JOIN_EPOCH:
             text = (
                 "group %s: joining again: the group has removed this member; was the event loop "

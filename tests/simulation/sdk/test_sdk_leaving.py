@@ -208,3 +208,19 @@ async def test_close_does_not_wait_for_the_attempt_that_stop_has_begun(world, mo
     await asyncio.sleep(1)
     await worker.close()
     assert not await members(world, "share")
+
+
+@simulated(1, SHARE_STATE)
+async def test_a_worker_that_has_no_time_to_leave_says_so(world, caplog):
+    await (await joined(world, "share")).close(0)
+    assert "could not leave" in caplog.text
+
+
+@simulated(1, SHARE_STATE)
+async def test_a_worker_joins_and_leaves_over_a_round_trip_of_three_seconds(world):
+    """Its first heartbeat needs four round trips, including the lookup and the handshake."""
+    world.shape("b1", latency_s=1.5)
+    async with asyncio.timeout(120):
+        worker = await joined(world, "share")
+    await worker.close()
+    assert not await members(world, "share")
