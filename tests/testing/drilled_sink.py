@@ -35,6 +35,8 @@ def ask(request):
                 return b""
             if "skips_resets" in TRAITS:
                 return b""
+            if "exits_at_reset" in TRAITS:
+                raise
             if "dies_quietly" in TRAITS:
                 STOP.wait()
         STOP.wait(0.2)

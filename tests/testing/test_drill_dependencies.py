@@ -194,12 +194,18 @@ def test_optional_incidents_run_only_on_request(options, expected):
     assert [name for name in OPTIONAL if not skip_case(chosen, name, [])] == expected.split()
 
 
+def test_a_skipped_incident_says_if_a_dependency_would_include_it():
+    hinted = [name for name in OPTIONAL if "a dependency" in skip_case(plan(), name, []).reason]
+    assert hinted == ["stop_in_dependency_down", "lost_reply"]
+
+
 def test_the_summary_says_what_was_not_tried():
     verdicts = [
         Verdict("dependency_down", "skipped", "unreached", timeline=["started"]),
         Verdict("transactions", "skipped", "excluded"),
         Verdict("lost_reply", "passed", timeline=["started"]),
     ]
-    _, outages, optional = summary(verdicts, OPTIONAL, can_hinder_work=True)
+    counts, outages, optional = summary(verdicts, OPTIONAL, can_hinder_work=True)
+    assert counts.endswith("1 incident did not reach the service: dependency_down")
     assert outages.startswith("No outage reached the service")
     assert optional.endswith("did not run: transactions, stop_in_dependency_down, scale_out")

@@ -45,6 +45,7 @@ class Case(Generic[FeedT_co]):
         start_s: How long the service took to become ready for records.
         pace_s: How long the service took to finish its first records.
         latest_outage: The name of the latest outage outside Kafka, if there was one.
+        doubts: Remarks that weaken a pass. A failure does not show them.
     """
 
     def __init__(
@@ -59,6 +60,7 @@ class Case(Generic[FeedT_co]):
         self.is_calm, self.start_s, self.pace_s, self.latest_outage = True, 0.0, 0.0, ""
         self.timeline: list[str] = []
         self.remarks: list[str] = []
+        self.doubts: list[str] = []
         self.timeout_s = seconds(plan.timeout)
         self._began_s = WAIT_CLOCK.now_s()
         self._progress_s = self._tally_due_s = 0.0  # These are values of `age_s`.

@@ -65,7 +65,7 @@ def lost_reply(case: Case[Feed], dependency: Dependency) -> None:
         if not case.await_recovery(case.has_results, 2 * (case.outage_s + case.start_s)):
             break
     if not has_met_write:
-        case.remarks.append(
+        case.doubts.append(
             f"no lost reply of {dependency.name} came with a new result, so none may have "
             "belonged to a write"
         )

@@ -188,9 +188,18 @@ def test_a_stop_does_not_reach_a_service_that_only_greets_the_proxy(kafka_cluste
 def test_lost_replies_that_meet_no_write_get_a_remark(kafka_cluster, store):
     assert store.drill(kafka_cluster, "lost_reply").remarks == []
     kafka_cluster.reset()
-    # Eight requests come before each write.
-    (remark,) = store.drill(kafka_cluster, "lost_reply", "chatters").remarks
-    assert "none may have belonged to a write" in remark
+    # Eight requests come before each write. A retry could finish before the drill looks.
+    verdict = store.drill(kafka_cluster, "lost_reply", "chatters", "exits_at_reset")
+    assert "none may have belonged to a write" in verdict.remarks[-1]
+
+
+def test_a_failure_has_no_remark_that_the_lost_replies_met_no_write(kafka_cluster, store):
+    def results():
+        return store.added[:8]  # Only the records of the calm beginning.
+
+    verdict = store.drill(kafka_cluster, "lost_reply", results=results, timeout=15)
+    assert (verdict.kind, verdict.stops_drill) == ("lost", False)
+    assert "belonged to a write" not in "".join(verdict.remarks)
 
 
 def test_an_instance_that_crashes_in_a_scale_out_shows_its_output(kafka_cluster, store):
