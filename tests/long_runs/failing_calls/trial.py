@@ -6,9 +6,10 @@ A node may refuse requests while a call fails, and it may exit. These rules hold
 - After the fault, the node works again or exits. It never hangs.
 - If the node exits or reports a storage error, its log says why. An exit names the failed file.
 - A failed hint does not stop the node, and a short transfer does not even make it warn.
-- After the restart, the node logs no error.
+- After the restart, the node logs no error, unless a kill has interrupted a compaction.
 """
 
+import re
 import shutil
 import signal
 from collections.abc import Iterator
@@ -29,6 +30,8 @@ from minikafka.protocol.errors import ErrorCode
 BROKEN = "BROKEN"
 _HINTS = ("fadvise", "fallocate", "madvise", "mincore", "setrlimit")
 _REFUSALS = {ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.UNKNOWN_SERVER_ERROR}
+_AFTER_INTERRUPTED_SWAP = re.compile(r"/compacted-\d+/\d+\.index: rebuilding .* index is missing")
+"""A start that completes a compaction's renames discards that segment's indexes."""
 
 
 class Result(NamedTuple):
@@ -91,7 +94,10 @@ def _run_script(node: Node, script: Script, fault: Fault) -> None:
 
 def _judge_log(node: Node, client: Client, fault: Fault) -> Result:
     complaints = node.complaints()
-    if errors := [line for line in node.complaints(of_last_process=True) if " WARN" not in line]:
+    errors = [line for line in node.complaints(of_last_process=True) if " WARN" not in line]
+    if fault.ending == "kill":
+        errors = [line for line in errors if not _AFTER_INTERRUPTED_SWAP.search(line)]
+    if errors:
         raise BrokenRule(f"after the restart, the node logs: {errors[0]}")
     if fault.mode is Mode.SHORT and complaints:
         raise BrokenRule(f"the node takes a short transfer for an error: {complaints[0]}")
