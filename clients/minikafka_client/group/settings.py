@@ -14,8 +14,7 @@ logger = logging.getLogger(__name__)
 
 GroupProtocol = Literal["classic", "consumer"]
 
-SESSION_TIMEOUT_MS: Final = 45_000
-"""The default, which brokers also use for the other kinds of groups but do not report."""
+_SESSION_TIMEOUT_MS: Final = 45_000
 _HEARTBEAT_INTERVAL_MS: Final = 3_000
 _JOIN_SLACK_S: Final = 5.0
 
@@ -77,7 +76,7 @@ def group_settings(
             raise ConfigError(f"{name} is not an option of group_protocol={protocol!r}: {advice}")
     at_least("rebalance_timeout_ms", rebalance_timeout_ms, 1)
     if session_timeout_ms is None:
-        session_timeout_ms = SESSION_TIMEOUT_MS
+        session_timeout_ms = _SESSION_TIMEOUT_MS
     if heartbeat_interval_ms is None:
         heartbeat_interval_ms = min(_HEARTBEAT_INTERVAL_MS, session_timeout_ms // 3)
     elif heartbeat_interval_ms >= session_timeout_ms:

@@ -21,7 +21,6 @@ from minikafka.protocol.messages.share_group_heartbeat import (
 from minikafka.runtime.entropy import random_uuid
 from minikafka_client.cluster import Cluster
 from minikafka_client.errors import ClientError, is_transient
-from minikafka_client.group.settings import SESSION_TIMEOUT_MS
 from minikafka_client.group_coordinator import GroupCoordinator
 from minikafka_client.share.settings import ShareSettings
 from minikafka_client.share.trouble import FailureTracker
@@ -41,6 +40,7 @@ _FIRST_INTERVAL_S: Final = 0.05
 partitions shortly after the first member joins.
 """
 _HEARTBEAT_TIMEOUT_S: Final = 10.0
+_SESSION_TIMEOUT_S: Final = 45.0  # This is the brokers' default. They do not report their value.
 _NO_PARTITIONS_AFTER_S: Final = 15.0
 _NO_PARTITIONS: Final = (
     "group %s gives this worker no partitions: either its topics do not exist, or the brokers "
@@ -126,8 +126,7 @@ class ShareMembership:
         self._on_assignment()
         self._trouble.clear("heartbeats")
         if self.may_have_joined:
-            session_s = SESSION_TIMEOUT_MS / 1000
-            await self._coordinator.keep_leaving(self._send_leave, deadline, session_s)
+            await self._coordinator.keep_leaving(self._send_leave, deadline, _SESSION_TIMEOUT_S)
             self.may_have_joined = False
 
     async def _send_leave(self, deadline: float) -> None:
