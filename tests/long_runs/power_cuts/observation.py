@@ -197,11 +197,14 @@ def is_rightful_stray(stray: Path, node_output: str) -> bool:
     As in Kafka, a node sets a log aside if it has missed the deletion of the topic. It also keeps
     a record whose log has lost its topic id, because the cut came before the first flush ended,
     and the original of a moved log, because two disks cannot rename their copies atomically.
+    A move also leaves behind the copies of records that an earlier recovery has removed.
     """
 
     def has_data(pattern: str) -> bool:
         return any(any(path.read_bytes()) for path in stray.glob(pattern))
 
+    if has_data("*.cut") and not any(stray.glob("*.log")):
+        return True
     marked = f"{stray.name}: marked this directory as stray, because"
     if f"{marked} its partition's current log" in node_output:
         return True

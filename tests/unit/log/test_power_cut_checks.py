@@ -130,3 +130,13 @@ def test_an_empty_stray_log_is_accepted_only_after_a_deletion_or_a_move(
     (stray / "partition.metadata").touch()
     output = f"WARN {stray}: marked this directory as stray, because {reason}"
     assert is_rightful_stray(stray, output) == is_rightful
+
+
+def test_saved_copies_are_accepted_only_without_their_log(tmp_path):
+    stray = tmp_path / f"long-0.{'0' * 32}-stray"
+    stray.mkdir()
+    for name in ("partition.metadata", "36.1.cut"):
+        (stray / name).write_text("data")
+    assert is_rightful_stray(stray, "")
+    (stray / "0.log").write_text("data")
+    assert not is_rightful_stray(stray, "")
