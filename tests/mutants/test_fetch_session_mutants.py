@@ -28,7 +28,7 @@ def _without_term(position):
     ("owner", "name", "bug"),
     [
         pytest.param(implicit_session, "terms_of", _without_term(1), id="isolation level"),
-        pytest.param(implicit_session, "terms_of", _without_term(2), id="ACLs"),
+        pytest.param(implicit_session, "terms_of", _without_term(3), id="ACLs"),
         pytest.param(Purgatory, "changed", lambda *_: None, id="leaders and deletions"),
         pytest.param(ImplicitSession, "take_back", lambda *_: None, id="quotas"),
         pytest.param(ImplicitSession, "changed", lambda *_: None, id="appends"),
