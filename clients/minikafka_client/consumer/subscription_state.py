@@ -146,6 +146,8 @@ class SubscriptionState:
         self._ready = dict.fromkeys(states) | self._ready
 
     def is_readable(self, state: PartitionState) -> bool:
+        if self.leases.is_transactional and state.is_disowned:
+            return False
         return not (
             state.paused or state.held or state.topic_partition.topic in self.removed_topics
         )

@@ -48,6 +48,12 @@ def test_a_rebalance_that_interrupts_a_reset_to_the_start_skips_no_record():
     run_program("pipeline", 70569153, set(features.split()))
 
 
+@pytest.mark.slow
+def test_a_member_does_not_commit_for_a_recreated_topic_that_another_one_owns():
+    features = "churn give_back grow kip848 recreate restart retention slow tasks timeout workers"
+    run_program("pipeline", 292425711, set(features.split()))
+
+
 @pytest.mark.parametrize(
     ("kind", "bug"),
     [

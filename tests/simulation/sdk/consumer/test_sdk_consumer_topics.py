@@ -55,6 +55,18 @@ async def test_a_recreated_topic_is_read_from_its_start(world: World, protocol: 
     assert await take(consumer, 5) == list(range(10, 15))
 
 
+@scenario()
+async def test_a_recreated_topic_that_is_assigned_again_needs_no_start(world: World) -> None:
+    await world.create(records=1)
+    await world.admin.alter_group_offsets(world.name, {world.first: 0})
+    consumer = await world.member("consumer", start="none")
+    await take(consumer, 1)
+    await world.admin.delete_topic(world.name)
+    await eventually(lambda: not consumer.assignment)
+    await world.create(records=2)
+    assert await take(consumer, 2) == [0, 1]
+
+
 @alone_and_in_groups
 @scenario()
 async def test_pattern_follows_created_and_deleted_topics(
