@@ -90,11 +90,17 @@ class Inputs:
                     program.note(f"topic {topic} grows")
                     self.partition_counts[topic] += 1
                     await program.grow_topic(topic, self.partition_counts[topic])
-                    await producer.partitions(topic)
+                    await self._wait_until_grown(producer, topic)
                 elif program.maybe("recreate", 0.1):
                     await self._recreate(topic)
                     await on_recreated(topic)
                     await producer.partitions(topic)
+
+    async def _wait_until_grown(self, producer, topic):
+        """Wait for the new partitions, which a broker that has just restarted may not know yet."""
+        count = self.partition_counts[topic]
+        while len(await producer.partitions(topic)) < count:  # noqa: ASYNC110  # Virtual time.
+            await asyncio.sleep(0.1)
 
     async def _write(self, producer, topic, partition):
         program, topic_id = self._program, self._topic_ids[topic]

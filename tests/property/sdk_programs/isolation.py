@@ -16,6 +16,7 @@ FEATURES = {
 }
 EXCLUDES = {"isolated": {"crashes", "faults"}}
 _COORDINATOR = 3
+_CATCH_UP_S = 10
 
 
 def assignments(partition_count):
@@ -55,6 +56,8 @@ async def steps(program, step_count):
     program.note(f"{isolated} reaches the other brokers again")
     for peer in peers:
         network.heal(isolated, peer)
+    # The final checks must not take their partitions from that broker's outdated metadata.
+    await asyncio.sleep(_CATCH_UP_S)
 
 
 def _coordinator(cluster):
