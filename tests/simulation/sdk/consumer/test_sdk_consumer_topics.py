@@ -13,6 +13,7 @@ from minikafka.protocol.messages.offset_fetch import OffsetFetchResponse
 from minikafka_client import (
     BrokerError,
     Consumer,
+    NoOffsetForPartition,
     OffsetOutOfRange,
     TopicPartition,
 )
@@ -65,6 +66,23 @@ async def test_a_recreated_topic_that_is_assigned_again_needs_no_start(world: Wo
     await eventually(lambda: not consumer.assignment)
     await world.create(records=2)
     assert await take(consumer, 2) == [0, 1]
+
+
+@every_protocol
+@scenario(simulated="1")
+async def test_lost_offsets_of_a_recreated_topic_raise(world: World, protocol: str) -> None:
+    await world.create()
+    await world.admin.alter_group_offsets(world.name, {world.first: 0})
+    consumer = await world.member(protocol, start="none", auto_commit_ms=None)
+    await eventually(lambda: consumer.assignment)
+    await consumer.position(world.first)
+    await world.admin.delete_topic(world.name)
+    await world.create(records=1)
+    await asyncio.sleep(6)
+    assert await take(consumer, 1) == [0]
+    await world.cut_off(10)  # The member joins again, and its group has no offset.
+    with pytest.raises(NoOffsetForPartition):
+        await take(consumer, 1)
 
 
 @alone_and_in_groups
