@@ -12,7 +12,7 @@ from property.sdk_programs.groups import Group, Reader
 from property.sdk_programs.inputs import TOPICS, deserialize
 from property.sdk_programs.program import ApplicationError
 
-from minikafka_client import ClientError, Closed, Consumer, DeserializationError
+from minikafka_client import ClientError, Closed, Consumer, DeserializationError, Timeout
 
 FEATURES = groups.FEATURES | {
     "assign": "The consumer chooses its partitions itself.",
@@ -199,4 +199,9 @@ class Member:
             counts = self._inputs.partition_counts
             self._consumer.assign([(each, n) for each in topics for n in range(counts[each])])
         else:
-            await self._consumer.subscribe(*topics)
+            try:
+                await self._consumer.subscribe(*topics)
+            except Timeout:
+                if not self._program.has("crashes"):
+                    raise
+                await self._choose(*topics)  # The process was frozen beyond the call's time limit.
