@@ -181,6 +181,10 @@ class Jobs(Application):
             worker.accept(taken[0])
             worker.reject(taken[2])
             worker.accept(taken[4])
+            # Closing would release these too, but like Kafka, the broker responds to that before it
+            # has stored their delivery counts, so a kill could still discard the counts.
+            for each in taken[1::2]:
+                worker.release(each)
             await worker.commit()
         self._unfinished = jobs[1::2]
 
