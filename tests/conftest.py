@@ -3,6 +3,7 @@
 import gc
 import logging
 import os
+import signal
 import sys
 import time
 
@@ -49,6 +50,19 @@ def pytest_collection_finish():
     """Freeze the collected tests, which every full garbage collection would otherwise scan."""
     gc.collect()
     gc.freeze()
+
+
+@pytest.hookimpl(specname="pytest_collection_finish")
+def pytest_let_children_be_interrupted():
+    """Let the programs that tests start receive Ctrl-C and Ctrl-\\ in a script's background job.
+
+    Such a job ignores both signals, and children inherit an ignored signal, but not a handler.
+    xdist's controller does not run this hook, so its workers keep ignoring them.
+    """
+    if sys.platform != "win32":
+        for number in (signal.SIGINT, signal.SIGQUIT):
+            if signal.getsignal(number) is signal.SIG_IGN:
+                signal.signal(number, lambda *_: None)
 
 
 def pytest_sessionfinish():

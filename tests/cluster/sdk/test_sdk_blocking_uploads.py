@@ -12,9 +12,8 @@ from minikafka_client import ClientError, ConfigError
 from minikafka_client.blocking import Admin, Producer
 
 PROGRAM = """
-import _thread, atexit, logging, signal, sys, threading
+import _thread, atexit, logging, sys, threading
 from minikafka_client.blocking import Producer
-signal.signal(signal.SIGINT, signal.default_int_handler)
 def upload(method="post", **options):
     producer = Producer(sys.argv[1], client_id=sys.argv[2], **options)
     producer.send(sys.argv[2], bytes(26_000))  # The quota answers with a pause of 16 seconds.
