@@ -37,11 +37,6 @@ sys.exit(7)
 needs_posix = pytest.mark.skipif(sys.platform == "win32", reason="it uses process groups")
 
 
-def with_default_signals():
-    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP):  # Background runs ignore them.
-        signal.signal(number, signal.SIG_DFL)
-
-
 @contextmanager
 def running(directory, *words, **variables):
     with subprocess.Popen(
@@ -50,7 +45,7 @@ def running(directory, *words, **variables):
         stdout=subprocess.PIPE,
         env=os.environ | {"TMPDIR": str(directory)} | variables,
         start_new_session=True,
-        preexec_fn=with_default_signals,
+        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),  # nohup ignores it.
     ) as process:
         try:
             yield process
