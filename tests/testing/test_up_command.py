@@ -130,8 +130,11 @@ def test_up_dies_only_if_ctrl_c_has_killed_the_command(tmp_path, where, script, 
 @needs_posix
 def test_up_dies_of_ctrl_c_while_its_cluster_starts(tmp_path):
     program = (
-        "import sys; from minikafka import commands, testing\n"
-        "def start(_): print('starting', flush=True); sys.stdin.read()\n"
+        "import sys, time; from minikafka import commands, testing\n"
+        "def start(_):\n"
+        "    print('starting', flush=True)\n"
+        # Python notices a signal that arrives just before a blocking call only after that call.
+        "    while True: time.sleep(0.05)\n"
         "testing.Cluster.__enter__ = start; sys.exit(commands.minikafka())"
     )
     up = [sys.executable, "-c", program, "up", "--", "true"]
