@@ -132,6 +132,8 @@ def test_killed_broker_is_restarted_and_keeps_its_data(
     assert up.end() == 0
 
     again = start(*words)
+    # librdkafka does not retry a query for offsets if a broker knows no leader yet.
+    again.wait(lambda: in_sync(again.addresses.split(",")[0], "kept") == everybody)
     stored = client.read(again.addresses, "kept")
     assert [Keyed(each.key, each.value) for each in stored] == records
     assert again.end(signal.SIGINT) == 0
