@@ -1,6 +1,6 @@
-"""Compares the interfaces that docs/reference/guarantees.md calls stable with the releases'.
+"""Compares the interfaces that docs/reference/guarantees.md calls stable with the last release.
 
-`released.txt` records what the releases offered, and `record` explains its format and the
+`released.txt` records what that release offered, and `record` explains its format and the
 comparison. The other modules derive what the product offers now:
 
 | Module | Entries | Source |

@@ -1,4 +1,4 @@
-"""Adds the product's present interfaces to `released.txt`, as a step of RELEASING.md."""
+"""Writes the product's present interfaces to `released.txt`, as a step of RELEASING.md."""
 
 import logging
 import re

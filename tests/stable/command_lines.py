@@ -1,4 +1,4 @@
-"""Derives the commands with their flags and abbreviations, and their exit statuses.
+"""Derives the commands with their flags, and their exit statuses.
 
 Most commands are started, and stopped as soon as they use their parser. A command that has no
 parser is looked for in the source: in the `match` statement of its `main`, or in the `case`
@@ -9,8 +9,8 @@ import inspect
 import re
 import sys
 import tomllib
-from argparse import Action, ArgumentError, ArgumentParser, _SubParsersAction
-from collections.abc import Callable, Iterator, Sequence
+from argparse import Action, ArgumentParser, _SubParsersAction
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from importlib import import_module
@@ -134,44 +134,20 @@ def _syntax(name: str, syntax: Syntax) -> Iterator[Entry]:
             yield Entry(name, f"optional --{flag} VALUE")
 
 
-def _parser(name: str, parser: ArgumentParser, *above: ArgumentParser) -> Iterator[Entry]:
+def _parser(name: str, parser: ArgumentParser) -> Iterator[Entry]:
     yield Entry(name)
-    yield from (Entry(name, detail) for detail in _abbreviations(parser, above))
     positionals = [action for action in parser._actions if not action.option_strings]
     for action in parser._actions:
         if isinstance(action, _SubParsersAction):
             yield Entry(name, argument("action", is_required=action.required))
             for word, below in action.choices.items():
-                yield from _parser(f"{name} {word}", below, parser, *above)
+                yield from _parser(f"{name} {word}", below)
         else:
             flags = action.option_strings or [f"word {positionals.index(action) + 1}"]
             yield from (Entry(name, detail) for detail in _action(flags, action))
     # The flags of a group are not named, so that the group can gain others.
     groups = [each for each in parser._mutually_exclusive_groups if each.required]
     yield from (Entry(name, f"required choice {n + 1} among flags") for n in range(len(groups)))
-
-
-def _abbreviations(parser: ArgumentParser, above: Sequence[ArgumentParser]) -> Iterator[str]:
-    """Give each flag's shortest form, from which on every prefix means that flag."""
-
-    def means(prefix: str, flag: str) -> bool:
-        try:
-            for each in above:  # A command also rejects an ambiguous word after its action.
-                each._parse_optional(prefix)
-            return parser._parse_optional(prefix) == parser._parse_optional(flag)
-        except ArgumentError:
-            return False
-
-    def refuse(message: str) -> NoReturn:
-        raise ArgumentError(None, message)
-
-    parser.error = refuse  # type: ignore[method-assign]
-    for flag in parser._option_string_actions:
-        shortest = flag
-        while len(shortest) > len("--x") and means(shortest[:-1], flag):
-            shortest = shortest[:-1]
-        if shortest != flag:
-            yield f"abbreviation {flag} {shortest}"
 
 
 def _action(flags: list[str], action: Action) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Reads and writes the record of the released interfaces, and finds the changes that break them.
+"""Reads and writes the record of the last release's interfaces, and finds what breaks them.
 
 The file has one name per line, followed by an indented line for each detail of that name:
 
@@ -7,8 +7,8 @@ The file has one name per line, followed by an indented line for each detail of 
       position 1 topic
       required topic
 
-Every line must stay true. A `required` argument may become `optional`, and a released name may not
-gain one. An `abbreviation` gives a flag's shortest form, so a shorter form takes its place.
+Every line must stay true, until the commit that adds its upgrade step removes it. A `required`
+argument may become `optional`, and a released name may not gain one.
 """
 
 from collections.abc import Iterable, Set
@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 RECORD = Path(__file__).with_name("released.txt")
-_HEAD = "# The stable interfaces of all releases. Never remove a line. See RELEASING.md.\n"
+_HEAD = "# The last release's interfaces. A removed line needs an upgrade step. See RELEASING.md.\n"
 
 
 class Entry(NamedTuple):
@@ -52,13 +52,13 @@ def text_of(record: Set[Entry]) -> str:
 
 
 def breaks(released: Set[Entry], present: Set[Entry]) -> list[str]:
-    """Describe each difference that can stop a program that was written against a release."""
+    """Describe each difference that can stop a program that was written for the release."""
     relaxed = {
         Entry(name, "required " + detail.removeprefix("optional "))
         for name, detail in present
         if detail.startswith("optional ")
     }
-    removed = released - present - relaxed - _longer_forms(present)
+    removed = released - present - relaxed
     demanded = {
         each
         for each in present - released
@@ -71,24 +71,12 @@ def breaks(released: Set[Entry], present: Set[Entry]) -> list[str]:
 
 
 def renew(present: Set[Entry], path: Path = RECORD) -> int:
-    """Add the new entries to the record, and return their number.
+    """Replace the record with `present`, and return the number of new entries.
 
     Raises ValueError, and changes nothing, if `present` breaks the record.
     """
     released = read(path)
     if broken := breaks(released, present):
         raise ValueError("\n".join(["These changes break a released interface:", *broken]))
-    renewed = {*released, *present} - _longer_forms(present)
-    path.write_text(text_of(renewed), encoding="utf-8", newline="\n")
+    path.write_text(text_of(present), encoding="utf-8", newline="\n")
     return len(present - released)
-
-
-def _longer_forms(present: Set[Entry]) -> set[Entry]:
-    """Return the abbreviations that the shortest ones imply."""
-    found = set()
-    for name, detail in present:
-        if detail.startswith("abbreviation "):
-            _, flag, shortest = detail.split()
-            ends = range(len(shortest) + 1, len(flag))
-            found |= {Entry(name, f"abbreviation {flag} {flag[:end]}") for end in ends}
-    return found

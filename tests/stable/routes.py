@@ -1,10 +1,9 @@
-"""Derives the routes of the metrics port, the test kit and the console from their servers."""
+"""Derives the routes of the metrics port and the test kit from their servers."""
 
 from http import HTTPStatus
 
 from harness.brokers.metrics import get
 
-from minikafka.console import Console, ConsoleOptions
 from minikafka.testing import Cluster, http_api
 from stable.json_output import key_paths
 from stable.record import Entry, entries
@@ -15,13 +14,7 @@ _PROBES = ("/metrics", "/livez", "/readyz", "/readyz/in-sync")
 def served_routes(kafka: Cluster) -> set[Entry]:
     port = kafka.metrics_addresses[1]
     served = [path for path in _PROBES if get(port, path)[0] != HTTPStatus.NOT_FOUND]
-    console = Console(ConsoleOptions(kafka.bootstrap), kafka)
-    return {
-        *(Entry(f"route metrics GET {path}") for path in served),
-        *(Entry(f"route console GET /api/{path}") for path in console._views),
-        *(Entry(f"route console POST /api/{path}") for path in console._changes),
-        *_kit_routes(kafka),
-    }
+    return {*(Entry(f"route metrics GET {path}") for path in served), *_kit_routes(kafka)}
 
 
 def _kit_routes(kafka: Cluster) -> set[Entry]:

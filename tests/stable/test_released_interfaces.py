@@ -1,7 +1,7 @@
-"""Checks that the product still offers what its releases did, and that the check can fail."""
+"""Checks that the product still offers what the last release did, and that the check can fail."""
 
 import sys
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from typing import Literal
 
@@ -9,7 +9,6 @@ import pytest
 
 from minikafka.cli.commands.start_container import registry
 from minikafka.cli.commands.topics import arguments as topics
-from minikafka.cli.commands.up import arguments as up
 from minikafka.doctor.for_kafka.risks import TEXTS
 from minikafka.experiments import catalogue
 from minikafka.registry.api import routes
@@ -19,7 +18,6 @@ from minikafka.testing import Cluster, placeholders, plugin
 from minikafka.testing.drill import verdicts
 from minikafka.testing.drill.incidents import INCIDENTS
 from minikafka.testing.drill.plan import Plan
-from minikafka.text.abbreviations import keep_abbreviations
 from minikafka_client import Admin, ConnectionOptions, Producer, ShareConsumer, serializers
 from minikafka_client.options import aliases
 from minikafka_client.schema_registry.writing import SerializerOptions
@@ -37,7 +35,7 @@ def test_released_interfaces_have_only_gained_optional_parts(tmp_path):
     released = record.read()
     present = observed(tmp_path, released).union(*map(unchanged, DECLARED))
     broken = breaks(released, present)
-    assert not broken, "\n".join(broken)
+    assert not broken, "\n".join([*broken, "See RELEASING.md#changing-a-stable-interface."])
 
 
 def test_record_is_sorted():
@@ -97,27 +95,6 @@ def test_command_lines_notice_removed_and_required_flags():
         "removed: command minikafka topics sizes",
         "new: command minikafka topics alter: required --why VALUE",
     ]
-
-
-def test_command_lines_notice_a_lost_abbreviation_until_it_is_kept():
-    def with_new_flag(kept, usual=up.parser):
-        parser = usual()
-        parser.add_argument("--facade")
-        if kept:
-            keep_abbreviations(parser, "--faults", "--f")
-        return parser
-
-    def found(kept):
-        changed = partial(with_new_flag, kept)
-        return planted_breaks(command_lines, lambda patch: patch.setattr(up, "parser", changed))
-
-    assert found(kept=False) == ["removed: command minikafka up: abbreviation --faults --f"]
-    assert found(kept=True) == []
-
-
-def test_kept_abbreviations_take_effect():
-    options = up.parser().parse_args(["--exit-with", "--r=alice:read topic orders"])
-    assert (options.exit_with_parent, options.rights) == (True, ["alice:read topic orders"])
 
 
 def test_each_variable_has_one_definition():
@@ -207,7 +184,7 @@ def test_removed_name_is_noticed(name):
     assert f"removed: {name}" in planted_breaks(*PLANTS[name])
 
 
-def test_renewal_only_adds_lines(tmp_path):
+def test_renewal_replaces_the_record_unless_a_line_is_lost(tmp_path):
     path, first = tmp_path / "record", entries("python f", ["required a"])
     path.write_text(record.text_of(first))
     second = entries("python f", ["optional a", "optional b"]) | entries("python g", ["required c"])
@@ -217,13 +194,4 @@ def test_renewal_only_adds_lines(tmp_path):
     for present in (without_b, with_a_required_again):
         with pytest.raises(ValueError, match="removed: python f: optional"):
             record.renew(present, path)
-    assert record.read(path) == first | second
-
-
-def test_record_has_only_the_shortest_form_of_a_flag(tmp_path):
-    path = tmp_path / "record"
-    longer, shorter = (entries("command c", [f"abbreviation --all {e}"]) for e in ("--al", "--a"))
-    path.write_text(record.text_of(longer))
-    record.renew(shorter, path)
-    assert record.read(path) == shorter
-    assert breaks(shorter, longer) == ["removed: command c: abbreviation --all --a"]
+    assert record.read(path) == second

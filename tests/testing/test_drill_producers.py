@@ -72,8 +72,8 @@ def test_the_command_refuses_a_mixture(capsys, words, message):
     assert message in capsys.readouterr().err
 
 
-def test_the_command_keeps_the_services_words_and_the_abbreviation_of_skip():
-    options = parser().parse_args([*RESULTS, "--se=a {n}", "--s", "retry", "--", "b", "--", "c"])
+def test_the_command_keeps_the_services_words():
+    options = parser().parse_args([*RESULTS, "--se=a {n}", "--skip=retry", "--", "b", "--", "c"])
     assert (options.send, options.skip, options.command) == ("a {n}", ["retry"], ["b", "--", "c"])
 
 
