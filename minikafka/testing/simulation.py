@@ -12,6 +12,7 @@ from contextlib import ExitStack
 from functools import partial
 from typing import Final, TypeVar
 
+from minikafka.server.settings.presets import TEMPORARY
 from minikafka.sim.cluster.cluster import SimCluster, report_logged_exceptions
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.errors import NotSimulated
@@ -40,6 +41,7 @@ _POLL_S: Final = 1.0
 _REBALANCE_MAX_S: Final = 60.0
 _REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
 _SETTINGS: Final = {
+    **TEMPORARY,
     "num.partitions": "3",
     "default.replication.factor": "3",
     "min.insync.replicas": "2",

@@ -50,6 +50,7 @@ NOT_IN_KAFKA = {
     "minikafka.disk.reserve.bytes": "cluster/log/test_disk_full.py",
     "minikafka.disk.stall.timeout.ms": "cluster/log/test_disk_stalls.py",
     "minikafka.early.fencing.enable": "simulation/quorum/test_vanished_brokers.py",
+    "minikafka.emulate.kafka": "cluster/node/test_emulating_kafka.py",
     "minikafka.ignore.dynamic.network.configs": "simulation/node/test_stored_settings.py",
     "minikafka.log.check.bytes.per.second": "simulation/replication/test_log_checker.py",
     "minikafka.log.format": "unit/node/test_process_logging.py",

@@ -35,6 +35,7 @@ from minikafka.protocol.messages.create_topics import (
 from minikafka.runtime.interpreter import python_command, python_environment
 from minikafka.runtime.system import SHIELDED_CHILD
 from minikafka.server.metadata.features import SUPPORTED
+from minikafka.server.settings.presets import TEMPORARY
 
 _HOST: Final = "127.0.0.1"
 _CLUSTER_ID: Final = "bG9uZS1jb250cm9sbGVyIQ"
@@ -119,6 +120,7 @@ async def lone_controller(directory: str) -> AsyncIterator[LoneController]:
     with socket.create_server((_HOST, 0)) as unused:
         port = unused.getsockname()[1]
     settings = {
+        **TEMPORARY,
         "process.roles": "controller",
         "node.id": 0,
         "listeners": f"CONTROLLER://{_HOST}:{port}",

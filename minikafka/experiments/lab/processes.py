@@ -18,6 +18,7 @@ from minikafka.experiments.lab.background import uninterrupted
 from minikafka.experiments.lab.meters import child_pids
 from minikafka.runtime.interpreter import python_command, python_environment
 from minikafka.runtime.system import SHIELDED_CHILD
+from minikafka.server.settings.presets import TEMPORARY
 
 _START_TIMEOUT_S: Final = 60
 _STOP_TIMEOUT_S: Final = 60
@@ -35,7 +36,7 @@ async def local_brokers(
     with TemporaryDirectory(prefix="minikafka-bench-") as directory:
         command = [*wrapper, *python_command("-m", "minikafka"), "up", "--dev", "--port=0"]
         command += [f"--brokers={count}", f"--data={directory}", "--exit-with-stdin"]
-        command += [f"--override={key}={value}" for key, value in settings.items()]
+        command += [f"--override={key}={value}" for key, value in {**TEMPORARY, **settings}.items()]
         # Shielding keeps the brokers alive after Ctrl-C, so that the experiment can
         # still delete its topics.
         process = await asyncio.create_subprocess_exec(

@@ -10,6 +10,7 @@ from typing import Any, Final, TypeVar
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.table import Row
 from minikafka.server.replication.partition import Partition
+from minikafka.server.settings.presets import TEMPORARY
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.cluster.watcher import partitions_of, quorum_of
 from minikafka.sim.errors import SimulationError
@@ -32,7 +33,8 @@ class SimulatedCluster:
     def __init__(self, loop: SimLoop, topology: str, settings: Mapping[str, str]) -> None:
         plans = TOPOLOGIES[topology]
         shared = {"offsets.topic.num.partitions": "1", "offsets.topic.replication.factor": "1"}
-        nodes = make_nodes(loop, plans, {**shared, **settings}, dynamic_voters=False, racks=True)
+        settings = {**TEMPORARY, **shared, **settings}
+        nodes = make_nodes(loop, plans, settings, dynamic_voters=False, racks=True)
         self.loop = loop
         self.nodes = {plan.node_id: node for plan, node in zip(plans, nodes, strict=True)}
         self.broker_ids = [plan.node_id for plan in plans if plan.is_broker]
