@@ -9,7 +9,7 @@ from urllib.parse import unquote, urlsplit
 from minikafka.cli.connecting.java_stores import JAVA_KEYS, tls_arguments
 from minikafka.cli.exits import UsageError
 from minikafka.runtime.system import path_of_file_url
-from minikafka.text.text_file import decode_text
+from minikafka.text.text_file import TextFileError, decode_text
 from minikafka.text.wording import SETTING_OF_ARGUMENT, with_setting_names
 from minikafka_client import ConfigError, TokenProvider
 from minikafka_client.options.aliases import CONVERTED, REFUSED
@@ -110,6 +110,9 @@ def _token_file(url: str) -> TokenProvider:
     path = Path(path_of_file_url(unquote(urlsplit(url).path)))
 
     async def read() -> str:
-        return decode_text(path.read_bytes())  # noqa: ASYNC240  # The file is small and local.
+        try:
+            return decode_text(path.read_bytes())  # noqa: ASYNC240  # The file is small and local.
+        except TextFileError as error:
+            raise TextFileError(f"{path}: {error}") from None
 
     return read

@@ -18,11 +18,11 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
+from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from minikafka.cli.exits import ToolError
-from minikafka.server.node.configuration_files import read_text
-from minikafka.text.text_file import TextFileError, decode_text
+from minikafka.text.text_file import decode_text
 from minikafka.text.wording import some_of
 from minikafka_client import TopicPartition
 
@@ -144,12 +144,9 @@ def partitions_document(name: str, values: Mapping[TopicPartition, object]) -> d
 
 
 def _read(path: str, entries_of: Callable[[str], T]) -> T:
+    content = sys.stdin.buffer.read() if path == "-" else Path(path).read_bytes()
     try:
-        text = decode_text(sys.stdin.buffer.read()) if path == "-" else read_text(path)
-    except TextFileError as error:
-        raise ToolError(str(error)) from None
-    try:
-        return entries_of(text)
+        return entries_of(decode_text(content))
     except json.JSONDecodeError as error:
         raise ToolError(f"{path}: the file must hold exactly one JSON document ({error})") from None
     except (ValueError, csv.Error, RecursionError) as error:

@@ -44,8 +44,8 @@ class LocalFiles:
         except PermissionError:
             return False  # If the node needs this path, a later check explains the permissions.
 
-    def read(self, path: str) -> str:
-        return read_text(path)
+    def read(self, path: str, *, is_properties: bool = False) -> str:
+        return read_text(path, is_properties=is_properties)
 
     def is_writable(self, directory: str) -> bool:
         return is_writable(directory)
@@ -149,7 +149,7 @@ def _write_client_settings(settings: Mapping[str, str]) -> None:
     for path in (f"{CONFIG}/producer.properties", f"{CONFIG}/consumer.properties"):
         try:
             # The image's own file is empty or was generated. Any other file is the operator's.
-            if GENERATED.startswith(read_text(path)[: len(GENERATED)]):
+            if GENERATED.startswith(read_text(path, is_properties=True)[: len(GENERATED)]):
                 write_properties(path, settings)
         except (OSError, TextFileError) as error:
             _LOG.warning(

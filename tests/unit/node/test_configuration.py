@@ -53,18 +53,13 @@ def test_unknown_keys_from_all_sources_are_reported_once() -> None:
         SAVED.encode("latin-1"),
         SAVED.encode("utf-8-sig"),
         SAVED.encode("utf-16"),
-        SAVED.encode("utf-16-le"),
-        SAVED.encode("utf-16-be"),
         b"\xfe\xff" + SAVED.encode("utf-16-be"),
-        SAVED.encode("utf-32"),
-        SAVED.encode("utf-32-be"),
         SAVED.replace("\n", "\r\n").encode("utf-16"),
         SAVED.replace("\n", "\r").encode(),
-        SAVED.encode() + b"\x1a",
         b"# Kafka\x92s own\n" + SAVED.encode("latin-1"),
     ],
 )
-def test_file_is_read_in_any_encoding(tmp_path: Path, content: bytes) -> None:
+def test_file_is_read_in_each_documented_encoding(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "server.properties"
     path.write_bytes(content)
     assert read_properties(str(path)) == {"log.dirs": "/data/z\u00fcrich", "node.id": "7"}
@@ -75,7 +70,12 @@ def test_file_is_read_in_any_encoding(tmp_path: Path, content: bytes) -> None:
     [
         ("log.dirs=/data/z\u00fcrich".encode("cp437"), "control character"),
         ("log.dirs=/data/z\u00fcrich".encode("mac-roman"), "control character"),
-        (SAVED.encode("utf-16")[:-1], "damaged"),
+        (SAVED.encode("utf-16")[:-1], "not valid UTF-16.*save it as UTF-8"),
+        (b"\xef\xbb\xbf" + SAVED.encode("latin-1"), "not valid UTF-8; save it as UTF-8"),
+        *(
+            (SAVED.encode(each), "NUL byte; save it as UTF-8")
+            for each in ("utf-16-le", "utf-16-be", "utf-32", "utf-32-be")
+        ),
         (b"node.id=7\n" + SAVED.encode("utf-16-le"), "line 2 holds a NUL"),
         (b'"log.dirs=/data"', "write log.dirs"),
         (b'{"log.dirs": "/data"}', "write log.dirs"),

@@ -34,7 +34,7 @@ class Files(dict):
     def exists(self, path):
         return path in self
 
-    def read(self, path):
+    def read(self, path, *, is_properties=False):
         if path not in self:
             raise OSError(errno.ENOENT, "No such file or directory")
         return self[path]

@@ -20,7 +20,7 @@ class Files(Protocol):
     def exists(self, path: str) -> bool:
         """Return whether there is a file or directory at `path`."""
 
-    def read(self, path: str) -> str:
+    def read(self, path: str, *, is_properties: bool = False) -> str:
         """Return the text of a file. Raises `OSError` or `TextFileError`."""
 
     def is_writable(self, directory: str) -> bool:
