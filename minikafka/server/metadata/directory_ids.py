@@ -12,9 +12,8 @@ whose directory an unclean election has cleared.
 UNASSIGNED = UUID(int=1)
 """The directory id of a replica whose broker has not yet reported which directory holds it.
 
-Earlier versions of minikafka use this id in place of `LOST`, and treat `LOST` as online. So that
-rolling upgrades work, a broker first reports a lost log with this id, which the controller stores
-as `LOST`. Kafka's controller leaves the replica electable, and the broker then reports `LOST`.
+A broker of 0.13.0 reports a lost log with this id, so the controller stores such a report as
+`LOST`. Up to 0.3.0, it stored the id itself (docs/design/old-formats.md#metadata).
 """
 LOST = UUID(int=2)
 """The directory id of a replica whose log is in none of its broker's directories."""

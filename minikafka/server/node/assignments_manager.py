@@ -39,7 +39,6 @@ from minikafka.server.metadata.directory_ids import (
     LOST,
     NO_SPACE,
     STEPPED_ASIDE,
-    UNASSIGNED,
 )
 from minikafka.server.metadata.record_versions import has_directories
 
@@ -190,9 +189,9 @@ class AssignmentsManager:
 
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
         """Return the id of the log directory that holds a replica if the cluster metadata records a
-        different directory. Return `UNASSIGNED` and then `LOST` if the replica's log has been lost
-        (see `UNASSIGNED`), an id of `STEPPED_ASIDE` if it should leave the ISR, and None if there
-        is nothing to report to the controller.
+        different directory. Return `LOST` if the replica's log has been lost, an id of
+        `STEPPED_ASIDE` if it should leave the ISR, and None if there is nothing to report to the
+        controller.
         """
         found = self._image.partition(topic, index)
         if found is None or self._node_id not in found.replicas or not self._is_supported:
@@ -210,7 +209,7 @@ class AssignmentsManager:
         elif future is not None and future.is_reported:
             actual = future.directory.meta.directory_id
         elif directory is None and logs.absent.is_lost((topic, index), found):
-            return LOST if recorded == UNASSIGNED else UNASSIGNED
+            actual = LOST
         else:
             # A new replica has no directory while there is no space to create its log.
             actual = recorded if directory is None else directory.meta.directory_id

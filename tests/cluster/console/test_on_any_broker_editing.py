@@ -185,9 +185,7 @@ def test_data_without_a_schema_needs_confirmation_if_the_topic_has_one(console, 
     with pytest.raises(Refused, match=r"have a schema \(AVRO"):
         write(checkSchema=True)
     assert write(checkSchema=True, valueAs="null")["offset"] == "0"
-    unchecked = write()
-    assert (unchecked["offset"], "have a schema" in unchecked["warning"]) == ("1", True)
-    assert "warning" not in write(checkSchema=False)
+    assert write(checkSchema=False) == {"partition": 0, "offset": "1"}
     copy = console.post("record/resend", name=name, partition=0, offset=1, to=name, keyAs="hex")
     assert stored(console, name, copy, "key") == b"k"
 

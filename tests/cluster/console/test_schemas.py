@@ -104,7 +104,7 @@ def test_explosive_schemas_do_not_freeze_the_console(cluster, console):
 def test_dead_letter_is_not_sent_to_the_topic_of_the_registry(console):
     console.post("topic/create", name="dead", partitions=1)
     console.until(bool, "topic", name="dead")
-    headers = "\n".join(f"{k}={v.decode()}" for k, v in dead_letter_headers("_schemas", 0, "E"))
+    headers = [{"name": k, "value": v.decode()} for k, v in dead_letter_headers("_schemas", 0, "E")]
     console.post("record/write", name="dead", key="k", value="v", headers=headers)
     with pytest.raises(Refused, match="does not write to _schemas"):
         console.post("dead-letters/resend", name="dead", places="0:0")

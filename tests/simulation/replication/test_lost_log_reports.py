@@ -1,4 +1,4 @@
-"""Every kind of controller learns of a lost log, although they disagree on the reserved ids."""
+"""The controller learns of a lost log, also if it is Kafka's or the broker is not upgraded yet."""
 
 import asyncio
 
@@ -7,23 +7,21 @@ from simulation.quorum.test_metadata_versions import NEWEST, play
 from simulation.quorum.test_other_versions import quorum, start, stop
 
 from minikafka.server.controller_core.nodes import directories
-from minikafka.server.metadata import directory_ids
 from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED
+from minikafka.server.node import assignments_manager
 from minikafka.sim.node import BrokerNode
 from minikafka_client import Admin, NewTopic, Producer
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
 
-@pytest.mark.parametrize("controller", ["current", "earlier release", "Kafka"])
+@pytest.mark.parametrize("other", [None, "broker of 0.13.0", "controller of Kafka"])
 @pytest.mark.parametrize("level", [17, NEWEST])
-def test_replica_without_its_log_does_not_lead(controller: str, level: int, monkeypatch) -> None:
-    if controller != "current":  # The others store the id that the broker reports.
+def test_replica_without_its_log_does_not_lead(other: str | None, level: int, monkeypatch) -> None:
+    if other == "broker of 0.13.0":
+        monkeypatch.setattr(assignments_manager, "LOST", UNASSIGNED)
+    elif other == "controller of Kafka":  # It stores the id that the broker reports.
         monkeypatch.setattr(directories, "UNASSIGNED", None)
-    if controller == "earlier release":
-        monkeypatch.setattr(directories, "LOST", UNASSIGNED)
-        monkeypatch.setattr(directory_ids, "LOST", UNASSIGNED)
-        monkeypatch.setattr(directory_ids, "UNASSIGNED", LOST)
 
     async def scenario(nodes: list[BrokerNode]) -> None:
         (node,) = nodes
@@ -35,6 +33,6 @@ def test_replica_without_its_log_does_not_lead(controller: str, level: int, monk
         await start(node)
         await asyncio.sleep(3)
         partition = quorum(node).image.partition("t", 0)
-        assert (partition.leader, partition.directories) == (-1, [directory_ids.LOST])
+        assert (partition.leader, partition.directories) == (-1, [LOST])
 
     play("1", level, scenario)
