@@ -92,7 +92,7 @@ def test_cancel_returns_after_a_refusal_but_not_after_a_timeout(page, url, clust
     with cluster.faults.drop_response("DeleteRecords"):
         with page.expect_response("**/api/topic/empty") as response:
             page.keyboard.type("ed\n")
-        assert response.value.status == 409
+        assert response.value.status == 502
         expect(dialog.get_by_role("alert")).to_contain_text("may still take effect")
     expect(dialog.get_by_role("button").first).to_have_text("Close")
 

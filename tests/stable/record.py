@@ -38,8 +38,12 @@ def argument(name: str, *, is_required: bool) -> str:
 
 
 def read(path: Path = RECORD) -> set[Entry]:
+    return parse(path.read_text(encoding="utf-8"))
+
+
+def parse(text: str) -> set[Entry]:
     found, name = set(), ""
-    for line in path.read_text(encoding="utf-8").removeprefix(_HEAD).splitlines():
+    for line in text.splitlines()[1:]:
         if line.startswith(" "):
             found.add(Entry(name, line.strip()))
         else:
@@ -68,6 +72,25 @@ def breaks(released: Set[Entry], present: Set[Entry]) -> list[str]:
         *(f"removed: {e}" for e in sorted(removed) if not e.detail or Entry(e.name) not in removed),
         *(f"new: {each}" for each in sorted(demanded)),
     ]
+
+
+def unannounced(released: Set[Entry], recorded: Set[Entry], steps: str) -> list[str]:
+    """List the names, arguments and attributes that the record has lost, and `steps` omits.
+
+    A class or a command stands for all of its parts. A value or a position can be described in too
+    many ways, so this does not look for those.
+    """
+    lost = released - recorded
+    names = {each.name for each in lost if not each.detail}
+    words = {}
+    for each in lost:
+        kind, _, subject = each.detail.partition(" ")
+        if not each.detail and not each.name.startswith(tuple(n + s for n in names for s in ". ")):
+            word = each.name.split()[-1]
+            words[each] = word.rpartition(".")[2] if each.name.startswith("python ") else word
+        elif kind in ("optional", "attribute") and each.name not in names:
+            words[each] = subject.split()[0]
+    return sorted(str(each) for each, word in words.items() if word not in steps)
 
 
 def renew(present: Set[Entry], path: Path = RECORD) -> int:

@@ -1,11 +1,15 @@
 """Checks that the product still offers what the last release did, and that the check can fail."""
 
+import re
+import subprocess
 import sys
 from functools import cache
 from pathlib import Path
 from typing import Literal
 
 import pytest
+from harness.project_files import ROOT
+from operating.test_earlier_releases import RELEASES
 
 from minikafka.cli.commands.start_container import registry
 from minikafka.cli.commands.topics import arguments as topics
@@ -36,6 +40,29 @@ def test_released_interfaces_have_only_gained_optional_parts(tmp_path):
     present = observed(tmp_path, released).union(*map(unchanged, DECLARED))
     broken = breaks(released, present)
     assert not broken, "\n".join([*broken, "See RELEASING.md#changing-a-stable-interface."])
+
+
+def test_lines_leave_the_record_only_with_an_upgrade_step():
+    release = RELEASES[-1]
+    command = ["git", "show", f"{release}:tests/stable/released.txt"]
+    released = record.parse(subprocess.check_output(command, cwd=ROOT, encoding="utf-8"))
+    # One step covers all of these.
+    released = {each for each in released if not each.name.startswith("route console ")}
+    since = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8").partition(f"Commit `{release}`")[0]
+    steps = "".join(re.findall(r"(?s)### Upgrading to .*", since))
+    missing = record.unannounced(released, record.read(), steps)
+    assert missing == [], 'name these below "Upgrading to" in CHANGELOG.md'
+
+
+def test_a_removal_without_an_upgrade_step_is_noticed():
+    kept = entries("command c", ["optional --all"])
+    released = kept | entries("command c", ["optional --old VALUE"])
+    released |= entries("python m.Gone", ["attribute size"]) | entries("python m.Gone.close")
+    assert record.unannounced(released, kept, "Use `--all`.") == [
+        "command c: optional --old VALUE",
+        "python m.Gone",
+    ]
+    assert record.unannounced(released, kept, "`--old` and `Gone` are removed.") == []
 
 
 def test_record_is_sorted():

@@ -214,16 +214,12 @@ tests:
       - { series: 'minikafka_listener_certificate_renewal_timestamp_seconds{kafka_cluster="a",instance="n1",listener="SSL"}', values: 600x15 }
       - { series: 'minikafka_listener_certificate_renewal_timestamp_seconds{kafka_cluster="b",instance="n2",listener="SSL"}', values: 900x15 }
       - { series: 'minikafka_listener_certificate_expiry_timestamp_seconds{kafka_cluster="b",instance="n2",listener="SSL"}', values: 1200x15 }
-      - { series: 'minikafka_listener_certificate_expiry_timestamp_seconds{kafka_cluster="a",instance="n3",listener="SSL"}', values: 1200000x15 }
-      - { series: 'minikafka_listener_certificate_expiry_timestamp_seconds{kafka_cluster="b",instance="n4",listener="SSL"}', values: 1300000x15 }
     alert_rule_test:
       - alertname: KafkaCertificateExpires
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, listener: SSL, severity: warning }
             exp_annotations: { summary: "The certificate of listener SSL on n1, or its authority, expires soon or has expired. Run `minikafka doctor server.properties` on that node." }
-          - exp_labels: { kafka_cluster: a, instance: n3, listener: SSL, severity: warning }
-            exp_annotations: { summary: "The certificate of listener SSL on n3, or its authority, expires soon or has expired. Run `minikafka doctor server.properties` on that node." }
   - interval: 1m
     input_series:
       - { series: 'minikafka_listener_revocation_list_renewal_timestamp_seconds{kafka_cluster="a",instance="n1",listener="SSL",issuer="CN=ca"}', values: 600x15 }

@@ -304,6 +304,22 @@ def test_recovery_rebuilds_the_transaction_index(directory: Path) -> None:
     assert state(open_log(directory, segment_bytes=300)) == before
 
 
+@pytest.mark.parametrize("suffix", [".txncrc", ".gap", ".damaged"])
+def test_files_of_a_segment_that_kafka_has_deleted_are_removed(
+    directory: Path, suffix: str
+) -> None:
+    log = open_log(directory, **SMALL)
+    fill(log, 30)
+    log.close()
+    for path in (*directory.glob(f"{0:020d}.*"), *directory.glob(".segments-*")):
+        path.unlink()
+    (leftover := directory / f"{0:020d}{suffix}").touch()
+    log = open_log(directory, **SMALL)
+    assert log.log_start_offset > 0
+    assert not leftover.exists()
+    log.close()
+
+
 def test_leftovers_of_deletions_and_orphans_are_removed(directory: Path) -> None:
     log = open_log(directory, **SMALL)
     fill(log, 3)
