@@ -24,6 +24,7 @@ from minikafka.sim.rights import scenario as rights
 from minikafka.sim.runner import Options
 from minikafka.sim.transactions import parameters as transactions
 from minikafka.sim.transactions.scenario import run_transactions
+from minikafka.text.wording import some_of
 
 
 class Workload(NamedTuple):
@@ -154,8 +155,7 @@ class Summary:
         yield f"not reached: {', '.join(self.missed_branches) or 'nothing'}"
         if self._has_pairs:
             pairs = [" + ".join(pair) for pair in sorted(self.missed_pairs)]
-            more = f", and {len(pairs) - _PAIRS_SHOWN} more" if len(pairs) > _PAIRS_SHOWN else ""
-            yield f"pairs that never met: {', '.join(pairs[:_PAIRS_SHOWN]) or 'none'}{more}"
+            yield f"pairs that never met: {some_of(pairs, _PAIRS_SHOWN) or 'none'}"
         if self.failed:
             yield f"failed seeds: {', '.join(map(str, sorted(self.failed)))}"
 

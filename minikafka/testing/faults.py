@@ -17,7 +17,8 @@ from minikafka.testing.ipc.topic_fields import require_selectable
 from minikafka.testing.names import api_named, error_named
 from minikafka.testing.processes.nodes import Nodes
 from minikafka.testing.security.access import Access
-from minikafka.testing.timing import Duration, retry, seconds
+from minikafka.testing.timing import retry
+from minikafka.text.durations import Duration, seconds
 
 
 class Connections(TypedDict, total=False):

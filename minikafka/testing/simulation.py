@@ -22,7 +22,7 @@ from minikafka.sim.services.rounds import FaultRounds
 from minikafka.sim.services.sandbox import Sandbox
 from minikafka.sim.services.supervisor import ErrorTypes, Supervisor
 from minikafka.testing.errors import ClusterError, WaitTimeout
-from minikafka.testing.timing import Duration, seconds
+from minikafka.text.durations import Duration, seconds
 from minikafka_client import (
     LATEST,
     Admin,

@@ -18,6 +18,7 @@ SETTING_OF_ARGUMENT: Final = {
     "sasl_token_provider": "sasl.oauthbearer.token.endpoint.url",
 }
 """The client setting that corresponds to each security argument of the SDK."""
+_SIZE_UNITS: Final = ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
 
 
 def counted(count: int, noun: str) -> str:
@@ -25,10 +26,22 @@ def counted(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
-def some_of(names: Sequence[str], at_most: int = 50, count: int = 0) -> str:
-    """Join names as in "a, b, c and 7 more". Pass the total as `count` if `names` is incomplete."""
-    more = max(count, len(names)) - at_most
-    return ", ".join(names[:at_most]) + (f" and {more:,} more" if more > 0 else "")
+def some_of(names: Sequence[str], at_most: int = 50, count: int = 0, *, last: str = ", ") -> str:
+    """Join names as in "a, b, c and 7 more". Pass the total as `count` if `names` is incomplete.
+
+    If all names are shown, `last` separates the last two.
+    """
+    if (more := max(count, len(names)) - at_most) > 0:
+        return f"{', '.join(names[:at_most])} and {more:,} more"
+    return last.join([", ".join(names[:-1]), names[-1]] if names[1:] else names)
+
+
+def size_text(size_bytes: float) -> str:
+    """Format a size in the largest binary unit that it reaches, as in `512 B` or `1.5 MiB`."""
+    for unit_bytes, unit in _SIZE_UNITS:
+        if size_bytes >= unit_bytes:
+            return f"{size_bytes / unit_bytes:.1f} {unit}"
+    return f"{size_bytes:.0f} B"
 
 
 def with_setting_names(message: str) -> str:

@@ -108,7 +108,7 @@ def test_a_node_that_restarts_after_a_reset_does_not_warn_about_its_clock(one):
 
 
 def test_invalid_arguments_raise_helpful_errors(one):
-    for duration in ("7 days", "7", -1, float("inf"), None):
+    for duration in ("7 days", "1h7", -1, float("inf"), None):
         with pytest.raises(ValueError, match="not a duration"):
             one.advance(duration)
     with pytest.raises(ValueError, match="nobody"):

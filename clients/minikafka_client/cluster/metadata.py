@@ -26,6 +26,7 @@ from minikafka.protocol.messages.metadata import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
+from minikafka.text.wording import some_of
 
 UNKNOWN_TOPIC_ERRORS: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 """The errors of a broker that does not know a topic's name or id."""
@@ -131,8 +132,8 @@ class Metadata:
         leaderless = [number for number, each in info.partitions.items() if each.leader < 0]
         if not leaderless:
             return None
-        others = f" and {len(leaderless) - 1} more" if len(leaderless) > 1 else ""
-        return f"{topic}-{leaderless[0]}{others}: LEADER_NOT_AVAILABLE"
+        names = some_of([f"{topic}-{leaderless[0]}"], 1, len(leaderless))
+        return f"{names}: LEADER_NOT_AVAILABLE"
 
     def note_leader_epoch(self, topic: str, partition: int, epoch: int) -> None:
         """Record a partition's leader epoch as seen in a fetched batch or a committed offset.

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from minikafka.cli.exits import UsageError
 from minikafka.runtime.clock import WallClock
+from minikafka.text.durations import seconds
 
-_UNITS_MS: Final = {"w": 604_800_000, "d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000}
 _YEAR_10000_MS: Final = 253_402_300_800_000
-_PART: Final = r"([0-9]+)([wdhms])"
 _TIMESTAMP: Final = r"([0-9]{9,})(?:\.([0-9]+))?"
 
 
@@ -25,12 +25,11 @@ def time_ms(text: str, option: str) -> int:
 
 
 def duration_s(text: str, option: str) -> float:
-    """Parse a positive duration such as `30s`, `1m30s` or `500ms`, or raise UsageError."""
-    part = r"([0-9]{1,9}(?:\.[0-9]+)?)(ms|[wdhms])"
-    total_ms = sum(float(count) * _UNITS_MS.get(unit, 1) for count, unit in re.findall(part, text))
-    if not total_ms or not re.fullmatch(f"({part})+", text):
-        raise UsageError(f"{option}: {text!r} is not a positive duration such as 500ms, 30s or 5m")
-    return total_ms / 1000
+    """Parse a positive duration such as `90`, `1m30s` or `500ms`, or raise UsageError."""
+    with suppress(ValueError):
+        if length_s := seconds(text):
+            return length_s
+    raise UsageError(f"{option}: {text!r} is not a positive duration such as 500ms, 30s or 5m")
 
 
 def time_text(timestamp_ms: int, precision: str = "milliseconds") -> str:
@@ -64,10 +63,12 @@ def date_ms(text: str, option: str) -> int:
     """
     if timestamp := re.fullmatch(_TIMESTAMP, text):
         return _timestamp_ms(timestamp[1], timestamp[2], option)
-    if text == "now" or re.fullmatch(f"-({_PART})+", text):
-        ago_ms = sum(int(count) * _UNITS_MS[unit] for count, unit in re.findall(_PART, text))
-        return max(0, WallClock().now_ms() - ago_ms)
+    if text == "now":
+        return WallClock().now_ms()
     try:
+        # A relative time needs its unit, because -1 and -2 have other meanings in Kafka's tools.
+        if text.startswith("-") and text[-1].isalpha():
+            return max(0, WallClock().now_ms() - round(1000 * seconds(text[1:])))
         time = datetime.fromisoformat(text)
     except ValueError:
         forms = "a timestamp, a date such as 2026-01-31T12:00 or a relative time such as -2h"

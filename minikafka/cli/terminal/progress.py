@@ -6,11 +6,9 @@ import asyncio
 import sys
 from typing import Final
 
-from minikafka.text.wording import counted
+from minikafka.text.wording import counted, size_text
 
 _EVERY_S: Final = 0.25
-_UNITS: Final = ("B", "KiB", "MiB", "GiB")
-_STEP: Final = 1024
 
 
 class Progress:
@@ -50,12 +48,3 @@ class Progress:
         sys.stderr.write(before + text.ljust(self._width))
         self._width = len(text)
         sys.stderr.flush()
-
-
-def size_text(size_bytes: float) -> str:
-    """Format a size in bytes with a binary unit, as in `512 B` or `1.5 MiB`."""
-    for unit in _UNITS[:-1]:
-        if size_bytes < _STEP:
-            return f"{size_bytes:.1f} {unit}" if unit != "B" else f"{size_bytes:.0f} B"
-        size_bytes /= _STEP
-    return f"{size_bytes:.1f} {_UNITS[-1]}"

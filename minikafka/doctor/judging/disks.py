@@ -6,10 +6,11 @@ from collections import Counter
 from collections.abc import Iterator
 
 from minikafka.doctor.findings import Finding
-from minikafka.doctor.judging.wording import command, duration, set_config, size, some
+from minikafka.doctor.judging.wording import command, duration, set_config, some
 from minikafka.doctor.observations import ClusterState, Directory
 from minikafka.operations.health import is_full, is_nearly_full
 from minikafka.server.disk_reserve import Reserve
+from minikafka.text.wording import size_text
 from minikafka_client import LogDirDescription
 
 _WORTH_DELETING_BYTES = 1 << 20
@@ -27,13 +28,13 @@ def judge_brokers_disks(state: ClusterState) -> Iterator[Finding]:
             condition = (
                 "has no space or inodes left for the records of producers"
                 if is_full(each)
-                else f"has only {size(each.usable_bytes)} free"
+                else f"has only {size_text(each.usable_bytes)} free"
             )
-            of_total = f" of its {size(each.total_bytes)}" if each.total_bytes > 0 else ""
+            of_total = f" of its {size_text(each.total_bytes)}" if each.total_bytes > 0 else ""
             yield Finding(
                 "disk-full",
                 f"The disk of {each.path} on broker {broker_id} {condition}. Partitions use "
-                f"{size(sizes.total())}{of_total}.",
+                f"{size_text(sizes.total())}{of_total}.",
                 f"{_ways_to_delete(state, sizes)}To keep all records, enlarge the disk"
                 f"{_way_to_move(state, broker_id, sizes)}.",
                 (each.path,),
@@ -45,7 +46,8 @@ def _ways_to_delete(state: ClusterState, sizes: Counter[str]) -> str:
     ranked = [(name, count) for name, count in sizes.most_common() if count]
     if not ranked:
         return ""
-    text = f"The most space is used by {some(f'{t} ({size(count)})' for t, count in ranked[:3])}. "
+    largest = some(f"{name} ({size_text(count)})" for name, count in ranked[:3])
+    text = f"The most space is used by {largest}. "
     # Topics such as __consumer_offsets and _schemas must never be deleted.
     topic = next((name for name, _ in ranked if not name.startswith("_")), None)
     if topic is None or sizes[topic] < _WORTH_DELETING_BYTES:
@@ -93,7 +95,7 @@ def judge_local_disk(directory: Directory, reserve_bytes: int | None) -> Iterato
     if space.free_inodes < 2 * reserve.inodes:
         free = f"{space.free_inodes} of its {space.total_inodes} inodes free"
     elif is_nearly_full(space.total_bytes, space.free_bytes) or not reserve.fits(space, 2):
-        free = f"{size(space.free_bytes)} free out of {size(space.total_bytes)}"
+        free = f"{size_text(space.free_bytes)} free out of {size_text(space.total_bytes)}"
     else:
         return
     yield Finding(

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.disks import judge_local_disk
-from minikafka.doctor.judging.wording import named, size, some
+from minikafka.doctor.judging.wording import named, some
 from minikafka.doctor.observations import Directory, Host, Obstacle, Probe
 from minikafka.server.node.formatting.lost_identity import identity_remedy
 from minikafka.server.raft_runtime.storage import empty_directory_remedy, is_sole_voter
 from minikafka.text.cluster_ids import BACKSLASH_ADVICE, differ_only_in_backslashes, names_cluster
-from minikafka.text.wording import counted
+from minikafka.text.wording import counted, size_text
 
 if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings
@@ -256,7 +256,7 @@ def _strays(directory: Directory) -> Iterator[Finding]:
         )
         yield Finding(
             "stray-directories",
-            f"{path} holds {size(sum(count for _, count in directory.strays))} in "
+            f"{path} holds {size_text(sum(count for _, count in directory.strays))} in "
             f"{counted(len(names), '-stray folder')}, which retention never deletes: "
             f"{some(names)}.",
             "A folder with .cut files can hold the saved records of a replica that has moved away. "

@@ -8,8 +8,9 @@ from typing import Final, NamedTuple
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.disks import judge_brokers_disks
-from minikafka.doctor.judging.wording import command, duration, named, set_config, size
+from minikafka.doctor.judging.wording import command, duration, named, set_config
 from minikafka.doctor.observations import ClusterState, RecordTimes
+from minikafka.text.wording import size_text
 
 CHECK_INTERVAL: Final = "log.retention.check.interval.ms"
 TOPIC_KEYS: Final = (
@@ -138,9 +139,9 @@ def _limits_per_partition(
             "retention-bytes-per-partition",
             f"retention.bytes applies per partition, so topic {topic.name} may keep "
             f"{topic.partition_count} × "
-            f"{size(topic.retention_bytes)}"
+            f"{size_text(topic.retention_bytes)}"
             f"{', which is more than its disk can hold' if too_large else ''}. "
-            f"It currently holds {size(sum(topic.partition_bytes))}.",
+            f"It currently holds {size_text(sum(topic.partition_bytes))}.",
             "If the limit was meant for the whole topic, divide it by the number of partitions: "
             f"{set_config(topic.name, 'retention.bytes', share)}.",
             tuple(found),
@@ -167,8 +168,9 @@ def _open_segments(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
         yield Finding(
             "open-segment-stays",
             f"In {named('topic', found)}, a partition holds far more than retention.bytes "
-            f"({size(max(topic.partition_bytes))} instead of {size(topic.retention_bytes)}). The "
-            f"active segment is never deleted, and segment.bytes is {size(topic.segment_bytes)}.",
+            f"({size_text(max(topic.partition_bytes))} instead of "
+            f"{size_text(topic.retention_bytes)}). The active segment is never deleted, and "
+            f"segment.bytes is {size_text(topic.segment_bytes)}.",
             f"Roll segments sooner with {set_config(topic.name, 'segment.bytes', smaller)}.",
             tuple(found),
         )

@@ -4,6 +4,8 @@ import shlex
 from collections.abc import Iterable
 from typing import Final
 
+from minikafka.text.wording import some_of
+
 _NAMED: Final = 3
 _DURATIONS: Final = (
     (365 * 86_400_000, "years"),
@@ -12,15 +14,13 @@ _DURATIONS: Final = (
     (60_000, "minutes"),
     (1000, "s"),
 )
-_SIZES: Final = ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
 
 
 def some(names: Iterable[object]) -> str:
     """Join names as in "a and b" or "a, b, c and 5 more"."""
     texts = [str(name) for name in names]
-    if len(texts) > _NAMED + 1:
-        texts[_NAMED:] = [f"{len(texts) - _NAMED} more"]
-    return " and ".join(filter(None, (", ".join(texts[:-1]), *texts[-1:])))
+    # A fourth name is more useful than "1 more".
+    return some_of(texts, _NAMED if len(texts) > _NAMED + 1 else len(texts), last=" and ")
 
 
 def named(kind: str, names: Iterable[object]) -> str:
@@ -40,14 +40,6 @@ def duration(ms: float) -> str:
         if ms >= 1.95 * unit_ms:
             return f"{ms / unit_ms:,.0f} {name}"
     return f"{ms:.0f} ms"
-
-
-def size(count: int) -> str:
-    """Format a number of bytes in the largest unit that gives a value of at least one."""
-    for unit, name in _SIZES:
-        if count >= unit:
-            return f"{count / unit:.1f} {name}"
-    return f"{count} bytes"
 
 
 def command(*words: object) -> str:

@@ -37,6 +37,7 @@ from minikafka.server.raft_core.voters import NO_REPLICA
 from minikafka.server.raft_runtime.batches import BatchIdentity
 from minikafka.server.raft_runtime.committed import LogPosition
 from minikafka.server.raft_runtime.snapshot_ancestry import find_unrelated_history
+from minikafka.text.wording import some_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -347,7 +348,7 @@ def explain_conflict(evidence: str, image: MetadataImage) -> str:
     metadata. The message includes recovery instructions.
     """
     names = sorted(image.topics, key=lambda name: (name.startswith("__"), name))
-    shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
+    shown = some_of(names, 3)
     return (
         f"the quorum's metadata conflicts with this node's committed metadata: {evidence}. This "
         f"node has kept its own metadata (topics: {shown or 'none'}). Voters with "

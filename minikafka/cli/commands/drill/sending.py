@@ -10,7 +10,7 @@ from minikafka.runtime.children.process_group import ProcessGroup
 from minikafka.testing.drill.supervisor import last_lines, poll
 from minikafka.testing.drill.verdicts import NotAcceptedError
 from minikafka.testing.placeholders import OPENING
-from minikafka.testing.timing import Duration, seconds
+from minikafka.text.durations import Duration, seconds
 
 NUMBER: Final = re.compile(rf"{OPENING}n\}}")
 

@@ -8,12 +8,11 @@ from typing import Any, Final
 
 from minikafka.cli.notation.partition_files import partitions_document
 from minikafka.cli.terminal.output import joined, print_message, print_table
-from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import Survey
 from minikafka.operations.reassignments import Move, Replicas, await_moves, move_progress
 from minikafka.operations.rounds import PlanRun
 from minikafka.operations.throttles import remove_throttles, replaced_rates
-from minikafka.text.wording import counted
+from minikafka.text.wording import counted, size_text
 from minikafka_client import TopicPartition
 
 _STILL_RUNNING: Final = (

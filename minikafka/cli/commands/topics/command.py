@@ -22,7 +22,6 @@ from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.times import time_ms, time_text
 from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import joined, print_json, print_message, print_rows, print_table
-from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import (
     Survey,
     TopicSize,
@@ -39,7 +38,7 @@ from minikafka.operations.topics import log_ranges
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.ids import uuid_text
 from minikafka.runtime.printable import printable
-from minikafka.text.wording import counted
+from minikafka.text.wording import counted, size_text
 from minikafka_client import (
     EARLIEST,
     LATEST,

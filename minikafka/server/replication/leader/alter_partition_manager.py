@@ -19,6 +19,7 @@ from minikafka.protocol.messages.alter_partition import (
     AlterPartitionResponsePartitionData,
 )
 from minikafka.server.replication.leader.isr import IsrChange, Outcome, to_request
+from minikafka.text.wording import some_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -159,5 +160,4 @@ def _summary(changes: list[IsrChange]) -> str:
         f"{change.partition.name} from {sorted(change.partition.isr)} to {sorted(change.isr)}"
         for change in changes[:_LOGGED_CHANGES]
     ]
-    more = len(changes) - len(named)
-    return ", ".join(named) + (f" and {more} more" if more else "")
+    return some_of(named, _LOGGED_CHANGES, len(changes))
