@@ -45,14 +45,14 @@ def descriptors(tmp_path, monkeypatch):
 
 def test_filter_counts_matches_and_undecodable_records(cli, name):
     lines = b'a|{"n": 1}\nb|\xff\nc|{"n": 5}\nd|{"n\ne|{"n": 5, "by": "Ann"}\nf|\n'
-    cli.run("produce", name, "--p", 0, "-K|", "-Z", "-H", "source=web", stdin=lines)
+    cli.run("produce", name, "--partition", 0, "-K|", "-Z", "-H", "source=web", stdin=lines)
     consume = ("consume", name, "-e", "-f", "%k")
     done = cli.run(*consume, "--filter", "header.source = web and n = 5")
     assert (done.out, "could not decode 2 records" in done.err) == ("ce", True)
     assert cli.run(*consume, "--filter", "n > 1", "-c", 1).out == "c"
     assert cli.run(*consume, "--filter", "value = null")[1:] == ("f", "")
     assert cli.run(*consume, "--search", "ann", "--filter", "n > 1").out == "e"
-    assert cli.run("consume", name, "--p", 0, "--key", "=", "-c", 1).out == 'a={"n": 1}\n'
+    assert cli.run("consume", name, "--partition", 0, "-K", "=", "-c", 1).out == 'a={"n": 1}\n'
 
 
 def test_filter_needs_no_extra():
