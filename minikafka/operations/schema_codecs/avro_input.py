@@ -57,13 +57,10 @@ class PlainReader:
 
     def _typed_record(self, of: AvroType, value: dict[str, Any]) -> dict[str, Any]:
         types = {name: each.type for each in of.fields for name in each.names}
-        # The serializer would drop a misspelled field and write the default instead.
-        if unknown := value.keys() - types.keys():
-            raise ValueError(f"{of.name} has no field {min(unknown)}")
         typed = {}
         for name, each in value.items():
             try:
-                typed[name] = self.typed(types[name], each)
+                typed[name] = self.typed(types[name], each) if name in types else each
             except ValueError as error:
                 raise ValueError(f"{of.name}.{name}: {error}") from None
         return typed

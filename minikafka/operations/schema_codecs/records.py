@@ -50,8 +50,10 @@ def with_encoded(record: R, part: Part, codec: Codec, encoded: Encoded) -> R:
     """Return a copy of a record with a new key or value.
 
     If the record has a header for the schema id, the id is written there, because consumers then
-    expect data without a prefix.
+    expect data without a prefix. Raises ValueError if no record may be written with the schema.
     """
+    if codec.refusal:
+        raise ValueError(codec.refusal)
     head, header = codec.prefix + encoded.indexes, ID_HEADERS[part]
     data = encoded.data if header in dict(record.headers) else head + encoded.data
     headers = tuple((name, head if name == header else each) for name, each in record.headers)

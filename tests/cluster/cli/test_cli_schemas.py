@@ -10,6 +10,7 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerialize
 from confluent_kafka.serialization import MessageField, SerializationContext
 from harness.brokers.broker import free_port
 from harness.schemas.registry_process import RunningRegistry
+from harness.schemas.registry_requests import HttpRegistry
 from harness.security.certificates import Identity
 from harness.tools.commands import Commands
 
@@ -268,3 +269,18 @@ def test_secured_registry_is_configured_in_a_file(cli, topic, tmp_path):
         consume = ("consume", topic, "-e", "-F", file)
         assert cli.plain.run(*consume, "--decode", "value").out == '{"id":1}\n'
         assert cli.plain.run(*consume).out == f"{schema_id.to_bytes(5).decode()}\2\n"
+
+
+def test_a_schema_that_must_encrypt_is_only_read_or_copied(cli, topic):
+    rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT"}
+    body = {"schema": order(NOTE), "ruleSet": {"domainRules": [rule]}}
+    schema_id = HttpRegistry(cli.url).register(f"{topic}-value", body)
+    refusal = cli.run("produce", topic, stdin=b'{"note": "secret"}', code=1).err
+    assert "(hide), and minikafka cannot run them" in refusal
+    assert cli.raw(topic) == []
+    cli.write_raw(topic, {"value": framed(schema_id.to_bytes(5) + b"\2\xff")})
+    decoded = cli.run("consume", topic, "-eJ", code=None).out
+    assert "without decoding them" in cli.run("produce", "-J", stdin=decoded.encode(), code=1).err
+    cli.write_raw(topic, *cli.raw(topic))
+    first, second = cli.raw(topic)
+    assert first["value"] == second["value"]

@@ -57,6 +57,11 @@ WRITTEN: dict[str, tuple[Any, Any, bytes, Any]] = {  # schema, value, payload, v
     "text beside a date": ([DATE, "string"], "no", b"\2\4no", SAME),
     "text like a date": ([DATE, "string"], "20240501", b"\2\x1020240501", SAME),
     "a time beside a date": ([DATE, MILLIS], SOON, b"\2\2", SAME),
+    "midnight as a date": (DATE, EPOCH, b"\0", EPOCH.date()),
+    "midnight beside a date": ([DATE, MILLIS], EPOCH, b"\2\0", SAME),
+    "a rounded time": (MILLIS, SOON + timedelta(microseconds=1), b"\2", SOON),
+    "a rounded float": ('"float"', float(2**24 + 1), b"\0\0\x80\x4b", 2**24),
+    "an integer that a float holds": ('"float"', 2**24, b"\0\0\x80\x4b", SAME),
     "bytes beside an array": ([LONGS, "bytes"], b"a", b"\2\2a", SAME),
     "a long beside a double": (
         ["double", "long"],
@@ -157,6 +162,13 @@ async def test_duration_is_read_without_a_reader_from_fastavro(
         (MONEY, Decimal("0.001"), "does not fit a decimal of precision 4 and scale 2"),
         (MONEY, Decimal("1E+2"), "does not fit a decimal"),
         (MONEY, Decimal("NaN"), "does not fit a decimal"),
+        (record("Q", y=("long", 0)), {"z": 1}, "R.x: Q has no field z: add it to the schema, or"),
+        (["null", record("Q", y=("long", 0))], {"y": 1, 7: 1}, "R.x: Q has no field 7"),
+        ({"type": "array", "items": record("Q")}, [{}, {"z": None}], "R.x: Q has no field z"),
+        (DATE, SOON, r"R.x: a date cannot hold the time of .*: pass its date\(\)"),
+        (["null", DATE], SOON, "R.x: a date cannot hold the time"),
+        ("float", 2**24 + 1, "R.x: a float cannot hold the integer 16777217: pass a float"),
+        (["float", "double"], 2**53 + 1, "R.x: a double cannot hold the integer"),
         (record("Q", y="boolean"), {}, "no value and no default for y"),
         (record("Q", y=("string", None)), {}, "the default None is not a valid string"),
     ],
@@ -166,6 +178,14 @@ async def test_invalid_data_is_rejected(
 ) -> None:
     with pytest.raises(ValueError, match=reason):
         await write(AvroSerializer(registry, record("R", x=schema)), {"x": value})
+
+
+async def test_a_wider_dict_is_narrowed_with_to_dict(registry: SchemaRegistry) -> None:
+    schema, order = record("Order", total="long"), {"total": 1, "currency": "JPY"}
+    with pytest.raises(ValueError, match="Order has no field currency"):
+        await write(AvroSerializer(registry, schema), order)
+    narrowing = AvroSerializer(registry, schema, to_dict=lambda each: {"total": each["total"]})
+    assert (await write(narrowing, order))[5:] == b"\2"
 
 
 async def test_validation_can_be_turned_off(registry: SchemaRegistry) -> None:

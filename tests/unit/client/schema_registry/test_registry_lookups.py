@@ -157,9 +157,9 @@ async def test_unapplied_data_contract_rules_are_logged(
     server: StandIn, registry: SchemaRegistry, caplog: pytest.LogCaptureFixture
 ) -> None:
     server.add("t-value", '"string"')["ruleSet"] = {"domainRules": [{"name": "encryptPII"}]}
-    await write(AvroSerializer(registry, use_latest_version=True), "secret")
+    await read(AvroDeserializer(registry), framed(server.versions[0], b"\0"))
     assert "t-value has data contract rules, which are not applied: ['encryptPII']" in caplog.text
-    assert "fields are not encrypted" in caplog.text
+    assert "fields are not decrypted" in caplog.text
 
 
 async def test_a_registration_is_cached(server: StandIn, registry: SchemaRegistry) -> None:

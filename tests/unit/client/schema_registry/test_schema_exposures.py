@@ -14,7 +14,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from harness.promises import shows
 from harness.schemas.registry_stand_in import framed, read, write
 
-from minikafka_client import serializers
+from minikafka_client import ConfigError, serializers
 from minikafka_client.schema_registry.avro import AvroSerializer
 from minikafka_client.schema_registry.json_schema import JsonSchemaDeserializer
 
@@ -44,12 +44,13 @@ class Masking(serde.FieldRuleExecutor):
 
 @shows(
     "Fields that a schema wants encrypted",
-    "They write a field with an `ENCRYPT` rule unencrypted",
-    "They log a warning if they fetch a schema with rules",
-    "by default a serializer registers its own schema and sees none.",
+    "If the registry answers their lookup of the rules with 401 or 403, they log a warning and "
+    "write the field unencrypted",
+    "Allow your producers to read their subjects.",
     "Write to such topics with Confluent's serializers and `use.latest.version`.",
 )
-async def test_only_confluents_serializer_runs_the_rules(server, registry, caplog):
+@pytest.mark.parametrize("status", [401, 403])
+async def test_only_confluents_serializer_runs_the_rules(server, registry, caplog, status):
     server.add("t-value", USER)["ruleSet"] = {"domainRules": [RULE]}
     user = {"email": "jo@example.org"}
 
@@ -62,10 +63,12 @@ async def test_only_confluents_serializer_runs_the_rules(server, registry, caplo
             return serializer(dict(user), SerializationContext("t", MessageField.VALUE))
 
     assert (await asyncio.to_thread(write_with_confluent)).endswith(b"masked")
+    server.lookup_status = status
     assert b"jo@example.org" in await write(AvroSerializer(registry, USER), user)
-    assert "data contract rules" not in caplog.text
-    assert b"jo@example.org" in await write(AvroSerializer(registry, use_latest_version=True), user)
-    assert "data contract rules" in caplog.text
+    assert "the rules of schema 1 cannot be checked" in caplog.text
+    server.lookup_status = 0
+    with pytest.raises(ConfigError, match="write with Confluent's serializers"):
+        await write(AvroSerializer(registry, USER), user)
 
 
 class Sum(pydantic.BaseModel):
