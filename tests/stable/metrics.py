@@ -64,6 +64,6 @@ def client_metrics(kafka: Cluster) -> set[Entry]:
         with client:
             found |= entries(f"metric sdk {role}", client.metrics())
     for role, kind in (("service", Service), ("share-service", ShareService)):
-        service = kind(print, bootstrap, "orders", group=f"measured-{role}")
+        service = kind(print, bootstrap, "orders", group=f"measured-{role}", dead_letter_topic=None)
         found |= entries(f"metric sdk {role}", service.metrics())
     return found

@@ -78,6 +78,7 @@ def test_a_batch_may_reach_the_limits_and_the_kit_passes_them_on(kafka):
 
 @pytest.mark.parametrize("kind", [Service, ShareService])
 def test_a_service_stops_at_the_batch(kafka, kind):
-    service = kind(print, kafka.bootstrap, "t", group=kind.__name__, **QUICK, **EXCEEDED[1])
+    options = {"group": kind.__name__, "dead_letter_topic": None, **QUICK, **EXCEEDED[1]}
+    service = kind(print, kafka.bootstrap, "t", **options)
     with pytest.raises(CorruptData, match="max_decompressed_records"):
         asyncio.run(service.run())

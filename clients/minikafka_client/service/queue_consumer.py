@@ -23,13 +23,12 @@ from minikafka_client.errors import AuthorizationError, ClientError, ConfigError
 from minikafka_client.fetched import TopicPartition, by_topic
 from minikafka_client.offsets import LATEST, FoundOffset, try_list_offsets
 from minikafka_client.share import ShareConsumer
-from minikafka_client.share.group_configs import DELIVERY_LIMIT
+from minikafka_client.share.group_configs import DELIVERY_LIMIT, ISOLATION
 from minikafka_client.share.settings import DeliveryPolicy
 
 logger = logging.getLogger(__name__)
 
 _WINDOW: Final = "share.partition.max.record.locks"
-_ISOLATION: Final = "share.isolation.level"
 _DEFAULT_WINDOW: Final = 2000
 _LOOKUP_TIMEOUT_S: Final = 5.0
 _PEEK_BYTES: Final = 1 << 20
@@ -69,7 +68,7 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
         await self._read_configs(self._open.cluster.deadline())
 
     async def _read_configs(self, deadline: float) -> None:
-        runtime, keys = self._open, [DELIVERY_LIMIT, _WINDOW, _ISOLATION]
+        runtime, keys = self._open, [DELIVERY_LIMIT, _WINDOW, ISOLATION]
         if self.config_refusal is None:
             try:
                 configs = await runtime.worker.configs.read(keys, deadline)
@@ -78,7 +77,7 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
                 return
             self.limit = int(configs[DELIVERY_LIMIT]) if DELIVERY_LIMIT in configs else None
             self.window = int(configs.get(_WINDOW, _DEFAULT_WINDOW))
-            self._isolation_level = int(configs.get(_ISOLATION) == "read_committed")
+            self._isolation_level = int(configs.get(ISOLATION) == "read_committed")
 
     def empty_since(self, since: float) -> set[TopicPartition]:
         """Return the partitions whose latest fetch returned no records and ended at or after the

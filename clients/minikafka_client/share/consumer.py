@@ -29,11 +29,10 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
 
     The broker locks each record for one member at a time. That member accepts, releases or rejects
     the record. A record whose lock expires is delivered again. Share groups need minikafka, or
-    Apache Kafka 4.1 or later.
+    Apache Kafka 4.1 or later. Unless the group has stored a `share.isolation.level`, the consumer
+    stores `read_committed`, so that no member receives aborted records.
 
-        async with ShareConsumer(
-            "localhost:9092", "orders", group="cooks", start="earliest"
-        ) as consumer:
+        async with ShareConsumer("localhost:9092", "orders", group="cooks") as consumer:
             async for record in consumer:  # The loop accepts each record.
                 print(record.value, record.delivery_count)
 
@@ -44,8 +43,8 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
         group: The id of the share group. It is required.
         start: Where the group starts in a partition that it has not read yet: `"earliest"`,
             `"latest"`, or a duration such as `"by_duration:PT1H"`. This sets the group's
-            `share.auto.offset.reset` config for all members. By default the config is left alone,
-            and a new group skips the records written before its first read.
+            `share.auto.offset.reset` config for all members. By default the group's stored value
+            applies. If it has none, the consumer stores `"earliest"`.
         acknowledgement: With `"implicit"`, an `async for` loop accepts a record when it moves on to
             the next. With `"explicit"`, call `accept`, `release` or `reject` for every record.
         max_records: The maximum number of records to acquire with one fetch. Records beyond 64 MiB

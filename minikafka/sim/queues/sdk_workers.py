@@ -86,6 +86,7 @@ async def run_service(context: QueueContext, name: str, random: Random) -> None:
         JOBS,
         concurrency=int(between(random, 1, 4) * context.workload.batch_size),
         retry=Retry(attempts=None, backoff_ms=20),
+        dead_letter_topic=None,
         drain_timeout_ms=500,
         stop_signals=(),
         **_options(name),

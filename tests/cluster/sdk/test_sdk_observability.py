@@ -63,7 +63,7 @@ async def test_service_metrics_have_the_documented_names(
     bootstrap, name = shared_broker.bootstrap, f"measured-{kind.__name__}"
     async with Producer(bootstrap) as producer:
         await producer.send(name, b"x")
-    service = kind(lambda _: service.stop(), bootstrap, name, group=name, start="earliest")
+    service = kind(lambda _: service.stop(), bootstrap, name, group=name, dead_letter_topic=None)
     await service.run()
     roles = ("all", "service", role)
     listed = [names for who, names, _ in table_rows(PAGE, "Metrics") if who in roles]

@@ -309,9 +309,7 @@ async def test_the_default_isolation_level_depends_on_the_client(stage, library,
         assert await take(consumer) == first
 
 
-@shows(
-    "By default, consumers", "For a queue, set the group's `share.isolation.level` to that value."
-)
+@shows("A share group whose workers", "`share.isolation.level=read_committed` in the group.")
 @pytest.mark.parametrize("configs", [{}, {"share.isolation.level": "read_committed"}])
 async def test_librdkafkas_share_consumer_receives_aborted_jobs_by_default(stage, configs):
     await write_aborted_and_committed(stage)

@@ -41,6 +41,7 @@ class QueueStage:
         return ShareConsumer(address, self.topic, group=self.topic, **QUICK | options)
 
     def serve(self, handler: Any, **options: Any) -> ShareService[bytes, Any]:
+        options.setdefault("dead_letter_topic", None)
         service: ShareService[bytes, Any] = ShareService(
             handler, self.bootstrap, self.topic, group=self.topic, **QUICK | options
         )

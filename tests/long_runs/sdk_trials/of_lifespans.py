@@ -14,7 +14,8 @@ async def _ignore(_: object) -> None:
 
 
 def _service(kind: Any, world: World, **timeouts_ms: float) -> Any:
-    return kind(_ignore, world.bootstrap, TOPIC, group=world.fresh("trials-block"), **timeouts_ms)
+    group = world.fresh("trials-block")
+    return kind(_ignore, world.bootstrap, TOPIC, group=group, dead_letter_topic=None, **timeouts_ms)
 
 
 def _add_trials(kind: type) -> None:

@@ -108,6 +108,7 @@ async def stop_service(world: World, timeout_ms: float) -> AsyncIterator[Call]:
         group=world.fresh("trials-queue"),
         start="earliest",
         concurrency=1,
+        dead_letter_topic=None,
         drain_timeout_ms=timeout_ms / 3,
         close_timeout_ms=timeout_ms / 3,
         stop_signals=(),

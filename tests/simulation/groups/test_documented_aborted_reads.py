@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 from harness.promises import shows
-from simulation.groups.test_documented_queue_losses import on_one_broker, work
 from simulation.replication.test_documented_losses import (
     FLUSH,
     QUICK,
@@ -59,19 +58,6 @@ async def write_aborted(world):
         await producer.begin_transaction()
         await producer.send("t", b"aborted")
         await producer.abort_transaction()
-
-
-@shows(
-    "By default, consumers", "For a queue, set the group's `share.isolation.level` to that value."
-)
-@pytest.mark.parametrize("is_set", [False, True])
-@on_one_broker
-async def test_a_queue_delivers_aborted_jobs_by_default(world, is_set):
-    await write_aborted(world)
-    await write_keyed(world, None, b"job")
-    if is_set:
-        await run(world, "configs alter group g --set share.isolation.level=read_committed")
-    assert await work(world, start="earliest") == [b"aborted"] * (not is_set) + [b"job"]
 
 
 @shows("By default, consumers", 'Use `isolation_level="read_committed"`.')

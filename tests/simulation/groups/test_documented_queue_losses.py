@@ -16,10 +16,19 @@ from minikafka_client import Admin, Consumer, Producer, ShareConsumer, ShareServ
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
-on_one_broker = simulated(
-    1,
-    SETTINGS
-    | {"group.share.record.lock.duration.ms": "2000", "auto.create.topics.enable": "false"},
+QUEUES = SETTINGS | {
+    "group.share.record.lock.duration.ms": "2000",
+    "auto.create.topics.enable": "false",
+}
+ACLS = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found": "true",
+}
+on_one_broker = simulated(1, QUEUES)
+with_acls = simulated(1, QUEUES | ACLS)
+STORE_CONFIGS = (
+    "configs alter group g --set share.auto.offset.reset=earliest "
+    "--set share.isolation.level=read_committed"
 )
 NAME_TOPIC = "configs alter group g --set errors.deadletterqueue.topic.name=dlq.t"
 CREATE_TOPIC = "topics create dlq.t -c errors.deadletterqueue.group.enable=true"
@@ -31,8 +40,8 @@ async def fill(world, *jobs):
         await producer.send_many("t", jobs)
 
 
-async def work(world, **options):
-    async with ShareConsumer(world.bootstrap, "t", group="g", **options) as worker:
+async def work(world, group="g", **options):
+    async with ShareConsumer(world.bootstrap, "t", group=group, **options) as worker:
         return [job.value async for job in worker.records(8000)]
 
 
@@ -41,39 +50,61 @@ async def count(world, topic):
         return len([each async for each in consumer.records(1000)])
 
 
-@shows("A new share group skips", 'Use `start="earliest"`.')
-@pytest.mark.parametrize("options", [{}, {"start": "earliest"}])
-@on_one_broker
-async def test_a_new_group_skips_the_existing_jobs(world, options):
-    await fill(world, b"job")
-    assert await work(world, **options) == [b"job"] * bool(options)
+async def write_aborted(world):
+    async with Producer(world.bootstrap, transactional_id="p") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"aborted")
+        await producer.abort_transaction()
 
 
-@shows("A new share group skips", 'Use `start="earliest"`.')
-@pytest.mark.parametrize("options", [{}, {"start": "earliest"}])
-@on_one_broker
-async def test_a_running_group_skips_the_first_jobs_of_a_recreated_topic(world, options):
+async def restrict_the_group(world, *, has_configs):
+    if has_configs:
+        assert await run(world, STORE_CONFIGS) == []
+    await run(world, "acls add --allow-principal User:ANONYMOUS --operation Read --group g")
+
+
+@shows(
+    "A share group whose workers",
+    "Store `share.auto.offset.reset=earliest` and `share.isolation.level=read_committed` in the "
+    "group.",
+)
+@pytest.mark.parametrize("has_configs", [False, True])
+@with_acls
+async def test_a_worker_without_permission_for_configs_gets_kafkas_defaults(world, has_configs):
+    await fill(world, b"early")
+    await restrict_the_group(world, has_configs=has_configs)
+    assert await work(world) == [b"early"] * has_configs
+    await write_aborted(world)
+    assert await work(world) == [b"aborted"] * (not has_configs)
+
+
+@shows("A share group whose workers", "Store `share.auto.offset.reset=earliest`")
+@pytest.mark.parametrize("configs", ["none", "by the operator", "by the worker"])
+@with_acls
+async def test_the_first_jobs_of_a_recreated_topic_need_the_groups_configs(world, configs):
     async def send_and_work(job):
         await producer.send("t", job)
         return [each.value async for each in worker.records(8000)]
 
     await world.create([1])
+    if configs != "by the worker":
+        await restrict_the_group(world, has_configs=configs != "none")
     async with (
         Producer(world.bootstrap) as producer,
-        ShareConsumer(world.bootstrap, "t", group="g", **options) as worker,
+        ShareConsumer(world.bootstrap, "t", group="g") as worker,
     ):
         assert [each async for each in worker.records(8000)] == []
         assert await send_and_work(b"before") == [b"before"]
         await run(world, "topics delete t --yes")
         await world.create([1])
-        assert await send_and_work(b"first") == [b"first"] * bool(options)
+        assert await send_and_work(b"first") == [b"first"] * (configs != "none")
         assert await send_and_work(b"later") == [b"later"]
 
 
 async def use_up_deliveries(world):
     """Let five consumers acquire the job and close, without passing it to any handler."""
     for delivery in range(1, 6):
-        async with ShareConsumer(world.bootstrap, "t", group="g", start="earliest") as worker:
+        async with ShareConsumer(world.bootstrap, "t", group="g") as worker:
             assert (await anext(worker.records(20_000))).delivery_count == delivery
     await asyncio.sleep(3)
 
@@ -84,7 +115,7 @@ async def fail_in_a_service(world, **options):
         raise ValueError
 
     attempts = []
-    async with ShareService(fail, world.bootstrap, "t", group="g", start="earliest", **options):
+    async with ShareService(fail, world.bootstrap, "t", group="g", **options):
         await until(lambda: len(attempts) >= 4, 100)
         await asyncio.sleep(30)
 

@@ -14,4 +14,4 @@ async def run_action(survey, line):
         for module in ("arguments", "command")
     )
     options = arguments.parser().parse_args(normalize_arguments(name, words))
-    await command._ACTIONS[options.action](survey, options)
+    await command._ACTIONS[options.action](survey.admin if name == "acls" else survey, options)

@@ -22,7 +22,9 @@ ADVISED = {
 WORKERS = [
     lambda *config, **options: ShareConsumer(*config, "t", group="g", **options),
     lambda *config, **options: blocking.ShareConsumer(*config, "t", group="g", **options),
-    lambda *config, **options: ShareService(id, *config, "t", group="g", **options),
+    lambda *config, **options: ShareService(
+        id, *config, "t", group="g", dead_letter_topic=None, **options
+    ),
 ]
 MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required "
 ALICE, ROOT = 'username="alice" password="a//b"', 'username="root" password="hush"'

@@ -133,7 +133,6 @@ async def _work(cluster: SimulatedCluster, load: str, kind: str, worker_count: i
     jobs = _Jobs(cluster, load)
     options: dict[str, Any] = {
         "group": "workers",
-        "start": "earliest",
         "concurrency": 1,
         "retry": _RETRY,
         "dead_letter_topic": _DEAD_LETTERS,

@@ -58,7 +58,7 @@ async def test_long_job_keeps_its_lock_and_no_extra_record_is_acquired(world):
 
     await fill(world)
     finish, calls = asyncio.Event(), []
-    options = OPTIONS | {"group": world.name, "concurrency": 1}
+    options = OPTIONS | {"group": world.name, "concurrency": 1, "dead_letter_topic": None}
     async with ShareService(handle, world.bootstrap, world.name, **options) as service:
         await eventually(lambda: calls)
         async with worker(world, max_hold_ms=0) as hasty, worker(world) as witness:

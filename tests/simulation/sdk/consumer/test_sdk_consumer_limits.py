@@ -192,7 +192,7 @@ async def test_blocking_async_handlers_leave_time_for_requests(world: World, kin
         block(0.1)
         times.append(now())
 
-    async with client(world, kind, handle):
+    async with client(world, kind, handle, dead_letter_topic=None):
         await eventually(lambda: len(times) == 64)
     assert min(later - earlier for earlier, later in pairwise(times)) > 0.002
 

@@ -32,7 +32,7 @@ LIMIT_2 = {"share.delivery.count.limit": 2}
 
 
 def service_of(world: World, handler: Any, **options: Any) -> ShareService:
-    options = {"group": world.name, "start": "earliest"} | options
+    options = {"group": world.name, "dead_letter_topic": None} | options
     return ShareService(handler, world.bootstrap, world.name, **options)
 
 
@@ -52,15 +52,6 @@ async def dead_letters(world: World) -> list[tuple[bytes | None, bytes | None]]:
         (each.value, dict(each.headers)["dead-letter.error.class"])
         async for each in consumer.records(1000)
     ]
-
-
-@on_one_node
-async def test_a_service_without_a_dead_letter_topic_warns(
-    world: World, caplog: pytest.LogCaptureFixture
-) -> None:
-    await world.create()
-    async with service_of(world, print):
-        await within(1, lambda: "will be dropped" in caplog.text)
 
 
 @on_one_node

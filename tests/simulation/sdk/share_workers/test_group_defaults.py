@@ -1,0 +1,144 @@
+"""A worker stores safe configs where its group has none, and starts even if it cannot."""
+
+import asyncio
+import re
+
+import pytest
+from harness.protocol.share_worker import SETTINGS
+from simulation.groups.test_documented_queue_losses import ACLS, count, work, write_aborted
+from simulation.sdk_world import intercept, simulated
+from simulation.stopped_cluster import until
+from simulation.tools.test_moving_replicas import controller, run
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
+from minikafka_client import (
+    Admin,
+    AuthorizationError,
+    ConfigError,
+    Producer,
+    ResourceType,
+    ShareConsumer,
+    ShareService,
+)
+from minikafka_client.admin.types import ConfigSource
+
+RESET, ISOLATION = "share.auto.offset.reset", "share.isolation.level"
+QUICK_JOIN = {
+    "group.share.heartbeat.interval.ms": "500",
+    "group.share.min.heartbeat.interval.ms": "500",
+}
+ALLOW = "acls add --allow-principal User:ANONYMOUS --group g --operation Read"
+
+
+async def fill(world, *replicas):
+    await world.create(*replicas or [[1]])
+    await write_aborted(world)
+    async with Producer(world.bootstrap) as producer:
+        for partition in range(len(replicas) or 1):
+            await producer.send("t", b"early", partition=partition)
+
+
+async def stored(world):
+    async with Admin(world.bootstrap) as admin:
+        configs = await admin.describe_configs(ResourceType.GROUP, "g")
+    return {k: v.value for k, v in configs.items() if v.source != ConfigSource.DEFAULT_CONFIG}
+
+
+@simulated(3, SETTINGS)
+async def test_a_new_group_gets_the_existing_jobs_and_no_aborted_ones(world, caplog):
+    await fill(world, [1, 2, 3], [2, 3, 1], [3, 1, 2])
+    first, second = await asyncio.gather(work(world), work(world))
+    assert first + second == [b"early"] * 3
+    assert await stored(world) == {RESET: "earliest", ISOLATION: "read_committed"}
+    assert "may skip" not in caplog.text
+
+
+@pytest.mark.parametrize("stored_by_another", [False, True])
+@simulated("1+3", SETTINGS | QUICK_JOIN)
+async def test_a_worker_waits_for_a_leader_that_has_not_seen_the_configs(world, stored_by_another):
+    first, late, _ = (each for each in world.nodes if not each.settings.is_controller)
+    await fill(world, [late.settings.node_id])
+    await work(world, group="creates the internal topics")
+    world.bootstrap = first.address
+    link = world.network.link(controller(world).machine.name, late.machine.name)
+    asyncio.get_running_loop().call_later(1, setattr, link, "latency_s", link.latency_s)
+    link.latency_s = 4
+    if stored_by_another:
+        await run(
+            world, f"configs alter group g --set {RESET}=earliest --set {ISOLATION}=read_committed"
+        )
+    assert await work(world) == [b"early"]
+
+
+@pytest.mark.parametrize(
+    ("chosen", "options", "jobs"),
+    [
+        ({RESET: "latest"}, {}, []),
+        ({ISOLATION: "read_uncommitted"}, {}, [b"aborted", b"early"]),
+        ({}, {"start": "latest"}, []),
+    ],
+)
+@simulated(1, SETTINGS)
+async def test_a_choice_is_kept_even_if_it_is_the_brokers_default(world, chosen, options, jobs):
+    await fill(world)
+    for key, value in chosen.items():
+        await run(world, f"configs alter group g --set {key}={value}")
+    assert await work(world, **options) == jobs
+    await work(world)
+    usual = {RESET: options.get("start", "earliest"), ISOLATION: "read_committed"}
+    assert await stored(world) == usual | chosen
+
+
+@pytest.mark.parametrize("code", [ErrorCode.POLICY_VIOLATION, ErrorCode.REQUEST_TIMED_OUT])
+@pytest.mark.parametrize("connect_timeout_ms", [2000, 60_000])
+@simulated(1, SETTINGS)
+async def test_a_service_starts_within_five_seconds_if_configs_cannot_be_stored(
+    world, monkeypatch, caplog, code, connect_timeout_ms
+):
+    async def fail(response):
+        response.responses[0].error_code = code
+
+    await fill(world)
+    intercept(monkeypatch, IncrementalAlterConfigsResponse, *[fail] * 1000)
+    now, jobs = asyncio.get_running_loop().time, []
+    options = {"dead_letter_topic": None, "connect_timeout_ms": connect_timeout_ms}
+    began = now()
+    async with ShareService(jobs.append, world.bootstrap, "t", group="g", **options):
+        assert now() - began < 5.5
+        await until(lambda: jobs)
+    assert caplog.text.count("could not check or store its configs") == 1
+
+
+@simulated(1, SETTINGS | ACLS)
+async def test_the_command_in_the_warning_stores_the_configs(world, caplog):
+    await world.create([1])
+    await run(world, f"{ALLOW} --operation DescribeConfigs")
+    async with ShareConsumer(world.bootstrap, "t", group="g"):
+        assert await stored(world) == {}
+    await run(world, f"{ALLOW} --operation AlterConfigs")
+    assert await run(world, re.search("`minikafka (configs .*?)`", caplog.text)[1]) == []
+    assert await stored(world) == {RESET: "earliest", ISOLATION: "read_committed"}
+
+
+@simulated(1, SETTINGS | ACLS)
+async def test_only_a_start_that_changes_the_group_needs_the_permission(world):
+    await fill(world)
+    await run(world, f"configs alter group g --set {RESET}=earliest")
+    await run(world, f"{ALLOW} --operation DescribeConfigs")
+    with pytest.raises(AuthorizationError):
+        await work(world, start="latest")
+    assert await work(world, start="earliest") == [b"aborted", b"early"]
+
+
+@simulated(1, SETTINGS)
+async def test_a_service_needs_a_dead_letter_topic(world):
+    def fail(job):
+        raise OSError("the database is down")
+
+    await fill(world)
+    with pytest.raises(ConfigError, match=r"needs dead_letter_topic: name a topic .* or pass None"):
+        ShareService(fail, world.bootstrap, "t", group="g")
+    async with ShareService(fail, world.bootstrap, "t", group="g", dead_letter_topic="dead"):
+        await asyncio.sleep(60)
+    assert await count(world, "dead") == 1
