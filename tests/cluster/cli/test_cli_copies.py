@@ -87,7 +87,9 @@ def test_produce_names_the_first_rejected_line(cli, name, monkeypatch, ending):
 
 @pytest.mark.parametrize(("line", "code"), [(b'{"topic": "a b"}', 1), (b'{"timestamp": -5}', 2)])
 def test_produce_names_a_line_that_it_cannot_send(cli, name, line, code):
-    done = cli.run("produce", name, "--json", stdin=b'{"value": "a"}\n' + line, code=code)
+    first = b'{"topic": "%b", "value": "a"}\n' % name.encode()
+    target = [] if b"topic" in line else [name]
+    done = cli.run("produce", *target, "--json", stdin=first + line, code=code)
     assert ("record 2: " in done.err, cli.run("consume", name, "-e").out) == (True, "a\n")
 
 

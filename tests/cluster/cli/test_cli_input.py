@@ -29,15 +29,23 @@ def test_produce_accepts_kcat_json(cli: Commands) -> None:
     assert record["timestamp"] == 1760000000000
 
 
-def test_copy_option_redirects_records_and_its_absence_warns(cli: Commands) -> None:
+def test_copy_option_redirects_records_and_its_absence_is_refused(cli: Commands) -> None:
     cli.run("topics", "create", "typed-from", "-p", 3)
     cli.run("topics", "create", "typed-to", "-p", 1)
     cli.run("produce", "typed-from", "-p", 2, stdin=b"a\n")
     dump = cli.run("consume", "typed-from", "-e", "--json").out.encode()
     assert cli.run("produce", "typed-to", "--json", "--copy", stdin=dump).err == ""
-    assert "--copy" in cli.run("produce", "typed-to", "--json", stdin=dump).err
+    refusal = cli.run("produce", "typed-to", "--json", stdin=dump, code=1).err
+    assert (
+        "record 1 names the topic typed-from; pass --copy to send it to typed-to, or omit"
+        in refusal
+    )
+    assert cli.run("consume", "typed-from", "-e").out == "a\n"
+    assert cli.run("produce", "--json", stdin=dump).err == ""
+    assert cli.run("produce", "typed-from", "--json", stdin=dump).err == ""
+    cli.run("produce", "typed-to", "-f", r"%t %s\n", stdin=b"typed-from a\n")
     shown = cli.run("consume", "--regex", "typed-(from|to)", "-e", "-f", r"%t\n").out
-    assert sorted(shown.split()) == ["typed-from", "typed-from", "typed-to"]
+    assert sorted(shown.split()) == ["typed-from"] * 4 + ["typed-to"]
 
 
 def test_bom_and_carriage_returns_are_sent_with_one_warning(cli: Commands) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 
 import pytest
+from harness.schemas.registry_requests import HttpRegistry
 from harness.tools.console import ConsoleClient, Refused
 from long_runs.console.samples import CURRENCY, ID, dead_letter_headers, invoice_schema
 
@@ -108,3 +109,29 @@ def test_dead_letter_is_not_sent_to_the_topic_of_the_registry(console):
     console.post("record/write", name="dead", key="k", value="v", headers=headers)
     with pytest.raises(Refused, match="does not write to _schemas"):
         console.post("dead-letters/resend", name="dead", places="0:0")
+
+
+def test_schema_that_must_encrypt_is_refused(cluster, console):
+    rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT"}
+    body = {"schema": invoice_schema(ID), "ruleSet": {"domainRules": [rule]}}
+    HttpRegistry(cluster.start_registry()).register("cards-value", body)
+    console.post("topic/create", name="cards", partitions=1)
+    console.until(bool, "topic", name="cards")
+    with pytest.raises(Refused, match=r"cannot be written, .* write with Confluent's serializers"):
+        console.post(
+            "record/write", name="cards", keyAs="null", value='{"id": 5}', valueAs="registry"
+        )
+    assert console.everything("cards") == []
+
+
+def test_dead_letter_returns_to_a_compacted_topic_only_if_it_is_named(cluster, console):
+    cluster.create_topic("state", config={"cleanup.policy": "compact"})
+    cluster.create_topic("state.dead", partitions=1)
+    console.until(bool, "topic", name="state.dead")
+    headers = [{"name": k, "value": v.decode()} for k, v in dead_letter_headers("state", 0, "E")]
+    console.post("record/write", name="state.dead", key="k", value="v", headers=headers)
+    for route in "dead-letters/plan", "dead-letters/resend":
+        with pytest.raises(Refused, match="state is compacted"):
+            console.post(route, name="state.dead", places="0:0")
+    console.post("dead-letters/resend", name="state.dead", places="0:0", to="state")
+    assert len(console.everything("state")) == 1

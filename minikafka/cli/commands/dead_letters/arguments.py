@@ -58,7 +58,10 @@ def parser() -> ArgumentParser:
         "--all", action="store_true", help="resend every dead letter; any filters still apply"
     )
     resending.add_argument(
-        "--to", metavar="TOPIC", help="send to this topic instead of the original topics"
+        "--to",
+        metavar="TOPIC",
+        help="send to this topic instead of the original topics; a compacted original topic is "
+        "refused unless this option names it",
     )
     resending.add_argument(
         "--dry-run", action="store_true", help="show what would be resent, and send nothing"
