@@ -1,7 +1,7 @@
 """A test's clients are the SDK's blocking clients, and the same objects work in async code."""
 
 import asyncio
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, suppress
 
 import pytest
 from testing.foreign_clients import PATIENCE_S
@@ -13,6 +13,7 @@ from minikafka_client import (
     Consumer,
     Producer,
     ShareConsumer,
+    TransactionAborted,
     TransactionStateError,
     blocking,
 )
@@ -142,6 +143,29 @@ async def test_an_async_block_yields_a_handle_for_coroutines_and_threads(one):
             with pytest.raises(TransactionStateError):
                 handle.post("t", b"late")
     one.assert_values("t", [b"post", b"send", b"many", b"thread"])
+
+
+async def test_the_producer_takes_only_the_sends_of_the_open_block(one):
+    async def send(value):
+        await may_send.wait()
+        await p.send("t", value)
+
+    may_send = asyncio.Event()
+    async with connect(Producer, one.bootstrap, transactional_id="x") as p:
+        with suppress(KeyError):
+            async with p.transaction():
+                leftover = asyncio.create_task(send(b"aborted"))
+                raise KeyError
+        may_send.set()
+        with pytest.raises(TransactionAborted, match="through the handle"), p.transaction():
+            await leftover
+        async with p.transaction():
+            await asyncio.gather(send(b"first"))
+            await p.commit_transaction()
+        await p.begin_transaction()
+        await send(b"second")
+        await p.commit_transaction()
+    one.assert_values("t", [b"first", b"second"])
 
 
 async def test_one_client_serves_a_fixture_a_coroutine_and_a_thread(one, producer):

@@ -162,6 +162,10 @@ class TransactionHandle(Generic[K, V]):
 
     # --- for any thread
 
+    def _pass_on(self) -> None:
+        """Tie the caller's sends to this transaction, whose block another task has entered."""
+        self._pipeline.require_transactions().owners.pass_on(self._transaction)
+
     def _check(self) -> None:
         """Raise an error unless the handle accepts calls."""
         own = self._transaction

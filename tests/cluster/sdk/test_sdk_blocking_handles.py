@@ -4,7 +4,7 @@ import os
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import count
 from random import Random
 
@@ -72,7 +72,7 @@ def test_every_method_writes_to_the_transaction(stage, options):
 @pytest.mark.parametrize("ending", ["commit", "abort"])
 def test_a_record_is_accepted_or_refused_wherever_its_transaction_ends(stage, producer, ending):
     def end_and_begin():
-        getattr(producer, f"{ending}_transaction")()
+        owner.submit(getattr(producer, f"{ending}_transaction")).result()
         producer.begin_transaction()
 
     def post():
@@ -84,8 +84,11 @@ def test_a_record_is_accepted_or_refused_wherever_its_transaction_ends(stage, pr
     for race in Holds(
         "blocking.outbox", "producer.transaction_handle", "producer.transaction_manager"
     ):
-        with suppress(TransactionAborted), producer.transaction() as handle:
+        with ThreadPoolExecutor(1) as owner, suppress(TransactionAborted):
+            block = ExitStack()
+            handle = owner.submit(block.enter_context, producer.transaction()).result()
             race(post, end_and_begin)
+            owner.submit(block.close).result()
         in_thread(producer.commit_transaction).result()
     assert 0 < len(accepted) < next(numbers)
     assert values(stage) == (accepted if ending == "commit" else [])

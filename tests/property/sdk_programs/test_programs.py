@@ -7,6 +7,7 @@ from property.sdk_programs.program import BrokenPromise
 from minikafka_client import Consumer, TransactionHandle
 from minikafka_client.consumer.leases import Leases
 from minikafka_client.coordinator import Coordinator
+from minikafka_client.producer.transaction_owners import TransactionOwners
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -32,6 +33,7 @@ def test_a_random_program_with_failovers(kind, seed):
         ("consumer", "cancel quiet slow"),
         ("transactions", "workers explicit oversize timeout"),
         ("transactions", "workers gather fail"),
+        ("transactions", "leftovers workers fail"),
         ("pipeline", "recreate blocked"),
         ("pipeline", "restart"),
         ("pipeline", "tasks fail"),
@@ -79,6 +81,12 @@ def test_a_planted_handle_that_writes_to_the_open_transaction_is_found(kind, fea
     monkeypatch.setattr(TransactionHandle, "_transaction", planted, raising=False)
     with pytest.raises(BrokenPromise):
         run_program(kind, 0, set(features.split()))
+
+
+def test_a_planted_producer_that_takes_a_leftover_tasks_records_is_found(monkeypatch):
+    monkeypatch.setattr(TransactionOwners, "for_sending", lambda owners, _: owners.latest)
+    with pytest.raises(BrokenPromise):
+        run_program("transactions", 0, {"leftovers", "workers", "fail"})
 
 
 @pytest.mark.parametrize(
