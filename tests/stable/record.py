@@ -11,6 +11,7 @@ Every line must stay true, until the commit that adds its upgrade step removes i
 argument may become `optional`, and a released name may not gain one.
 """
 
+import re
 from collections.abc import Iterable, Set
 from pathlib import Path
 from typing import NamedTuple
@@ -55,14 +56,18 @@ def text_of(record: Set[Entry]) -> str:
     return _HEAD + "".join(f"  {e.detail}\n" if e.detail else f"{e.name}\n" for e in sorted(record))
 
 
-def breaks(released: Set[Entry], present: Set[Entry]) -> list[str]:
-    """Describe each difference that can stop a program that was written for the release."""
+def _lost(released: Set[Entry], present: Set[Entry]) -> Set[Entry]:
     relaxed = {
         Entry(name, "required " + detail.removeprefix("optional "))
         for name, detail in present
         if detail.startswith("optional ")
     }
-    removed = released - present - relaxed
+    return released - present - relaxed
+
+
+def breaks(released: Set[Entry], present: Set[Entry]) -> list[str]:
+    """Describe each difference that can stop a program that was written for the release."""
+    removed = _lost(released, present)
     demanded = {
         each
         for each in present - released
@@ -80,7 +85,7 @@ def unannounced(released: Set[Entry], recorded: Set[Entry], steps: str) -> list[
     A class or a command stands for all of its parts. A value or a position can be described in too
     many ways, so this does not look for those.
     """
-    lost = released - recorded
+    lost = _lost(released, recorded)
     names = {each.name for each in lost if not each.detail}
     words = {}
     for each in lost:
@@ -88,9 +93,13 @@ def unannounced(released: Set[Entry], recorded: Set[Entry], steps: str) -> list[
         if not each.detail and not each.name.startswith(tuple(n + s for n in names for s in ". ")):
             word = each.name.split()[-1]
             words[each] = word.rpartition(".")[2] if each.name.startswith("python ") else word
-        elif kind in ("optional", "attribute") and each.name not in names:
+        elif kind in ("optional", "required", "attribute") and each.name not in names:
             words[each] = subject.split()[0]
-    return sorted(str(each) for each, word in words.items() if word not in steps)
+    return sorted(
+        str(each)
+        for each, word in words.items()
+        if not re.search(rf"(?<!\w){re.escape(word)}(?![\w-])", steps)
+    )
 
 
 def renew(present: Set[Entry], path: Path = RECORD) -> int:

@@ -65,6 +65,16 @@ def test_a_removal_without_an_upgrade_step_is_noticed():
     assert record.unannounced(released, kept, "`--old` and `Gone` are removed.") == []
 
 
+@pytest.mark.parametrize("lost", ["optional --all", "required topic", "attribute size"])
+def test_a_longer_word_is_no_upgrade_step(lost):
+    steps = "Pass `--all-groups`, `dead_letter_topic` and `sizes`."
+    assert record.unannounced(entries("f", [lost]), entries("f"), steps) == [f"f: {lost}"]
+
+
+def test_an_argument_that_has_become_optional_needs_no_upgrade_step():
+    assert record.unannounced(entries("f", ["required a"]), entries("f", ["optional a"]), "") == []
+
+
 def test_record_is_sorted():
     assert record.RECORD.read_text(encoding="utf-8") == record.text_of(record.read())
 
