@@ -3,8 +3,8 @@
 The parser accepts what the specification and Java's parser accept, which is more than fastavro
 does. An invalid logical type is ignored, and a default is validated only when it is used.
 
-The SDK does not use Apache's `avro` package, which is pure Python and slower than fastavro, on
-whose notation for unions existing programs rely.
+The SDK does not use Apache's `avro` package, which is pure Python and slower than fastavro, and
+lacks fastavro's notation for choosing a union's branch.
 """
 
 from __future__ import annotations
