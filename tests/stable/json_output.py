@@ -129,7 +129,7 @@ def key_paths(document: object, path: str = "") -> Iterator[str]:
 def keys_in_source() -> set[Entry]:
     keys = {name: set(_literal_keys(parts)) for name, parts in _SOURCES.items()}
     keys["minikafka bench"] |= {each.name for each in fields(benchmark.LoadResult)}
-    keys["minikafka drill"] = set(drill.Verdict._fields) - {"stops_drill"}
+    keys["minikafka drill"] = set(drill.JSON_KEYS)
     return {e for name in keys for e in entries(f"json {name}", (f"key {k}" for k in keys[name]))}
 
 

@@ -7,9 +7,10 @@ from typing import Any, Literal, get_args, get_origin
 
 from harness.project_files import ROOT
 
+from minikafka.cli.commands.drill import sending
 from minikafka.experiments import catalogue, profiling
 from minikafka.testing import placeholders
-from minikafka.testing.drill import dependencies, incidents, plan, verdicts
+from minikafka.testing.drill import incidents, plan, verdicts
 from minikafka.testing.security import client_settings, options
 from minikafka_client.service import dead_letters
 from stable.record import Entry
@@ -33,14 +34,8 @@ def words() -> set[Entry]:
 
 
 def _placeholders() -> list[str]:
-    paths = (ROOT / "minikafka/cli/commands/drill").glob("*.py")
-    drill = "".join(path.read_text(encoding="utf-8") for path in paths)
-    return [
-        plan.INSTANCE,
-        *(f"{{{name}}}" for name in placeholders.ADDRESS_PARTS),
-        *re.findall(r'\.replace\("(\{\w+\})"', drill),
-        *filter(dependencies._PLACEHOLDER.fullmatch, ("{NAME}", "{NAME.host}", "{NAME.port}")),
-    ]
+    names = (*placeholders.ADDRESS_PARTS, sending.NUMBER, *plan.drill_values({"NAME": "host:1"}))
+    return [f"{{{name}}}" for name in names]
 
 
 def literal_values(name: str, annotation: object, owner: Any) -> list[str]:

@@ -13,8 +13,10 @@ from minikafka.testing.drill import proxy
 from minikafka.testing.drill.dependencies import Dependency
 from minikafka.testing.drill.engine import require_incidents, skip_case
 from minikafka.testing.drill.incidents import OPTIONAL
-from minikafka.testing.drill.plan import Plan
-from minikafka.testing.drill.verdicts import Verdict, summary
+from minikafka.testing.drill.plan import Plan, drill_values
+from minikafka.testing.drill.summary import summary
+from minikafka.testing.drill.verdicts import Verdict
+from minikafka.testing.placeholders import fill
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="a drill needs POSIX")
 
@@ -152,7 +154,7 @@ def plan(word="{db}", **options):
 def test_only_declared_names_are_replaced():
     text = "{db} {db.host} {db.port} {db.name} {cache} {drill.instance} {instance} ${db}"
     expected = "[::1]:5432 ::1 5432 {db.name} {cache} 2 {instance} ${db}"
-    assert plan(**DB).fill(text, DB["dependencies"], 2) == expected
+    assert fill(text, drill_values(DB["dependencies"], 2)) == expected
 
 
 @pytest.mark.parametrize(
@@ -176,17 +178,15 @@ def test_a_wrong_argument_is_refused(word, options, message):
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ({"outages": [ExitStack]}, ""),
+        ({}, ""),
+        ({"outages": [ExitStack]}, "stop_in_dependency_down"),
         (DB, "stop_in_dependency_down lost_reply"),
         ({"include": "all"}, "transactions scale_out"),
         (
             DB | {"include": ["all"], "skip": ["lost_reply", "transactions"]},
             "stop_in_dependency_down scale_out",
         ),
-        (
-            {"outages": [ExitStack], "include": ["stop_in_dependency_down"]},
-            "stop_in_dependency_down",
-        ),
+        ({"outages": [ExitStack], "skip": ["stop_in_dependency_down"]}, ""),
     ],
 )
 def test_optional_incidents_run_only_on_request(options, expected):

@@ -4,7 +4,8 @@ import pytest
 
 from minikafka.testing.drill.judging import Evidence, Tally
 from minikafka.testing.drill.ledger import Input, Ledger
-from minikafka.testing.drill.verdicts import Verdict, named
+from minikafka.testing.drill.timeline import Entry, shortened
+from minikafka.testing.drill.verdicts import named
 
 INPUTS = [Input(10, 0, b"a", b"10"), Input(11, 0, b"b", b"11"), Input(12, 0, b"a", b"12")]
 
@@ -106,9 +107,10 @@ def test_only_a_later_result_shows_that_a_producer_has_lost_a_record():
 
 
 def test_a_long_timeline_keeps_the_outages_of_the_failing_round():
-    crashes = ["the service exits", "the service starts"] * 10
-    passed = ["an outage begins: cache", *crashes, "every record is handled and committed"]
-    failed = ["an outage begins: api", *crashes, "a second outage begins: api", *crashes, "last"]
-    report = Verdict("dependency_down", "failed", timeline=[*passed, *failed]).report()
-    assert [line.strip() for line in report if "outage" in line] == [failed[0], failed[21]]
-    assert ("  last" in report, len(report) < len(failed)) == (True, True)
+    crashes = [Entry("the service exits"), Entry("the service starts")] * 10
+    passed = [Entry("cache down", "outage"), *crashes, Entry("handled", "settled")]
+    first, second = Entry("api down", "outage"), Entry("api down again", "outage")
+    failed = [first, *crashes, second, Entry("a write to outages"), *crashes, Entry("last")]
+    lines = shortened([*passed, *failed])
+    assert [line for line in lines if "down" in line or "outage" in line] == [first[0], second[0]]
+    assert (lines[:2], lines[-1], len(lines) < len(failed)) == (["  ...", "handled"], "last", True)

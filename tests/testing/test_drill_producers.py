@@ -61,6 +61,10 @@ def test_a_consumer_still_needs_its_arguments():
         (["orders", *SEND, "--", "true"], "leave out TOPIC"),
         ([*SEND, "orders", "--", "true"], "leave out TOPIC"),
         ([*SEND, "true"], "command after --"),
+        (["orders", "-g", "billing", "--record", "{n}"], "command after --"),
+        (["orders", "-g", "billing", "--record", "{n}", "true"], "put -- before it"),
+        (["-g", "billing", "--record", "{n}", "--", "true"], "required: TOPIC"),
+        (["orders", "-g", "billing", "--record", "${n}", "--", "true"], "must contain {n}"),
         ([*SEND, "--bogus", "1", "--", "true"], "unrecognized arguments: --bogus"),
         ([*SEND, "-g", "billing", "--", "true"], "leave out: group"),
         (["--send", "echo ${n}", "--", "true"], "--send must contain {n}"),
@@ -73,7 +77,7 @@ def test_the_command_refuses_a_mixture(capsys, words, message):
 
 
 def test_the_command_keeps_the_services_words():
-    options = parser().parse_args([*RESULTS, "--se=a {n}", "--skip=retry", "--", "b", "--", "c"])
+    options = parser().parse_args([*RESULTS, "--send=a {n}", "--skip=retry", "--", "b", "--", "c"])
     assert (options.send, options.skip, options.command) == ("a {n}", ["retry"], ["b", "--", "c"])
 
 

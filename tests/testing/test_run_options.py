@@ -60,10 +60,6 @@ def test_option_lines_are_parsed_and_later_lines_override():
     assert run.variables(both) == {"A": both, "B": both, "C": '{"host": "h", "port": 1}'}
 
 
-def test_a_stray_dollar_sign_spoils_only_the_first_broker():
-    assert parse_run_options({"env": ["A=${bootstrap}"]}).variables("h:1,h:2") == {"A": "$h:1,h:2"}
-
-
 @pytest.mark.parametrize(
     ("name", "line", "message"),
     [
@@ -74,7 +70,8 @@ def test_a_stray_dollar_sign_spoils_only_the_first_broker():
         ("topics", "retention.ms=1", "form NAME"),
         ("env", "A,B", "not a valid name"),
         ("env", "A={address}", "unknown placeholder {address}"),
-        ("env", "A=${HOME}", "unknown placeholder {HOME}"),
+        ("env", "A=${HOME}", "no shell expands"),
+        ("env", "A=${bootstrap}", "write a placeholder without"),
     ],
 )
 def test_invalid_option_line_raises_a_helpful_error(name, line, message):

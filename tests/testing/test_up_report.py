@@ -125,7 +125,7 @@ def test_up_says_when_it_moves_the_registry():
         taken = other.getsockname()[1]
         program = (
             "import sys; from minikafka import commands; from minikafka.cli.commands.up import "
-            f"command; command.REGISTRY_PORT = {taken}; sys.exit(commands.minikafka())"
+            f"options; options.REGISTRY_PORT = {taken}; sys.exit(commands.minikafka())"
         )
         options = ["--faults", "--brokers", "1", "--port", str(free_port()), "--registry"]
         words = [sys.executable, "-c", program, "up", *options, "--exit-with-stdin"]

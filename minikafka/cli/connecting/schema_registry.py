@@ -15,7 +15,7 @@ from minikafka.cli.connecting.arguments import DEFAULT_REGISTRY
 from minikafka.cli.connecting.client_configs import REGISTRY, Arguments
 from minikafka.cli.connecting.java_stores import tls_arguments
 from minikafka.cli.exits import ToolError, UsageError
-from minikafka.text.variables import REGISTRY_VARIABLE
+from minikafka.text.variables import REGISTRY_VARIABLE, TEST_CLUSTER_VARIABLE
 from minikafka_client import ClientError, ConfigError
 
 if TYPE_CHECKING:
@@ -65,9 +65,17 @@ def registry_connection(options: Namespace, arguments: Arguments) -> tuple[str, 
     arguments = dict(arguments)
     # The source needs no handling, because credentials are used wherever they are given.
     arguments.pop("credentials_source", None)
-    url = arguments.pop("url", os.environ.get(REGISTRY_VARIABLE) or DEFAULT_REGISTRY)
+    url = arguments.pop("url", os.environ.get(REGISTRY_VARIABLE) or None)
     if options.schema_registry is not None:
         url = options.schema_registry
+    if url is None:
+        # With --proto, the client is created but sends no request.
+        if TEST_CLUSTER_VARIABLE in os.environ and not getattr(options, "proto", None):
+            raise UsageError(
+                f"this test cluster has no schema registry, and {DEFAULT_REGISTRY} may be a real "
+                "one; to start its own, use {registry} in the command of `up` or of the drill"
+            )
+        url = DEFAULT_REGISTRY
     if "http://" in url.lower() and any(name.startswith("ssl") for name in arguments):
         raise UsageError("the schema.registry.ssl.* settings need a URL that starts with https://")
     if "basic_auth" in arguments:

@@ -10,9 +10,7 @@ from minikafka.testing.drill.durations import UNTIL_RELEASED
 from minikafka.testing.drill.feed import Feed
 from minikafka.testing.drill.judging import Evidence, Tally
 from minikafka.testing.drill.ledger import Input, Ledger
-from minikafka.testing.drill.supervisor import poll
 from minikafka.testing.drill.verdicts import (
-    SETTLED,
     CaseFailedError,
     Causes,
     FailureKind,
@@ -22,6 +20,7 @@ from minikafka.testing.drill.verdicts import (
 from minikafka.testing.errors import NotReadyError
 from minikafka.testing.inspection import Inspector
 from minikafka.testing.ipc.specs import LogState, Member
+from minikafka.testing.timing import poll
 from minikafka_client import Admin, Producer
 from minikafka_client.blocking import Producer as BlockingProducer
 
@@ -57,7 +56,7 @@ _CAUSES: Final[Causes] = {
 class ConsumerFeed(Feed):
     """Each `count` is per partition of the input."""
 
-    role, settled = "consumer", f"{SETTLED} and committed"
+    role, settled = "consumer", "every record is handled and committed"
 
     def __init__(self, case: Case[Feed]) -> None:
         super().__init__(case.kafka, plan := case.plan)
@@ -67,10 +66,6 @@ class ConsumerFeed(Feed):
         self._other_readers = {client for client, _ in self._fetches()}
         self._uses_fetch = False  # The members of a share group do not.
         self._producer = self._new_producer()
-
-    @staticmethod
-    def meets(incident: str) -> bool:
-        return True
 
     # -- the input --------------------------------------------------------------------------------
 

@@ -45,11 +45,6 @@ class Feed(ABC):
         self.results_error = ""
         kafka.event_log.notes.clear()
 
-    @staticmethod
-    @abstractmethod
-    def meets(incident: str) -> bool:
-        """Return whether an incident applies to such a service."""
-
     @abstractmethod
     def await_ready(self) -> None:
         """Wait until the service would get every new record, or raise CaseFailedError."""
@@ -93,7 +88,7 @@ class Feed(ABC):
     def advice(self, kind: FailureKind, incident: str, usual: Causes) -> tuple[list[str], str]:
         """Return the likely causes of a failure, and the section of the reference for it.
 
-        `usual` has the bugs that the incident reveals in a consumer.
+        `usual` has the bugs that the incident reveals in such a service.
         """
 
     def is_sending(self) -> bool:

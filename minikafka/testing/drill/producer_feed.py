@@ -14,7 +14,6 @@ from minikafka.testing.drill.feed import Feed
 from minikafka.testing.drill.judging import Evidence, Tally
 from minikafka.testing.drill.sender import Sender
 from minikafka.testing.drill.verdicts import (
-    SETTLED,
     CannotJudgeError,
     CaseFailedError,
     Causes,
@@ -24,24 +23,7 @@ from minikafka.testing.drill.verdicts import (
 )
 from minikafka.testing.ipc.specs import FIXTURE_CLIENTS
 
-_EARLY: Final = "The service accepts a record, or saves its position, before Kafka acknowledges it."
-_IGNORED: Final = "The service ignores a failed write. A flush also returns when writes fail."
-_TAKEN: Final = "The service takes a record off its source before Kafka acknowledges it."
-_UNSTORED: Final = "The service accepts a record that it has failed to store."
-_BEST_EFFORT: Final = "If the service is best-effort on purpose, skip this incident."
 _SETUP: Final = "The set-up is wrong: the brokers, `send`, the results, or state that was kept."
-_LOSSES: Final = {
-    "calm": [],
-    "retry": [_IGNORED],
-    "crash_in_outage": [_EARLY, _BEST_EFFORT],
-    "dependency_down": [_UNSTORED, _TAKEN],
-    "stop_in_outage": ["The shutdown does not wait for the producer's buffer.", _EARLY],
-    "refused_write": [_IGNORED, _BEST_EFFORT],
-    "leader_lost": ["The producer does not use acks=all.", _IGNORED],
-    "stop_in_dependency_down": [_UNSTORED, _TAKEN],
-    "lost_reply": [_TAKEN, _UNSTORED],
-}
-"""The incidents that need no group, and the bugs that make a producer lose records in each."""
 _CAUSES: Final[Causes] = {
     "lost": (
         "`send` takes a refusal for an acceptance, as curl does without --fail.",
@@ -58,7 +40,7 @@ _CAUSES: Final[Causes] = {
 
 
 class ProducerFeed(Feed):
-    role, settled = "producer", SETTLED
+    role, settled = "producer", "every record is handled"
 
     def __init__(self, case: Case[Feed]) -> None:
         super().__init__(case.kafka, case.plan)
@@ -66,10 +48,6 @@ class ProducerFeed(Feed):
         self._other_writers = {*self._writers(), *FIXTURE_CLIENTS}
         self._case, self._reminded_s = case, 0.0
         self._sender = Sender(case.plan.send, self._first_number, case.timeout_s, case.note)
-
-    @staticmethod
-    def meets(incident: str) -> bool:
-        return incident in _LOSSES
 
     def close(self) -> None:
         self._sender.close()
@@ -167,7 +145,7 @@ class ProducerFeed(Feed):
         return case.tally()
 
     def advice(self, kind: FailureKind, incident: str, usual: Causes) -> tuple[list[str], str]:
-        first = [_SETUP] if incident == "calm" else _LOSSES[incident] if kind == "lost" else []
+        first = [_SETUP] if incident == "calm" else usual.get(kind, ())
         return [*first, *_CAUSES.get(kind, ())], "producers"
 
     def _refusal(self) -> str:

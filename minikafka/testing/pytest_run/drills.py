@@ -14,7 +14,8 @@ from minikafka.testing.drill.engine import (
     skip_case,
 )
 from minikafka.testing.drill.plan import Plan
-from minikafka.testing.drill.verdicts import Verdict, summary
+from minikafka.testing.drill.summary import summary
+from minikafka.testing.drill.verdicts import Verdict
 from minikafka.testing.environment import ignored_addresses
 
 _PLUGIN: Final = "minikafka-drills"

@@ -1,4 +1,4 @@
-"""Parses pytest's `minikafka_*` options, and two of `minikafka up`, into `Cluster` arguments."""
+"""Parses pytest's `minikafka_*` options into `Cluster` arguments."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from minikafka.testing.placeholders import ADDRESS_PARTS, PLACEHOLDER, with_addresses
+from minikafka.testing.option_lines import parse_listeners, parse_pairs, parse_topics
+from minikafka.testing.placeholders import ADDRESS_PARTS, address_values, fill, names_in
 
 
 class RunOptions(NamedTuple):
@@ -34,20 +35,21 @@ class RunOptions(NamedTuple):
     @property
     def exports_port(self) -> bool:
         """Whether an environment variable that the plugin sets contains a broker's port."""
-        return any("{bootstrap}" in each or "{port}" in each for each in self.env.values())
+        return bool(names_in(*self.env.values()) & {"bootstrap", "port"})
 
     @property
     def exports_registry(self) -> bool:
         """Whether one of the environment variables that the plugin sets uses the `{registry}`
         placeholder for the schema registry's URL.
         """
-        return any("{registry}" in template for template in self.env.values())
+        return "registry" in names_in(*self.env.values())
 
     def variables(self, bootstrap: str, registry: str = "") -> dict[str, str]:
         """Return the environment variables to set for the tests, with placeholders such as
         `{bootstrap}` and `{registry}` replaced by the cluster's addresses.
         """
-        return {name: with_addresses(each, bootstrap, registry) for name, each in self.env.items()}
+        values = address_values(bootstrap, registry)
+        return {name: fill(each, values) for name, each in self.env.items()}
 
 
 def with_free_ports(cluster: Mapping[str, Any]) -> dict[str, Any]:
@@ -80,18 +82,8 @@ def _number(text: str) -> int:
     return int(text)
 
 
-def _pairs(lines: Iterable[str]) -> dict[str, str]:
-    pairs = {}
-    for line in lines:
-        key, equals, value = map(str.strip, line.partition("="))
-        if not (key and equals):
-            raise ValueError(f"{line!r} does not have the form KEY=VALUE")
-        pairs[key] = value
-    return pairs
-
-
 def _levels(lines: Iterable[str]) -> dict[str, int]:
-    return {key: _number(value) for key, value in _pairs(lines).items()}
+    return {key: _number(value) for key, value in parse_pairs(lines).items()}
 
 
 def _by_node(lines: Iterable[str]) -> dict[int, dict[str, str]]:
@@ -100,47 +92,20 @@ def _by_node(lines: Iterable[str]) -> dict[int, dict[str, str]]:
         found = re.fullmatch(r"(\d+)\s*:(.+)", line)
         if found is None:
             raise ValueError(f"{line!r} does not have the form NODE:KEY=VALUE")
-        nodes.setdefault(int(found[1]), {}).update(_pairs([found[2]]))
+        nodes.setdefault(int(found[1]), {}).update(parse_pairs([found[2]]))
     return nodes
-
-
-def parse_topics(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
-    topics: dict[str, dict[str, Any]] = {}
-    for line in lines:
-        name = None
-        for word in line.split():
-            if "=" in word and name is not None:
-                topics[name].setdefault("config", {}).update(_pairs([word]))
-            elif re.fullmatch(r"[\w.-]+(:\d+){0,2}", word):
-                name, *counts = word.split(":")
-                keywords = zip(("partitions", "replication_factor"), map(int, counts), strict=False)
-                topics[name] = dict(keywords)
-            else:
-                raise ValueError(f"{word!r} does not have the form NAME[:PARTITIONS[:REPLICAS]]")
-    return topics
-
-
-def parse_listeners(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
-    listeners: dict[str, dict[str, Any]] = {}
-    for line in lines:
-        found = re.fullmatch(r"([\w-]+):([\w-]+)(?::(\d+))?(\s+tls=false)?", line.strip())
-        if found is None:
-            raise ValueError(f"{line!r} does not have the form NAME:KIND[:PORT] [tls=false]")
-        name, kind, port, is_unencrypted = found.groups()
-        listeners[name] = {"kind": kind, "port": int(port or 0)}
-        if is_unencrypted:
-            listeners[name]["tls"] = False
-    return listeners
 
 
 def _templates(lines: Iterable[str], default: str = "{bootstrap}") -> dict[str, str]:
     templates: dict[str, str] = {}
     for line in lines:
-        templates |= _pairs([line]) if "=" in line else dict.fromkeys(line.split(), default)
+        templates |= parse_pairs([line]) if "=" in line else dict.fromkeys(line.split(), default)
     for name, template in templates.items():
         if not re.fullmatch(r"[\w.-]+", name):
             raise ValueError(f"{name!r} is not a valid name for an environment variable")
-        if unknown := set(PLACEHOLDER.findall(template)).difference(ADDRESS_PARTS):
+        if "${" in template:
+            raise ValueError(f"no shell expands ${{…}} in {name}; write a placeholder without $")
+        if unknown := names_in(template).difference(ADDRESS_PARTS):
             raise ValueError(
                 f"unknown placeholder {{{min(unknown)}}}; "
                 "use {bootstrap}, {host}, {port} or {registry}"
@@ -150,7 +115,7 @@ def _templates(lines: Iterable[str], default: str = "{bootstrap}") -> dict[str, 
 
 _PARSERS: Final[Mapping[str, Callable[[Sequence[str]], Any]]] = {
     "brokers": lambda lines: _number(lines[-1]),
-    "config": _pairs,
+    "config": parse_pairs,
     "broker_config": _by_node,
     "features": _levels,
     "api_versions": _levels,

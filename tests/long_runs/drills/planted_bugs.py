@@ -22,7 +22,7 @@ from testing.projects import reader
 
 from long_runs.drills.postgresql import installed_driver, running_server
 from minikafka.testing.drill.engine import run_case
-from minikafka.testing.drill.incidents import INCIDENTS
+from minikafka.testing.drill.incidents import DEPENDENCIES, INCIDENTS, OUTAGES
 from minikafka.testing.drill.plan import Plan
 
 GUIDE = "testing/drill.md"
@@ -210,7 +210,7 @@ def test_an_instance_that_crashes_in_a_scale_out_shows_its_output(kafka_cluster,
 @pytest.mark.parametrize(("incident", "service", "kind"), PRODUCER_BUGS)
 def test_a_bug_of_a_producer_is_found(kafka_cluster, tmp_path, store, incident, service, kind):
     options = {"once": kind == "repeated", "ordered": kind == "reordered", "timeout": 15}
-    if INCIDENTS[incident].targets in ("outages", "dependencies"):
+    if INCIDENTS[incident].targets in (OUTAGES, DEPENDENCIES):
         options["dependencies"] = {"db": store.address}
     verdict = drill_producer(kafka_cluster, tmp_path, incident, service, **options)
     assert verdict.kind == kind, "\n".join(verdict.report())

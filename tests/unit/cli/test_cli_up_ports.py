@@ -8,6 +8,7 @@ from harness.brokers.broker import free_port_for_up
 
 from minikafka.cli.commands.up import command as up
 from minikafka.cli.commands.up.arguments import parser
+from minikafka.cli.commands.up.options import check_options
 from minikafka.cli.exits import ToolError
 from minikafka.runtime.ports import CAN_RESERVE_PORTS
 
@@ -28,10 +29,12 @@ def test_default_ports_that_are_in_use_are_skipped(
 
 @pytest.mark.skipif(not CAN_RESERVE_PORTS, reason="only Linux can reserve ports")
 def test_a_second_cluster_skips_the_ports_of_brokers_that_have_not_started(monkeypatch):
-    options = parser().parse_args(["--brokers=2", "--port=0", "--metrics-port=0"])
+    options = check_options(parser().parse_args(["--brokers=2", "--port=0", "--metrics-port=0"]))
     with ExitStack() as running:
         ports = [port for broker in up._choose_ports(options, running) for port in broker[1:]]
         assert len(set(ports)) == 6
         monkeypatch.setattr(up, "_PORTS", sorted(ports))
         with pytest.raises(ToolError, match="too few free ports"):
-            up._choose_ports(parser().parse_args(["--brokers=1", "--port=0"]), running)
+            up._choose_ports(
+                check_options(parser().parse_args(["--brokers=1", "--port=0"])), running
+            )

@@ -5,7 +5,6 @@ import io
 import re
 from argparse import Namespace
 from pathlib import Path
-from unittest.mock import patch
 
 import pytest
 from harness.security.certificates import Identity
@@ -31,7 +30,8 @@ REFUSALS = (UsageError, ToolError, TextFileError, SecurityConfigError, ConfigErr
 
 
 def password_on_stdin(file: Path) -> str:
-    with patch("sys.stdin", io.TextIOWrapper(io.BytesIO(file.read_bytes()), "utf-8")):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(file.read_bytes()), "utf-8"))
         return _password(Namespace(password_file=None))
 
 

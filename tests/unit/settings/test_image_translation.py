@@ -35,6 +35,7 @@ class Files(dict):
         return path in self
 
     def read(self, path, *, is_properties=False):
+        assert is_properties == path.endswith(".properties"), "only these may be in Latin-1"
         if path not in self:
             raise OSError(errno.ENOENT, "No such file or directory")
         return self[path]

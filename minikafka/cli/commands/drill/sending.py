@@ -1,18 +1,19 @@
 """Runs the shell command of `--send`."""
 
-import re
 from collections.abc import Callable, Mapping
 from tempfile import TemporaryFile
 from threading import Lock
 from typing import Final
 
 from minikafka.runtime.children.process_group import ProcessGroup
-from minikafka.testing.drill.supervisor import last_lines, poll
+from minikafka.testing.drill.output import last_lines
 from minikafka.testing.drill.verdicts import NotAcceptedError
-from minikafka.testing.placeholders import OPENING
+from minikafka.testing.placeholders import fill
+from minikafka.testing.timing import poll
 from minikafka.text.durations import Duration, seconds
 
-NUMBER: Final = re.compile(rf"{OPENING}n\}}")
+NUMBER: Final = "n"
+"""The placeholder for a record's number."""
 
 
 class SendCommand:
@@ -31,7 +32,7 @@ class SendCommand:
         self._running, self._is_cancelled = Lock(), False
 
     def __call__(self, number: int) -> bool:
-        text, env = self._prepare(NUMBER.sub(str(number), self._template))
+        text, env = self._prepare(fill(self._template, {NUMBER: number}))
         with self._running, TemporaryFile() as output:
             group = ProcessGroup(["/bin/sh", "-c", text], env=env, stdout=output, stderr=output)
             poll(lambda: group.status() is not None or self._is_cancelled, self._limit_s)
