@@ -33,7 +33,7 @@ def running_scene(folder: Path) -> Iterator[Cluster]:
         _fill(kafka)
         bootstrap = kafka.bootstrap
         with (
-            blocking.Consumer(bootstrap, "dead", group="billing"),
+            blocking.Consumer(bootstrap, "dead", group="billing", start="latest"),
             blocking.ShareConsumer(bootstrap, "orders", group="workers", start="earliest") as jobs,
             blocking.Producer(
                 bootstrap, transactional_id="paying", transaction_timeout_ms=_PATIENCE_MS

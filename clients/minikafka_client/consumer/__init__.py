@@ -7,7 +7,7 @@ error_queue                           how background failures reach the applicat
 topics                                the subscribed topics and their partitions
 positions, fetcher, completed_fetch   looking up start offsets and fetching records
 bounds                                where and when a bounded read ends
-stalls                                the partitions that make no progress, and why
+stalls, open_transactions             the partitions that make no progress, and why
 reader, polling                       returning records to the application
 committer, hooks, handover            commits and the handover of partitions
 group_member, runtime                 starting and closing all these parts

@@ -8,6 +8,7 @@ from typing import Final
 
 from minikafka_client.consumer.consumer import Consumer
 from minikafka_client.consumer.settings import Until as Until
+from minikafka_client.consumer.stalls import OPEN_TRANSACTION as OPEN_TRANSACTION
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.share.consumer import ShareConsumer
 from minikafka_client.share.unread import LOWEST_DELIVERY_LIMIT as LOWEST_DELIVERY_LIMIT

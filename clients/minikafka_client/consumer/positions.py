@@ -8,11 +8,12 @@ from collections.abc import Collection
 from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
+from minikafka_client.consumer.settings import READ_UNCOMMITTED
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import ClientError, NoOffsetForPartition
 from minikafka_client.fetched import TopicPartition, describe
 from minikafka_client.group_coordinator import Failures, GroupCoordinator
-from minikafka_client.offsets import FoundOffset, ask_leaders, raise_worst
+from minikafka_client.offsets import FoundOffset, NoMatch, ask_leaders, raise_worst
 
 
 class PositionResolver:
@@ -97,9 +98,8 @@ class PositionResolver:
                 if not state.awaits_committed and state.reset_to is not None
             }
             try:
-                await ask_leaders(
-                    cluster, asked, found, deadline, self._isolation_level, apply_found
-                )
+                for level, share in self._by_isolation_level(asked).items():
+                    await ask_leaders(cluster, share, found, deadline, level, apply_found)
             except ClientError as error:
                 failures |= dict.fromkeys(asked, error)
             await self._apply_start_times(versions, found, deadline)
@@ -114,6 +114,19 @@ class PositionResolver:
         ]:
             text = "there is no committed offset and start is 'none'; seek() to an offset"
             raise NoOffsetForPartition(f"{describe(missing)}: {text}", missing)
+
+    def _by_isolation_level(
+        self, asked: dict[TopicPartition, int]
+    ) -> dict[int, dict[TopicPartition, int]]:
+        """Divide the lookups, so that a time without a match means the high watermark.
+
+        The records behind an open transaction were searched too, and are older than that time.
+        """
+        shares: dict[int, dict[TopicPartition, int]] = {}
+        for each, edge in asked.items():
+            level = READ_UNCOMMITTED if isinstance(edge, NoMatch) else self._isolation_level
+            shares.setdefault(level, {})[each] = edge
+        return shares
 
     async def _apply_start_times(
         self,

@@ -10,6 +10,7 @@ from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.fetched import TopicPartition
 
+OPEN_TRANSACTION: Final = "a transaction is open, and the consumer must wait for it to end"
 _LATE_S: Final = 1.0
 
 
@@ -92,8 +93,8 @@ def _obstacle(state: PartitionState, now: float) -> tuple[str, bool] | None:
         return None
     if state.fetch_failure is not None:
         return f"the partition cannot be fetched: {state.fetch_failure}", True
-    if state.lag or now > state.response_due + _LATE_S:
+    if state.has_readable_records or now > state.response_due + _LATE_S:
         return "the broker sends no records for this partition", False
     if state.end_offset < state.high_watermark:
-        return "a transaction is open, and the consumer must wait for it to end", False
+        return OPEN_TRANSACTION, False
     return None

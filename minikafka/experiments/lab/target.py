@@ -66,8 +66,9 @@ class Target:
             raise failures[0]
 
     def consumer(self, topic: str, **options: Any) -> Consumer:
-        """Return an unstarted consumer of `topic`, which by default reads from the beginning."""
-        options = {**self.client_options, "start": "earliest", **options}
+        """Return an unstarted consumer of `topic`, which by default reads every record."""
+        everything = {"start": "earliest", "isolation_level": "read_uncommitted"}
+        options = {**self.client_options, **everything, **options}
         return Consumer(self.bootstrap, topic, **options)
 
     @asynccontextmanager

@@ -140,6 +140,11 @@ class Fields:
                 ]
         return values
 
+    @property
+    def has_read_fields(self) -> bool:
+        """Whether a lookup has parsed the key or the value. A tombstone has nothing to parse."""
+        return any(not isinstance(each, str | None) for each in self._documents.values())
+
     def whole(self, part: Part) -> str | None:
         """Return the text of the whole key or value, or None if it is null."""
         decoded = self._part(part)

@@ -25,6 +25,7 @@ class Selection:
         self._filter = Filter(condition) if condition.strip() else None
         self._parses_all = parses_all
         self._too_large_count = self.unreadable_count = 0
+        self.has_read_fields = False
         self.is_narrowed = self._search is not None or self._filter is not None
 
     def includes(self, record: Record) -> bool:
@@ -35,6 +36,7 @@ class Selection:
         is_accepted = self._filter.accepts(fields := Fields(self.decoder, record), self._parses_all)
         self._too_large_count += fields.is_too_large
         self.unreadable_count += fields.is_unreadable
+        self.has_read_fields |= fields.has_read_fields and not fields.is_unreadable
         return is_accepted
 
     def omissions(self) -> list[str]:

@@ -29,7 +29,12 @@ async def read_all(bootstrap: str, topic: str) -> dict[RecordPosition, bytes]:
 
 async def _read_once(bootstrap: str, topic: str) -> dict[RecordPosition, bytes]:
     found: dict[RecordPosition, bytes] = {}
-    async with Consumer(bootstrap, start="earliest", api_timeout_ms=API_TIMEOUT_MS) as consumer:
+    async with Consumer(
+        bootstrap,
+        start="earliest",
+        isolation_level="read_uncommitted",
+        api_timeout_ms=API_TIMEOUT_MS,
+    ) as consumer:
         partitions = [(topic, number) for number in await consumer.partitions(topic)]
         ends = await consumer.end_offsets(partitions)
         starts = await consumer.beginning_offsets(partitions)

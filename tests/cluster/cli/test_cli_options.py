@@ -43,6 +43,17 @@ def descriptors(tmp_path, monkeypatch):
     (tmp_path / "shop.proto").write_text('syntax = "proto3";')
 
 
+def test_filter_fails_if_it_can_decode_no_record(cli, name):
+    consume = ("consume", name, "-e", "--filter")
+    cli.run("produce", name, "-K|", "-Z", stdin=b"tombstone|\n")
+    assert cli.run(*consume, "n = 5")[1:] == ("", "")
+    cli.run("produce", name, stdin=b"\0\0\0\0\1\2\nplain\n")
+    assert "could not decode 2 records" in cli.run(*consume, "n = 5", code=1).err
+    assert cli.run(*consume, "value = plain").out == "plain\n"
+    cli.run("produce", name, stdin=b'{"n": 1}\n')
+    assert cli.run(*consume, "n = 5").out == ""
+
+
 def test_filter_counts_matches_and_undecodable_records(cli, name):
     lines = b'a|{"n": 1}\nb|\xff\nc|{"n": 5}\nd|{"n\ne|{"n": 5, "by": "Ann"}\nf|\n'
     cli.run("produce", name, "--partition", 0, "-K|", "-Z", "-H", "source=web", stdin=lines)

@@ -208,6 +208,30 @@ def test_a_signal_handler_that_forks_during_a_fork_does_not_wait(run_program, st
     assert numbers(stage) == [0, 1]
 
 
+@pytest.mark.parametrize("first", ["", "import gevent.monkey; gevent.monkey.patch_all()"])
+def test_a_default_read_is_complete_and_hides_aborted_records(run_program, first):
+    program = """
+        import threading
+        from minikafka_client import Timeout
+
+        with Producer(bootstrap, transactional_id=topic) as other, Producer(bootstrap) as producer:
+            other.begin_transaction()
+            other.send(topic, b"aborted", partition=0)
+            producer.send(topic, b"behind", partition=0)
+            with Consumer(bootstrap, topic, until="end", api_timeout_ms=2000) as consumer:
+                try:
+                    list(consumer)
+                except Timeout as error:
+                    failure = error
+                assert "transaction" in str(failure) and consumer.lag() == 2
+            with Consumer(bootstrap, topic, group=topic, until="end") as consumer:
+                (ending := threading.Timer(0.5, other.abort_transaction)).start()
+                assert [record.value for record in consumer] == [b"behind"]
+            ending.join()
+    """
+    assert run_program(program, first=first) == ""
+
+
 def test_other_greenlets_run_during_a_call(run_program):
     program = """
         producer = Producer(bootstrap)

@@ -177,7 +177,7 @@ async def test_librdkafka_notices_damage_only_if_it_checks_crcs(own_broker):
         assert consumer.client.poll(TIMEOUT_S).error().name() == "_BAD_MSG"
 
 
-@shows("A consumer starts at the end", "or `auto.offset.reset=earliest` in other clients.")
+@shows("A consumer starts at the end", "Use `auto.offset.reset=earliest`.")
 @pytest.mark.parametrize("reset", [None, "earliest"])
 @each_library
 async def test_a_new_group_starts_at_the_end(stage, library, reset):

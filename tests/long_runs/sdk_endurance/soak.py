@@ -101,7 +101,7 @@ async def run(bootstrap: str, minutes: float, max_growth: float) -> bool:
                 say(f"{time.monotonic() - began:5.0f} s: {samples[-1]}")
             await load.settle()
             say(f"idle CPU, all clients of the load: {await idle_cpu():.2%}")
-        async with Consumer(bootstrap, "plain", group="readers") as consumer:
+        async with Consumer(bootstrap, "plain", group="readers", start="latest") as consumer:
             await consumer.next_batch(timeout_ms=2_000)
             idle = await idle_cpu()
     say(f"idle CPU, a producer and a group member: {idle:.2%}")

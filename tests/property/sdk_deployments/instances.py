@@ -112,7 +112,7 @@ class Instance:
             "pattern": pattern,
             "group": GROUP,
             "group_instance_id": f"slot{self.slot}" if release.is_static else None,
-            "start": release.start,
+            "start": None if release.start == "earliest" else release.start,  # It is the default.
             "fetch_max_wait_ms": 4000,  # Idle fetches would use much of the CPU time.
             "rebalance_timeout_ms": 20_000,
             "on_assigned": self._assigned,

@@ -44,7 +44,7 @@ class Group:
     def options(self, name):
         """Return the options of the consumer that is the member `name`."""
         program = self.program
-        options = {"group": GROUP, "start": "earliest", "isolation_level": "read_committed"}
+        options = {"group": GROUP}
         if program.has("latest"):
             options |= {"start": "latest", "on_out_of_range": "earliest"}
         if program.has("kip848"):

@@ -60,13 +60,12 @@ async def write_aborted(world):
         await producer.abort_transaction()
 
 
-@shows("By default, consumers", 'Use `isolation_level="read_committed"`.')
 @simulated(1)
-async def test_a_consumer_receives_aborted_records_by_default(world):
+async def test_the_sdks_consumer_receives_aborted_records_only_on_request(world):
     await write_aborted(world)
-    async with Consumer(world.bootstrap, "t", start="earliest") as consumer:
-        assert [each.value async for each in consumer.records(1000)] == [b"aborted"]
-    assert await world.stored() == []
+    for options, values in ({}, []), ({"isolation_level": "read_uncommitted"}, [b"aborted"]):
+        async with Consumer(world.bootstrap, "t", until="end", **options) as consumer:
+            assert [each.value async for each in consumer] == values
 
 
 @shows("Uncommitted records appear committed", "Set `log.flush.interval.messages=1`")

@@ -63,7 +63,7 @@ def test_another_member_continues_a_removed_topic(kind):
 @pytest.mark.parametrize("kind", [*GROUPS, "no group"])
 def test_latest_means_the_time_of_subscribing(kind):
     async def scenario(sim, producer):
-        async with Consumer(sim.bootstrap, "a", **GROUPS.get(kind, {})) as consumer:
+        async with Consumer(sim.bootstrap, "a", start="latest", **GROUPS.get(kind, {})) as consumer:
             await producer.send("a", b"x")
             await producer.send("b", b"too early")
             await consumer.subscribe("a", "b")

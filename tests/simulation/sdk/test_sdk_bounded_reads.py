@@ -195,9 +195,9 @@ async def test_a_time_without_a_match_stands_for_the_end(world):
         assert await by_records(consumer) == ALL[:4] + ALL[6:12]
 
 
-@pytest.mark.parametrize(("level", "count"), [("read_committed", 1), ("read_uncommitted", 4)])
+@pytest.mark.parametrize(("level", "count"), [("read_committed", 1), ("read_uncommitted", 3)])
 @simulated(1)
-async def test_markers_and_open_transactions_do_not_delay_the_end(world, level, count):
+async def test_markers_and_later_transactions_do_not_delay_the_end(world, level, count):
     await world.create([1], [1])
     async with Producer(world.bootstrap, transactional_id="x") as producer:
         async with producer.transaction():
@@ -207,10 +207,10 @@ async def test_markers_and_open_transactions_do_not_delay_the_end(world, level, 
                 await producer.send_many("t", [b"aborted"] * 2, partition=1)
                 await producer.flush()
                 raise LookupError
-        async with producer.transaction():
+        await asyncio.sleep(1)
+        async with reader(world, isolation_level=level) as consumer, producer.transaction():
             await producer.send("t", b"open", partition=0)
-            await producer.flush()
-            async with asyncio.timeout(5), reader(world, isolation_level=level) as consumer:
+            async with asyncio.timeout(5):
                 assert len(await by_lists(consumer)) == count
 
 
@@ -435,10 +435,11 @@ async def test_only_options_that_allow_no_record_cause_a_warning(world, logged):
     await world.create([1], [1], [1], [1])
     assert not await warning("t", start="earliest")
     await write_more(world)
-    assert "start='earliest'" in await warning("t")
-    assert "start='earliest'" in await warning("t", until={A: 1})
-    assert "start='earliest'" in await warning("t", group="g")
-    assert not await warning("t", group="g")
+    assert not await warning("t")
+    assert "start='earliest'" in await warning("t", start="latest")
+    assert "start='earliest'" in await warning("t", start="latest", until={A: 1})
+    assert "start='earliest'" in await warning("t", start="latest", group="g")
+    assert not await warning("t", start="latest", group="g")
     assert not await warning(
         "t", until=datetime.fromtimestamp(WallClock().now_ms() / 1000 + 3, UTC)
     )

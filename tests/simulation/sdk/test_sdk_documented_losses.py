@@ -79,11 +79,11 @@ async def test_closing_during_an_outage_drops_the_queue(world, is_flushed):
     assert await world.stored() == [b"queued"] * is_flushed
 
 
-@shows("A consumer starts at the end", 'Use `start="earliest"`')
-@pytest.mark.parametrize("start", ["latest", "earliest"])
+@shows("A consumer starts at the end", "The SDK does that unless you pass `start`.")
+@pytest.mark.parametrize("start", ["latest", None])
 @pytest.mark.parametrize("offset", ["missing", "expired", "outside", "of an added partition"])
 @simulated(1, SHORT_RETENTION)
-async def test_a_consumer_without_a_usable_offset_starts_at_the_end(world, offset, start):
+async def test_a_consumer_without_a_usable_offset_skips_only_if_told_to(world, offset, start):
     await world.create([1])
     await write(world, 0)
     if offset != "missing":
@@ -97,10 +97,9 @@ async def test_a_consumer_without_a_usable_offset_starts_at_the_end(world, offse
         elif offset == "of an added partition":
             await run(world, "topics alter t -p 2")
     await write(world, 9, partition=int(offset == "of an added partition"))
-    options = {"start": start} if start == "earliest" else {}
-    async with Consumer(world.bootstrap, "t", group="g", **options) as consumer:
+    async with Consumer(world.bootstrap, "t", group="g", start=start) as consumer:
         values = [record.value async for record in consumer.records(2000)]
-    assert (b"9" in values) == (start == "earliest")
+    assert (b"9" in values) == (start is None)
 
 
 @shows("A topic is deleted and recreated", "or use the SDK")

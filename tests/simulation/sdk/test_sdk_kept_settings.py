@@ -16,7 +16,7 @@ from minikafka_client import (
     TopicPartition,
     blocking,
 )
-from minikafka_client.options.translation import _warn_of_default
+from minikafka_client.options.translation import _warn_of_partitioner
 
 FIRST, SECOND, THIRD = (TopicPartition("t", number) for number in range(3))
 QUEUES = {
@@ -38,7 +38,7 @@ async def fill(world):
 @simulated(1)
 async def test_assign_takes_only_earliest_as_the_start(world):
     await fill(world)
-    async with Consumer(world.bootstrap, group="g", auto_commit_ms=None) as consumer:
+    async with Consumer(world.bootstrap, group="g", start="latest") as consumer:
         await consumer.commit({FIRST: 5})
         for offset, position in (EARLIEST, 3), (LATEST, 10), (EARLIEST, 3), (-3, 10):
             consumer.assign({FIRST: offset})
@@ -48,7 +48,7 @@ async def test_assign_takes_only_earliest_as_the_start(world):
 @simulated(1)
 async def test_another_negative_offset_repeats_an_earlier_reset(world):
     await fill(world)
-    async with Consumer(world.bootstrap) as consumer:
+    async with Consumer(world.bootstrap, start="latest") as consumer:
         consumer.assign({FIRST: EARLIEST})
         consumer.seek_to_start()
         for offset, position in (7, 7), (LATEST, 3), (-1001, 3):
@@ -60,32 +60,23 @@ async def test_another_negative_offset_repeats_an_earlier_reset(world):
 async def test_groups_are_rewound_to_the_start(world):
     await fill(world)
     async with Admin(world.bootstrap) as admin:
-        await admin.alter_group_offsets("g", {("t", 0): EARLIEST, SECOND: 7, THIRD: LATEST})
+        await admin.alter_group_offsets("g", {("t", 0): EARLIEST, SECOND: 7})
         assert await admin.list_group_offsets("g") == {FIRST: 3, SECOND: 7}
         await admin.alter_share_group_offsets("q", {FIRST: EARLIEST})
     async with ShareConsumer(world.bootstrap, "t", group="q") as jobs:
         assert [job.offset for job in await jobs.next_batch(30_000)] == list(range(3, 10))
 
 
-@pytest.mark.parametrize(
-    ("create", "option", "value"),
-    [
-        (Producer, "partitioner", "murmur2_random"),
-        (blocking.Producer, "partitioner", "murmur2_random"),
-        (Consumer, "isolation.level", "read_uncommitted"),
-        (
-            lambda config: Service(print, config, "t", group="g"),
-            "isolation.level",
-            "read_uncommitted",
-        ),
-    ],
-)
-def test_an_omitted_option_warns_once(create, option, value, caplog):
-    _warn_of_default.cache_clear()
+@pytest.mark.parametrize("create", [Producer, blocking.Producer])
+def test_an_omitted_partitioner_warns_once(create, caplog):
+    option, value = "partitioner", "murmur2_random"
+    _warn_of_partitioner.cache_clear()
     create("127.0.0.1:1")
     create({"bootstrap_servers": "127.0.0.1:1"})
     create(CONFIG | {option: value})
     Admin(CONFIG)
+    Consumer(CONFIG)
+    Service(print, CONFIG, "t", group="g")
     ShareConsumer(CONFIG, "t", group="q")
     assert not caplog.messages
     create(CONFIG)

@@ -73,7 +73,7 @@ async def test_slow_renewal_does_not_delay_the_read(world, reader, monkeypatch, 
     await fill(world, numbers=[0, 1])
     async with Admin(world.bootstrap) as admin:
         await admin.alter_group_offsets("g", {FIRST: 1})
-        intercept(monkeypatch, offset_commit.OffsetCommitResponse, wait_for_a_lost_replica)
+        intercept(monkeypatch, offset_commit.OffsetCommitResponse, *[wait_for_a_lost_replica] * 2)
         assert (await stop_after(world, line, 4), reader.numbers) == (None, [1])
         assert await admin.list_group_offsets("g") == {FIRST: 2}
 

@@ -4,7 +4,6 @@ import asyncio
 import errno
 
 import pytest
-from harness.promises import shows
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
 from simulation.tools.exports import (
@@ -242,18 +241,6 @@ async def test_truncated_log_fails_the_export(world, reader, capfd, kept):
     assert "truncated" in capfd.readouterr().err
 
 
-@on_one_broker
-async def test_open_transaction_is_mentioned(world, reader, capfd):
-    await fill(world, numbers=[0])
-    line = "-e --isolation read_committed"
-    async with Producer(world.bootstrap, transactional_id="p") as producer, producer.transaction():
-        await producer.send("t", b"1")
-        assert (await consume(world, line), reader.numbers) == (0, [0])
-        assert "open transaction ended the read of t-0 at offset 1" in capfd.readouterr().err
-    await asyncio.sleep(1)
-    assert (await consume(world, line), capfd.readouterr().err) == (0, "")
-
-
 @pytest.mark.parametrize(("committed", "start"), [(5, 30), (5, 40), (99, 30), (99, 40)])
 @pytest.mark.parametrize("line", REPEATED)
 @on_one_broker
@@ -296,9 +283,9 @@ async def test_job_gets_past_a_truncation_of_its_offset(
     ("line", "known", "numbers"),
     [
         *((line, FIRST, [1]) for line in REPEATED),
-        *((line, TopicPartition("other", 0), []) for line in REPEATED),
+        *((line, TopicPartition("other", 0), [0, 1]) for line in REPEATED),
         (f"{REPEATED[0]} -o end", FIRST, []),
-        (f"{REPEATED[1]} -p 1", FIRST, []),
+        (f"{REPEATED[1]} -p 1", FIRST, [1]),
     ],
 )
 @on_one_broker
@@ -307,7 +294,7 @@ async def test_start_of_an_uncommitted_partition(world, reader, line, known, num
     async with Admin(world.bootstrap) as admin:
         await admin.create_topic(NewTopic("other", 1))
         await admin.alter_group_offsets("g", {known: 1})
-    assert (await consume(world, line), reader.numbers) == (0, numbers)
+    assert (await consume(world, line), sorted(reader.numbers)) == (0, numbers)
 
 
 @on_one_broker
@@ -338,7 +325,7 @@ async def test_offset_behind_an_open_transaction_is_no_loss(world, reader):
         await producer.send("t", b"1")
         for level in ("read_uncommitted", "read_committed"):
             assert await consume(world, f"{REPEATED[1]} --isolation {level}") == 0
-    assert reader.numbers == []
+    assert reader.numbers == [0, 1]
 
 
 @on_one_broker
@@ -416,46 +403,16 @@ async def test_time_limit_fails_if_the_group_has_no_coordinator(world, reader, l
 
 
 @pytest.mark.parametrize(
-    ("line", "numbers", "count"),
-    [
-        *((line, [0, 1], 1) for line in REPEATED),
-        (REPEATED[0], [], 0),
-        *((f"-e -g g -o {start}", [0], 0) for start in ("beginning", "end")),
-    ],
-)
-@on_one_broker
-async def test_skipping_a_new_topic_warns_once(world, reader, capfd, line, numbers, count):
-    await fill(world, 2, numbers)
-    assert (await consume(world, line), await consume(world, line)) == (0, 0)
-    assert capfd.readouterr().err.count("skipping the existing records of t where") == count
-
-
-@on_one_broker
-async def test_stored_offsets_read_a_new_topic_with_the_advised_setting(world, reader, capfd):
-    await fill(world, numbers=[0])
-    await consume(world, "-e -o stored -X group.id=first")
-    advice = "-X auto.offset.reset=earliest"
-    assert f"{advice}), which turns off the check for deleted records" in capfd.readouterr().err
-    for _ in range(2):
-        await consume(world, f"-e -o stored -X group.id=second {advice}")
-    assert (reader.numbers, capfd.readouterr().err) == ([0], "")
-
-
-@shows(
-    "A repeated export",
-    "Pass `--group` with `-o beginning`.",
-    "That turns off the check for records that were deleted between runs.",
-)
-@pytest.mark.parametrize(
     ("line", "numbers", "status"),
     [
-        *((line, [3], 1) for line in REPEATED),
-        (f"{REPEATED[0]} -o beginning", [0, 3], 0),
+        *((line, [0, 3], 1) for line in REPEATED),
+        (f"{REPEATED[0]} -o beginning", [0, 3], 1),
+        (f"{REPEATED[0]} -o end", [], 0),
         (f"{REPEATED[1]} -X auto.offset.reset=earliest", [0, 3], 0),
     ],
 )
 @on_one_broker
-async def test_beginning_reads_a_new_topic_but_misses_deletions(
+async def test_repeated_export_reads_a_new_topic_and_reports_deletions(
     world, reader, line, numbers, status
 ):
     await fill(world, numbers=[0])
@@ -465,14 +422,27 @@ async def test_beginning_reads_a_new_topic_but_misses_deletions(
     assert (await consume(world, line), reader.numbers) == (status, numbers)
 
 
+@pytest.mark.parametrize(("offset", "numbers"), [(0, [1, 2]), (1, [1, 2]), (1000, [2])])
+@on_one_broker
+async def test_tail_from_an_offset_outside_the_log_starts_at_the_nearer_end(
+    world, reader, offset, numbers
+):
+    await fill(world, numbers=[0, 1])
+    await delete_before(world, 1)
+    tail = asyncio.ensure_future(stop_after(world, f"-o {offset}", 10))
+    await asyncio.sleep(5)
+    await send(world, [2])
+    assert (await tail, reader.numbers) == (None, numbers)
+
+
 @pytest.mark.parametrize("ends", [False, True])
 @on_one_broker
-async def test_added_partition_is_read_or_mentioned(world, reader, capfd, ends):
+async def test_added_partition_is_read(world, reader, ends):
     await fill(world, 2, [0, 1])
     async with Admin(world.bootstrap) as admin:
         await admin.alter_group_offsets("g", {FIRST: 1})
     await (consume(world, "-e -g g") if ends else stop_after(world, "-g g", 10))
-    assert (reader.numbers, "skipping" in capfd.readouterr().err) == ([1] * ends, not ends)
+    assert reader.numbers == [1]
 
 
 @on_one_broker

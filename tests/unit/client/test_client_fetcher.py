@@ -81,7 +81,7 @@ def test_committed_records_only_from_any_offset(offset: int) -> None:
     state = buffered(answer, offset, read_committed=True)
     visible = {0: b"plain", 1: b"plain2", 3: b"committed", 5: b"again"}
     assert taken(state) == [value for at, value in visible.items() if at >= offset]
-    assert (state.position, state.lag) == (8, 0), "markers and open transactions are no lag"
+    assert (state.position, state.lag, state.has_readable_records) == (8, 12, False)
 
 
 def test_alternating_aborts_and_commits_of_one_producer() -> None:

@@ -48,6 +48,11 @@ class Matcher:
         self._selection.decoder = _Documents(record.topic, documents)
         return self._selection.includes(Record(*record[2:]))
 
+    @property
+    def has_decoded_nothing(self) -> bool:
+        """Whether the filter needed the fields of some records, and could decode none of them."""
+        return self._selection.unreadable_count > 0 and not self._selection.has_read_fields
+
     def report(self) -> None:
         lines = self._selection.omissions()
         if count := self._selection.unreadable_count:

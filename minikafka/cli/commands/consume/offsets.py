@@ -8,8 +8,10 @@ from typing import Final, NamedTuple
 
 from minikafka.cli.exits import UsageError
 from minikafka.cli.notation.times import time_ms
+from minikafka.cli.terminal.output import print_message
 from minikafka.operations import Survey, offsets_at
-from minikafka_client import TopicPartition
+from minikafka.operations.topics import partition_name
+from minikafka_client import LATEST, TopicPartition
 
 Logs = Mapping[TopicPartition, range]
 
@@ -79,6 +81,23 @@ def goal(count: int | None, *, ends: bool) -> str | None:
     if ends:
         return "the read reached its end"
     return None if count is None else f"the count of -c {count} was reached"
+
+
+async def stable_parts(survey: Survey, logs: Logs) -> Logs:
+    """Return the part of each log that precedes its first open transaction."""
+    ends = await offsets_at(survey, logs, LATEST, read_committed=True)
+    return {p: range(logs[p].start, min(logs[p].stop, end.offset)) for p, end in ends.items()}
+
+
+def within_logs(found: dict[TopicPartition, int], logs: Logs) -> dict[TopicPartition, int]:
+    """Move each start beyond a log's end to that end, where a reset would replay the log."""
+    beyond = {each: logs[each].stop for each, at in found.items() if at > logs[each].stop}
+    for each, end in beyond.items():
+        print_message(
+            f"minikafka consume: {partition_name(each)}: warning: offset {found[each]} is out of "
+            f"range; continuing at {end}"
+        )
+    return found | beyond
 
 
 async def starts(

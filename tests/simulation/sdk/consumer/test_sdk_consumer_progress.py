@@ -259,7 +259,7 @@ async def test_read_committed_skips_markers_and_aborted_records(world: World) ->
         async with producer.transaction():
             await producer.send(world.name, b"5")
             assert await take(consumer, 2) == [1, 3]
-            await eventually(lambda: consumer.lag() == 0)
+            await eventually(lambda: consumer.lag() == 1)  # It is the open transaction's record.
             assert await consumer.next_batch(100) is None
             await consumer.close()
     assert await world.committed() == {0: 10}

@@ -55,7 +55,8 @@ class Group(AsyncExitStack):
         return self
 
     async def start(self, instance_id, *topics, style=None, wait_s=20, **options):
-        options = {"on_revoked": self.revoked.extend} | STYLES[style or self.style] | options
+        defaults = {"start": "latest", "on_revoked": self.revoked.extend}
+        options = defaults | STYLES[style or self.style] | options
         member = Consumer(
             self.bootstrap, *topics, group="g", group_instance_id=instance_id, **options
         )

@@ -1,0 +1,73 @@
+"""Tests how the commands that print records treat open and aborted transactions."""
+
+import asyncio
+
+import pytest
+from simulation.sdk_world import simulated
+from simulation.tools.exports import SCRIPT, consume, fill, on_one_broker, send, stop_after
+
+from minikafka.cli.exits import ToolError
+from minikafka.runtime.clock import WallClock
+from minikafka_client import Producer
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+EXPORTS = ["-e", "-e -g g", "-e -o stored -X group.id=g"]
+
+
+async def abandon_transaction(world, timeout_ms):
+    """Write 0, then 9 in the transaction of a producer that crashes, and then 1 and 2."""
+
+    async def begin():
+        options = {"transactional_id": "p", "transaction_timeout_ms": timeout_ms}
+        producer = Producer(world.bootstrap, **options)
+        await producer.start()
+        await producer.begin_transaction()
+        await producer.send("t", b"9")
+
+    await fill(world, numbers=[0])
+    machine = asyncio.get_running_loop().machine("writer")
+    await machine.start(begin)
+    machine.crash(power=False)
+    await send(world, [1, 2])
+
+
+@pytest.mark.parametrize("line", EXPORTS)
+@simulated(3)
+async def test_an_export_waits_for_an_open_transaction(world, reader, capfd, line):
+    await abandon_transaction(world, 30_000)
+    assert (await consume(world, line), reader.numbers) == (0, [0, 1, 2])
+    message = "minikafka consume: t-0: waiting for the open transaction at offset 1\n"
+    assert capfd.readouterr().err == message
+
+
+@pytest.mark.parametrize("line", EXPORTS)
+@on_one_broker
+async def test_an_export_gives_up_and_commits_what_it_has_printed(world, reader, line):
+    await abandon_transaction(world, 40_000)
+    with pytest.raises(ToolError, match=r"t-0 at offset 1 for 5 s; raise default\.api\.timeout"):
+        await consume(world, f"{line} -X default.api.timeout.ms=5000")
+    assert reader.numbers == [0]
+    assert await consume(world, line) == 0
+    assert reader.numbers == ([0, 0, 1, 2] if line == "-e" else [0, 1, 2])
+
+
+@pytest.mark.parametrize("line", ["-e --isolation read_uncommitted", SCRIPT])
+@on_one_broker
+async def test_kafkas_script_and_read_uncommitted_do_not_wait(world, reader, line):
+    await abandon_transaction(world, 900_000)
+    assert (await consume(world, line), reader.numbers) == (0, [0, 9, 1, 2])
+
+
+@pytest.mark.parametrize(
+    ("start", "numbers"), [("end", [1, 2, 3]), ("-1", [0, 1, 2, 3]), ("s@{now}", [3])]
+)
+@on_one_broker
+async def test_a_tail_starts_beside_an_open_transaction(world, reader, start, numbers):
+    await abandon_transaction(world, 30_000)
+    await asyncio.sleep(1)
+    line = "-o " + start.format(now=WallClock().now_ms())
+    tail = asyncio.ensure_future(stop_after(world, line, 50))
+    await asyncio.sleep(5)
+    await send(world, [3])
+    assert (await tail, reader.numbers) == (None, numbers)
