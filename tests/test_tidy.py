@@ -72,6 +72,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/records/record.py", rules.sizes, "_decode", "a call costs as much as a field"),
     ("*/records/boundaries.py", rules.sizes, "walk_records", "a call costs as much as a field"),
     ("minikafka/sim/loop.py", rules.sizes, "SimLoop", _ASYNCIO),
+    ("minikafka/sim/mount.py", rules.sizes, "Mount has", "it implements the `Disk` interface"),
     ("minikafka/runtime/*", rules.supervised, "", "the scopes and executors themselves"),
     ("minikafka/runtime/clock.py", rules.waiting, "sleep(0)", "after a jump the loop settles"),
     ("minikafka/runtime/tasks.py", rules.waiting, "sleep(0)", "one turn, for very short slices"),

@@ -80,16 +80,17 @@ class DiskJobs:
         """Flush the given files or directories and then their parent directories, yielding the
         duration of each fsync. Paths that do not exist are skipped.
         """
+        for path in (*paths, *sorted({posixpath.dirname(path) for path in paths})):
+            yield from self.sync_path(path)
+
+    def sync_path(self, path: str) -> Iterator[float]:
+        """Flush a file or directory if it exists, yielding the duration of the fsync."""
         names = self._disk.names
-        for path in paths:
-            node = names.find(path)
-            if isinstance(node, FileNode):
-                yield from fsync_steps(self._disk, self._generation, path, node, node.begin_flush())
-            elif node is not None:
-                yield from self.flush_names(path, names.changes)
-        for directory in sorted({posixpath.dirname(path) for path in paths}):
-            if names.find(directory) is not None:
-                yield from self.flush_names(directory, names.changes)
+        node = names.find(path)
+        if isinstance(node, FileNode):
+            yield from fsync_steps(self._disk, self._generation, path, node, node.begin_flush())
+        elif node is not None:
+            yield from self.flush_names(path, names.changes)
 
     def remove(self, paths: tuple[str, ...]) -> Iterator[float]:
         """Remove files and whole directories, yielding the duration of each removal. Paths that do

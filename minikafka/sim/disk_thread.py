@@ -67,16 +67,26 @@ class DiskThread:
         `steps` performs the job and yields the duration of each step. An `OSError` or `ProcessGone`
         from a step is raised to the caller.
         """
+        job = self.start(steps, exclusive)
+        try:
+            await job.future
+        except asyncio.CancelledError:
+            self.write_errors.keep(job.error)  # The job may have just ended.
+            raise
+
+    def start(self, steps: Iterator[float], exclusive: bool = False) -> Job:
+        """Queue a disk job behind all earlier jobs."""
         loop = asyncio.get_running_loop()
         job = Job(steps, loop.create_future(), exclusive)
         self._jobs.append(job)
         if len(self._jobs) == 1:
             self._timer = loop.call_soon(self._run_next_step, loop)
-        try:
-            await job.future
-        except asyncio.CancelledError:
-            self.write_errors.add_unclaimed(job.error)  # The job may have just ended.
-            raise
+        return job
+
+    @property
+    def last_job(self) -> Job | None:
+        """The job that will end last, or None if the thread is idle."""
+        return self._jobs[-1] if self._jobs else None
 
     def run_now(self, steps: Iterator[float], stall: Callable[[float], None]) -> None:
         """Run a disk job synchronously, and call `stall` with each step's duration to block the
@@ -129,7 +139,7 @@ class DiskThread:
         except (OSError, ProcessGone) as error:
             job.end(error)
             if job.future.cancelled():
-                self.write_errors.add_unclaimed(error)
+                self.write_errors.keep(error)
         finally:
             self._disk.is_in_thread = False
         self._jobs.popleft()

@@ -61,6 +61,7 @@ def acknowledge_without_fsync(patch: pytest.MonkeyPatch) -> None:
         return True
 
     patch.setattr(UnflushedFiles, "flush_once", forget)
+    patch.setattr(UnflushedFiles, "has_only_appends", lambda *_: False)
 
 
 def acknowledge_before_the_write(patch: pytest.MonkeyPatch) -> None:
@@ -156,13 +157,12 @@ def snapshot_without_fsync(patch: pytest.MonkeyPatch) -> None:
         finally:
             skipped.remove(file)
 
-    async def fsync_others(self: SimFile) -> None:
-        if self not in skipped:
-            await fsync(self)
+    def flush_others(self: SimFile) -> Iterator[float]:
+        return iter(()) if self in skipped else flush_steps(self)
 
-    fsync, skipped = SimFile.fsync, []
+    flush_steps, skipped = SimFile.flush_steps, []
     patch.setattr(Snapshotter, "take", take_without_segment)
-    patch.setattr(SimFile, "fsync", fsync_others)
+    patch.setattr(SimFile, "flush_steps", flush_others)
 
 
 def forget_producers_when_resuming(patch: pytest.MonkeyPatch) -> None:

@@ -30,14 +30,14 @@ def lost_write(cause: OSError, path: str) -> OSError:
 
 
 class WriteErrors(dict[str, OSError]):
-    """The write errors of one disk that no caller has received, by path. Any thread may add one.
+    """The write errors that one disk must report again, by path. Any thread may add one.
 
     The kernel reports such an error only once, so a second flush would falsely succeed. The real
     disk and the simulated disk share this class.
     """
 
-    def add_unclaimed(self, error: BaseException | None) -> None:
-        """Keep the error of a flush whose caller was cancelled, if it may have lost data."""
+    def keep(self, error: BaseException | None) -> None:
+        """Keep the error of a flush for the file's later flushes, if it may have lost data."""
         if not isinstance(error, OSError) or isinstance(error, FileNotFoundError):
             return  # A directory may have been renamed before its flush began.
         if error.filename and not lacks_descriptors(error):
@@ -48,6 +48,11 @@ class WriteErrors(dict[str, OSError]):
         for path in paths:
             if path in self:
                 raise self[path].with_traceback(None)
+
+    def fill_in(self, paths: Iterable[str], outcomes: list[Exception | None]) -> None:
+        """Replace the outcome of each file's flush with the file's error, if it has one."""
+        for index, path in enumerate(paths):
+            outcomes[index] = self.get(path, outcomes[index])
 
     def below(self, directory: str) -> list[str]:
         """Return the paths with an error that are equal to `directory` or inside it."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
 from random import Random
@@ -52,12 +52,19 @@ class GatedDisk(LocalDisk):
         return 0 if self.is_full else super().free_space(path)
 
     async def in_thread(self, work: Callable[..., None], *arguments: object) -> None:
+        await self._begin_flush()
+        await super().in_thread(work, *arguments)
+
+    async def flush_together(self, targets: Sequence[Any]) -> list[Exception | None]:
+        await self._begin_flush()
+        return await super().flush_together(targets)
+
+    async def _begin_flush(self) -> None:
         self.flushes += 1
         self.flush_asked.set()
         await self.let_flush.wait()
         if self.fault is not None:
             raise self.fault
-        await super().in_thread(work, *arguments)
 
 
 def node_settings(path: Path, **settings: str) -> BrokerSettings:

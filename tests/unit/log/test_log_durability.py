@@ -2,9 +2,10 @@
 
 import asyncio
 import errno
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import pytest
 from unit.log.making import NOW_MS, append, batch, open_log
@@ -23,10 +24,17 @@ class FailingDisk(LocalDisk):
         self.fails = False
 
     async def in_thread(self, work: Callable[..., None], *arguments: object) -> None:
+        self._fail_if_set()
+        await super().in_thread(work, *arguments)
+
+    async def flush_together(self, targets: Sequence[Any]) -> list[Exception | None]:
+        self._fail_if_set()
+        return await super().flush_together(targets)
+
+    def _fail_if_set(self) -> None:
         if self.fails:
             self.fails = False
             raise OSError(errno.EIO, "the platter is scratched")
-        await super().in_thread(work, *arguments)
 
 
 async def test_flush_keeps_failing_after_a_failed_fsync(tmp_path: Path) -> None:

@@ -105,7 +105,7 @@ async def test_a_roll_flushes_the_sealed_segment_once(is_flushed):
     await node.log.flush()
     files = [path for operation, path in flushed if operation == "fsync"]
     assert files.count(segment(0)) == 1
-    assert len(files) == 6
+    assert len(files) == len(set(files)) == 5
 
 
 async def emptied(*, is_checkpointed):

@@ -147,6 +147,11 @@ which belongs to a package that the coordinators must not import.
 class ReplicaManager(Protocol):
     """The component that holds this broker's replicas."""
 
+    @property
+    def flushes_transaction_log(self) -> bool:
+        """Whether this broker flushes each append to the transaction coordinators' topic."""
+        ...
+
     def partition(self, topic: str, index: int) -> Replica:
         """Return this broker's replica of a partition. Raises `KafkaError` if the broker has no
         such replica.
