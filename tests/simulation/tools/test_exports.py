@@ -456,3 +456,16 @@ async def test_only_the_last_delivery_of_an_unprinted_job_warns(world, reader, c
         assert ("not printed: t-0 at offset 0" in capfd.readouterr().err) == is_last
     reader.is_paused = False
     assert (await consume(world, SHARE), reader.numbers) == (0, [])
+
+
+@on_one_broker
+async def test_new_share_group_prints_the_committed_records_and_ends(world, reader):
+    await fill(world, numbers=[0])
+    async with Producer(world.bootstrap, transactional_id="p") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"%-10000d" % 1)
+        task = asyncio.ensure_future(consume(world, "-e --share g"))
+        await asyncio.sleep(20)
+        assert not task.done()
+        await producer.abort_transaction()
+    assert (await task, reader.numbers) == (0, [0])

@@ -1,0 +1,43 @@
+"""Neither kind of producer stores a record that its serializer cannot write as asked."""
+
+import asyncio
+
+import pytest
+from harness.schemas.registry_stand_in import standing_in_thread
+from harness.sdk.sdk_topics import committed_values, new_topic
+
+from minikafka_client import ConfigError, Producer, SerializationError, blocking
+from minikafka_client.schema_registry import SchemaRegistry
+from minikafka_client.schema_registry.avro import AvroSerializer
+
+PAYMENT = {"type": "record", "name": "Payment", "fields": [{"name": "card", "type": "string"}]}
+RULE = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT"}
+
+
+@pytest.mark.parametrize("is_blocking", [False, True])
+@pytest.mark.parametrize(
+    ("rules", "value", "error", "reason"),
+    [
+        ([RULE], {"card": "1"}, ConfigError, "write with Confluent's serializers"),
+        ([], {"card": "1", "pin": "2"}, SerializationError, "Payment has no field pin"),
+    ],
+)
+async def test_each_send_is_refused(shared_broker, is_blocking, rules, value, error, reason):
+    def send_blocking():
+        with blocking.Producer(shared_broker.bootstrap, value_serializer=serializer) as producer:
+            for _ in range(2):
+                with pytest.raises(error, match=reason):
+                    producer.send(topic, value)
+
+    async def send():
+        async with Producer(shared_broker.bootstrap, value_serializer=serializer) as producer:
+            for _ in range(2):
+                with pytest.raises(error, match=reason):
+                    await producer.send(topic, value)
+
+    topic = await new_topic(shared_broker, 1)
+    with standing_in_thread() as server:
+        server.add(f"{topic}-value", PAYMENT)["ruleSet"] = {"domainRules": rules}
+        serializer = AvroSerializer(SchemaRegistry(server.url), PAYMENT)
+        await (asyncio.to_thread(send_blocking) if is_blocking else send())
+    assert await committed_values(shared_broker, topic) == []
