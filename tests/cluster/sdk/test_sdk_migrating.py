@@ -110,7 +110,7 @@ async def test_clients_share_a_properties_file(shared_broker, tmp_path):
     seen = []
     for kind in (Service, ShareService):
         group = f"{name}-{kind.__name__}"
-        service = kind(handle, config, name, group=group, dead_letter_topic=None)
+        service = kind(handle, config, name, group=group, start="earliest", dead_letter_topic=None)
         await service.run()
     assert seen == [b"x", b"x"]
     path.write_text("sasl.password=first\nS3cret+half\n", encoding="utf-8")
