@@ -164,7 +164,7 @@ async def test_the_other_clients_start_at_the_end(filled):
     await asyncio.to_thread(poll_kafka_python)
     async with (
         AIOKafkaConsumer("t", client_id="aio", group_id="aio", **options),
-        connect(Consumer, filled.bootstrap, "t", group="sdk", client_id="sdk"),
+        connect(Consumer, filled.bootstrap, "t", group="sdk", client_id="sdk", start="latest"),
     ):
         await filled.aio.wait_for_group("aio")
         await filled.aio.wait_for_group("sdk")

@@ -259,7 +259,8 @@ async def test_aborted_records_at_the_end_of_a_log_are_no_lag(
         await producer.abort_transaction()
     for group, offset in {"running": 7, "finished": 7, "behind": 3}.items():
         await admin.alter_group_offsets(group, {TopicPartition("tail", 0): offset})
-    async with Consumer(at, "tail", group="running", auto_commit_ms=None) as member:
+    options = {"auto_commit_ms": None, "isolation_level": "read_uncommitted"}
+    async with Consumer(at, "tail", group="running", **options) as member:
         await anext(aiter(member))
         report = await examine(at, watch_s=0.1)
     assert found(report, "no-members").subjects == ("behind",)
