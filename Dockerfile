@@ -10,7 +10,7 @@ COPY minikafka /src/minikafka
 # The wheels of aiohttp, fastavro and uvloop contain tens of megabytes of debugging symbols.
 RUN python3 -m venv /opt/minikafka \
     && /opt/minikafka/bin/pip install --no-cache-dir \
-        '/src[avro,compression,console,json-schema,opentelemetry,protobuf,registry,security]' \
+        '/src[avro,console,json-schema,opentelemetry,protobuf,registry,security]' \
     && /opt/minikafka/bin/pip uninstall --yes pip \
     && cd /opt/minikafka/lib/python3*/site-packages \
     && find aiohttp fastavro uvloop -name '*.so' -exec strip --strip-debug {} +

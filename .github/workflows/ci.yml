@@ -92,5 +92,5 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}
-      - run: python -m pip install -c tests/constraints.txt ".[compression,test]"
+      - run: python -m pip install -c tests/constraints.txt ".[test]"
       - run: python -m pytest tests/platforms tests/scenarios tests/testing

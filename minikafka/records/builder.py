@@ -93,7 +93,7 @@ def build_batch(
     """Build a batch with consecutive offsets from one or more records.
 
     If `append_time` (in ms) is given, the batch gets that timestamp and the timestamp type
-    LogAppendTime. Raises `MissingExtraError` if the codec's package is not installed.
+    LogAppendTime.
     """
     timestamps, payloads = [], []
     for timestamp, key, value, headers in records:

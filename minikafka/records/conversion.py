@@ -43,8 +43,7 @@ def convert(
     header. `is_in_order` says whether the offset deltas count up from 0.
 
     Raises `InvalidRecordsError` with `UNKNOWN_SERVER_ERROR` for batches that pass Kafka's
-    validation but fail in its batch builder. Raises `MissingExtraError` if the codec's package is
-    not installed.
+    validation but fail in its batch builder.
     """
     codec = rules.codec
     assert codec is not None, "conversion requires the topic to specify a codec"

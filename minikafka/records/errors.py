@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from typing import Literal
 
-from minikafka.extras import install_hint
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
 RecordErrors = Sequence[tuple[int, str | None]]
@@ -81,14 +80,4 @@ class OversizedRecordError(InvalidRecordsError):
             ErrorCode.INVALID_RECORD,
             f"a compressed batch contains a record of more than {limit_bytes} bytes "
             "(max.decompressed.message.bytes)",
-        )
-
-
-class MissingExtraError(KafkaError):
-    """The package for a compression codec is not installed (`UNSUPPORTED_COMPRESSION_TYPE`)."""
-
-    def __init__(self, codec_name: str) -> None:
-        super().__init__(
-            ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
-            f"{codec_name} needs {install_hint('compression')}",
         )

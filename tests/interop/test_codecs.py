@@ -1,10 +1,7 @@
 """Every client can read what every other client has produced, with each compression codec."""
 
-from itertools import product
-from pathlib import Path
-
 import pytest
-from harness.brokers.broker import PROJECT, RunningBroker, Software, wait_for_output
+from harness.brokers.broker import RunningBroker
 from harness.brokers.segments import stored_codecs
 from harness.third_party.clients import CODECS, PYTHON_CLIENTS, Client, Keyed, by_partition
 from harness.third_party.java import JavaConsole
@@ -46,18 +43,3 @@ def test_every_client_reads_what_all_wrote(
     read = by_partition(reader.read(broker.bootstrap, f"codec-{codec}"))[0]
     expected = [record for client in CLIENTS for record in records_of(client, codec)]
     assert read == expected
-
-
-def test_every_client_writes_to_a_broker_without_the_codecs(tmp_path: Path) -> None:
-    (tmp_path / "cramjam.py").write_text("raise ImportError")
-    (tmp_path / "minikafka").symlink_to(PROJECT / "minikafka")
-    with RunningBroker(tmp_path, software=Software.MINIKAFKA, packages=tmp_path) as broker:
-        with broker.connect() as wire:
-            wire.create_topic("t")
-        written = []
-        for client, codec in product(CLIENTS, CODECS):
-            written += (records := records_of(client, codec))
-            client.produce(broker.bootstrap, "t", records, codec)
-        assert by_partition(Kcat().read(broker.bootstrap, "t"))[0] == written
-        assert stored_codecs(broker.log_dir, "t") == set(CODECS)
-        wait_for_output(broker, "unchecked")

@@ -96,8 +96,8 @@ def environment(version: Version, python: Path, everything: bool) -> Path:
     changed_s = max(path.stat().st_mtime for path in (ROOT / "pyproject.toml", CONSTRAINTS))
     if not stamp.exists() or stamp.stat().st_mtime < changed_s:
         subprocess.run([python, "-m", "venv", "--clear", "--without-pip", folder], check=True)
-        few = [".[compression]", *QUICK_PACKAGES, *HARNESS_PACKAGES]
-        packages = [".[compression,test]"] if everything else few
+        few = [".", *QUICK_PACKAGES, *HARNESS_PACKAGES]
+        packages = [".[test]"] if everything else few
         if not install(["--editable", *packages], str(made)):
             raise RuntimeError(f"The packages for {python} could not be installed.")
         stamp.touch()

@@ -10,7 +10,6 @@ from simulation.sdk.share_workers.scenario import BOUNDED, NONE_LOST, ONCE, PROM
 from minikafka_client.service import queue_workers
 from minikafka_client.service.deliveries import DeliveryBudget, Isolation, Stage
 from minikafka_client.service.outages import LastAttempts, Slowdown
-from minikafka_client.service.queue_consumer import QueueConsumer
 from minikafka_client.service.queue_workers import QueueWorkers
 from minikafka_client.share import locks, worker
 from minikafka_client.share.holdings import Holdings
@@ -38,15 +37,11 @@ def keep_full_speed(patch: pytest.MonkeyPatch) -> None:
 
 
 def release_unreadable_records(patch: pytest.MonkeyPatch) -> None:
-    async def skip(*_: object) -> None:
-        pass
-
     def keeps(workers: Any, record: Any) -> bool:
         if record.value is None:
             workers.consumer.release(record)
         return record.value is not None
 
-    patch.setattr(QueueConsumer, "_check_codecs", skip)
     patch.setattr(QueueWorkers, "_keeps", keeps)
 
 
@@ -83,7 +78,9 @@ MUTANTS = {
     ),
     "suspects run together": WorkerMutant(run_suspects_together, "crashing job", SOUND),
     "full speed in an outage": WorkerMutant(keep_full_speed, "outage", SOUND),
-    "unreadable records released": WorkerMutant(release_unreadable_records, "codec", NONE_LOST),
+    "unreadable records released": WorkerMutant(
+        release_unreadable_records, "unreadable batch", NONE_LOST
+    ),
     "acknowledged by offset": WorkerMutant(acknowledge_by_offset, "recreation", NONE_LOST),
     "partitions kept while draining": WorkerMutant(stay_in_the_group, "drain", PROMPT),
     "a job from each leader": WorkerMutant(ask_all_leaders, "calm cluster", BOUNDED),

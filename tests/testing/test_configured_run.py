@@ -184,20 +184,6 @@ def test_fixture_requested_at_run_time(request):
 @pytest.mark.kafka(brokers=1, confg={})
 def test_misspelt(kafka): pass
 """
-NO_CODEC = """
-import pytest
-from confluent_kafka import Producer
-from minikafka.testing import ClusterError
-
-def test_it(kafka, kafka_topic):
-    producer = Producer({"bootstrap.servers": kafka.bootstrap, "compression.type": "zstd"})
-    for topic in (kafka_topic, kafka.create_topic("c", config={"cleanup.policy": "compact"})):
-        producer.produce(topic, bytes(1000), key=b"k")
-    producer.flush()
-    assert "for c-0; snappy, lz4 and zstd need the extra" in str(kafka.events())
-    with pytest.raises(ClusterError, match=r"^zstd needs the extra minikafka.compression.: pip"):
-        kafka.wait_for_records(kafka_topic)
-"""
 OLDER_PYTHON = """
 import os, pytest
 
@@ -286,11 +272,6 @@ def test_startup_failure_aborts_the_run_with_a_usage_error(project, one):
     output = project.run(*project.pytest(flag), code=pytest.ExitCode.USAGE_ERROR)
     assert output.startswith(f"ERROR: minikafka: cannot listen on {one.bootstrap}")
     assert project.leftovers() == []
-
-
-def test_missing_codec_fails_without_retrying(project):
-    project.write("cramjam.py", "raise ImportError")
-    assert "1 passed" in project.run(*project.pytest(project.write("test_it.py", NO_CODEC)))
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="the example has a POSIX path")

@@ -10,6 +10,7 @@ import pytest
 
 from minikafka.experiments.errors import missing_extra
 from minikafka.extras import REQUIREMENTS, install_hint
+from minikafka.records.compression import CODEC_MODULES
 
 ROOT = Path(__file__).parents[2]
 EXTRAS = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
@@ -38,6 +39,12 @@ def test_an_experiment_asks_only_for_the_package_that_it_lacks(package):
     assert requirement in declared("bench")
 
 
+def test_a_plain_installation_has_the_codecs_that_check_batches():
+    required = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+    for module in CODEC_MODULES:
+        assert any(each.startswith(module) and ";" not in each for each in required)
+
+
 def test_no_instruction_installs_minikafka_from_an_index():
     by_name = re.compile(r"(pip install|pipx install|uv add) (-\S+ )*['\"]?minikafka(?!\S* @ )")
     patterns = ("*.md", "docs/**/*.md", "minikafka/**/*.py", "clients/**/*.py")
@@ -45,19 +52,19 @@ def test_no_instruction_installs_minikafka_from_an_index():
     assert [path for path in files if by_name.search(path.read_text())] == []
 
 
-WITH = '--with "cramjam>=2.9"'
+WITH = '--with "aiohttp>=3.14.3"'
 
 
 @pytest.mark.parametrize(
     ("prefix", "marker", "instruction"),
     [
-        ("project/.venv", "pyvenv.cfg", 'pip install "cramjam>=2.9"'),
+        ("project/.venv", "pyvenv.cfg", 'pip install "aiohttp>=3.14.3"'),
         (
             "pipx/venvs/minikafka",
             "pipx_metadata.json",
-            'pipx inject minikafka "cramjam>=2.9"',
+            'pipx inject minikafka "aiohttp>=3.14.3"',
         ),
-        ("pipx/venvs/my-app", "pipx_metadata.json", 'pipx inject my-app "cramjam>=2.9"'),
+        ("pipx/venvs/my-app", "pipx_metadata.json", 'pipx inject my-app "aiohttp>=3.14.3"'),
         ("pipx/.cache/793c0b", "pipx_metadata.json", f"repeat your `pipx run` command with {WITH}"),
         (
             "uv/tools/minikafka",
@@ -73,7 +80,7 @@ def test_hint_matches_the_installer(tmp_path, monkeypatch, prefix, marker, instr
     (environment / marker).touch()
     monkeypatch.setattr(sys, "prefix", str(environment))
 
-    assert install_hint("compression") == f"the extra minikafka[compression]: {instruction}"
+    assert install_hint("console") == f"the extra minikafka[console]: {instruction}"
 
 
 def test_hint_names_uv_in_an_environment_that_uv_created(tmp_path, monkeypatch):

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from typing import Final, get_args
 
 from minikafka.records.compression import CODEC_NAMES, Codec, compress
-from minikafka.records.errors import MissingExtraError
 from minikafka_client.callbacks import check_hook
 from minikafka_client.config import at_least
 from minikafka_client.errors import ConfigError
@@ -112,7 +111,4 @@ class ProducerConfig:
             raise ConfigError(
                 f"no codec is named {self.compression!r}: use gzip, snappy, lz4 or zstd"
             )
-        try:
-            compress(self.codec, b"probe")
-        except MissingExtraError as error:
-            raise ConfigError(f"compression: {error}") from error
+        compress(self.codec, b"")  # This imports the codec before a batch has to wait for it.

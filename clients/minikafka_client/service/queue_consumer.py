@@ -2,39 +2,19 @@
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
-import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, Final
 
-from minikafka.protocol.messages.fetch import (
-    FetchPartition,
-    FetchRequest,
-    FetchResponse,
-    FetchTopic,
-)
-from minikafka.records.batch import walk
-from minikafka.records.compression import Codec, compress
-from minikafka.records.errors import CorruptRecordError, MissingExtraError
-from minikafka_client.cluster import Cluster
-from minikafka_client.errors import AuthorizationError, ClientError, ConfigError
-from minikafka_client.fetched import TopicPartition, by_topic
+from minikafka_client.errors import AuthorizationError
+from minikafka_client.fetched import TopicPartition
 from minikafka_client.offsets import LATEST, FoundOffset, try_list_offsets
 from minikafka_client.share import ShareConsumer
 from minikafka_client.share.group_configs import DELIVERY_LIMIT, ISOLATION
 from minikafka_client.share.settings import DeliveryPolicy
 
-logger = logging.getLogger(__name__)
-
 _WINDOW: Final = "share.partition.max.record.locks"
 _DEFAULT_WINDOW: Final = 2000
-_LOOKUP_TIMEOUT_S: Final = 5.0
-_PEEK_BYTES: Final = 1 << 20
-_PEEK_TOTAL_BYTES: Final = 50 << 20
-_NAMES_AT_MOST: Final = 12
-"""The last version of Fetch that identifies topics by name."""
 
 
 class QueueConsumer(ShareConsumer[bytes, bytes]):
@@ -60,9 +40,7 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
 
     async def start(self) -> None:
         await super().start()
-        deadline = self._open.cluster.startup_deadline()
-        await self._read_configs(deadline)
-        await self._check_codecs(deadline)
+        await self._read_configs(self._open.cluster.startup_deadline())
 
     async def refresh_configs(self) -> None:
         await self._read_configs(self._open.cluster.deadline())
@@ -94,83 +72,3 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
         asked = dict.fromkeys(partitions, LATEST)
         found = await try_list_offsets(cluster, asked, cluster.deadline(), self._isolation_level)
         return {key: each.offset for key, each in found.items() if isinstance(each, FoundOffset)}
-
-    async def _check_codecs(self, deadline: float) -> None:
-        """Raise ConfigError if the group's oldest unfinished records are compressed with a codec
-        that is not installed.
-
-        The check uses Fetch rather than ShareFetch, so it does not count as a delivery, however
-        often the failing process is restarted. Partitions that cannot be checked in time are
-        skipped.
-        """
-        if not (missing := _missing_codecs()):
-            return
-        cluster, by_leader = self._open.cluster, dict[int, dict[TopicPartition, int]]()
-        try:
-            backlog = await self.backlog(1000 * min(_LOOKUP_TIMEOUT_S, cluster.remaining(deadline)))
-        except ClientError as error:
-            logger.debug(
-                "could not check whether the records that the share group has yet to process use "
-                "a compression codec that is not installed: %s",
-                error,
-            )
-            return
-        for partition, (start_offset, lag) in backlog.items():
-            if lag and start_offset is not None and (leader := cluster.leader(*partition)) >= 0:
-                by_leader.setdefault(leader, {})[partition] = start_offset
-        deadline = min(deadline, cluster.deadline(_LOOKUP_TIMEOUT_S))
-        peeks = (
-            _peek(cluster, leader, offsets, missing, deadline)
-            for leader, offsets in by_leader.items()
-        )
-        for problem in await asyncio.gather(*peeks):
-            if problem is not None:
-                raise ConfigError(problem)
-
-
-async def _peek(
-    cluster: Cluster,
-    leader: int,
-    offsets: Mapping[TopicPartition, int],
-    missing: Mapping[int, str],
-    deadline: float,
-) -> str | None:
-    """Fetch the batches at `offsets` from a leader, and return an error message if one of them uses
-    a compression codec in `missing`. Otherwise, or if the fetch fails, return None.
-    """
-    topics = [
-        FetchTopic(
-            topic=topic,
-            partitions=[
-                FetchPartition(
-                    partition=index,
-                    fetch_offset=offsets[TopicPartition(topic, index)],
-                    partition_max_bytes=_PEEK_BYTES,
-                )
-                for index in indexes
-            ],
-        )
-        for topic, indexes in by_topic(offsets).items()
-    ]
-    request = FetchRequest(topics=topics, max_bytes=_PEEK_TOTAL_BYTES)
-    with contextlib.suppress(ClientError, CorruptRecordError):
-        answer = await cluster.ask(leader, request, FetchResponse, deadline, at_most=_NAMES_AT_MOST)
-        for topic in answer.responses:
-            for data in topic.partitions:
-                # Decoded records are always bytes.
-                for _, header in walk(data.records or b""):  # type: ignore[arg-type]
-                    if (reason := missing.get(header.codec)) is not None:
-                        where = f"{topic.topic}-{data.partition_index}"
-                        return f"{where} at offset {header.base_offset}: {reason}"
-    return None
-
-
-def _missing_codecs() -> dict[int, str]:
-    """Return the error message for each compression codec that is not installed."""
-    missing: dict[int, str] = {}
-    for codec in Codec:
-        try:
-            compress(codec, b"")
-        except MissingExtraError as error:
-            missing[codec] = str(error)
-    return missing

@@ -33,11 +33,11 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.records.batch import BatchHeader, has_valid_crc, next_sequence, walk
 from minikafka.records.builder import build_batch
-from minikafka.records.errors import CorruptRecordError, MissingExtraError
+from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import Record, decode_batch
 from minikafka.runtime.clock import WallClock
-from minikafka_client import BrokerError, ConfigError, CorruptData, Timeout, TopicPartition
+from minikafka_client import BrokerError, CorruptData, Timeout, TopicPartition
 from minikafka_client.aborted_transactions import AbortedTransactions
 from minikafka_client.cluster import COORDINATOR, Cluster
 from minikafka_client.config import ClientConfig
@@ -122,8 +122,6 @@ class SchemaLog:
             batches = self._advance(data)
         except CorruptRecordError as error:
             raise CorruptData(f"{self.topic}-0 from offset {self._offset}: {error}") from error
-        except MissingExtraError as error:
-            raise ConfigError(f"{self.topic}-0: {error}") from error
         self._is_located = True
         return batches
 

@@ -6,7 +6,6 @@ Kafka's error codes for such batches carry no message, so only the log can say w
 import logging
 from typing import Final
 
-from minikafka.extras import install_hint
 from minikafka.records.batch import read_header
 from minikafka.records.errors import InvalidRecordsError, OversizedBatchError
 from minikafka.records.rules import ProduceRules
@@ -48,17 +47,14 @@ class UncheckedBatches:
     def __init__(self) -> None:
         self._causes: set[str] = set()
 
-    def warn(self, topic_partition: str, excess: OversizedBatchError | None) -> None:
-        """Report a batch that exceeds a limit, or whose codec is missing if `excess` is None."""
-        cause = "codec" if excess is None else excess.unit
-        if cause in self._causes:
+    def warn(self, topic_partition: str, excess: OversizedBatchError) -> None:
+        """Report a batch that exceeds a limit."""
+        if excess.unit in self._causes:
             return
-        self._causes.add(cause)
+        self._causes.add(excess.unit)
         logger.warning(
             "storing a compressed batch for %s unchecked, and later ones of its kind without "
-            "this warning: %s",
+            "this warning: %s. Make the producer's batches smaller",
             topic_partition,
-            f"to check snappy, lz4 and zstd, restart the node with {install_hint('compression')}"
-            if excess is None
-            else f"{excess.reason}. Make the producer's batches smaller",
+            excess.reason,
         )

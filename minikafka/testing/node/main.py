@@ -15,7 +15,6 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from minikafka.protocol.errors import KafkaError
-from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.system import raise_descriptor_limit
 from minikafka.runtime.tasks import Scope
 from minikafka.testing.errors import ClusterError, NotReadyError
@@ -78,8 +77,6 @@ async def _execute(find: Commands, command: str, arguments: Any) -> tuple[str | 
     try:
         result = find(command)(*arguments)
         return None, await result if inspect.isawaitable(result) else result
-    except MissingExtraError as error:  # Retrying would not help.
-        return ClusterError.__name__, error.message
     except (NotReadyError, KafkaError) as error:
         return NotReadyError.__name__, str(error)
     except (ValueError, TypeError) as error:

@@ -1,18 +1,15 @@
 """`Service` survives a broker's transient errors, and skips no batch that it cannot read."""
 
-import sys
 from collections.abc import Iterator
 from uuid import uuid4
 
 import pytest
 from harness.waiting import eventually
 
-from minikafka.records import compression
 from minikafka.testing import Cluster
 from minikafka_client import (
     Admin,
     BrokerError,
-    ConfigError,
     ConsumerRecord,
     Producer,
     Retry,
@@ -84,19 +81,3 @@ async def test_a_lasting_error_of_the_coordinator_ends_the_service(kafka: Cluste
     async with kafka.faults.error("JoinGroup", UNKNOWN, client=name):
         with pytest.raises(BrokerError, match=UNKNOWN):
             await Service(id, kafka.bootstrap, name, **options).run()
-
-
-async def test_a_batch_without_its_codec_is_never_committed(
-    kafka: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    name = uuid4().hex
-    await kafka.aio.create_topic(name, 1)
-    for codec in (None, "lz4", None):
-        async with Producer(kafka.bootstrap, compression=codec) as producer:
-            await producer.send(name, bytes(1000))
-    for module in compression.CODEC_MODULES:
-        monkeypatch.setitem(sys.modules, module, None)
-    for _ in range(3):
-        with pytest.raises(ConfigError, match="lz4"):
-            await Service(id, kafka.bootstrap, name, group=name, dead_letter_topic="dead").run()
-        assert await committed(kafka, name) <= 1

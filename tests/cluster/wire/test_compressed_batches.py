@@ -106,15 +106,8 @@ def test_setting_stores_the_framings_that_only_kafka_accepts(tmp_path):
         assert produce_to_new_node(tmp_path / trusts, batches, settings)[0] == [code] * len(batches)
 
 
-def test_unchecked_batches_are_logged_once_for_each_cause(tmp_path, monkeypatch):
-    attempts = tmp_path / "attempts"
-    (tmp_path / "cramjam.py").write_text(
-        f"with open({str(attempts)!r}, 'a') as file: file.write('x')\nraise ImportError"
-    )
-    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+def test_only_an_oversized_batch_is_unchecked_and_that_is_logged_once(tmp_path):
     batches = [*map(recent, Codec), recent(Codec.GZIP, [record(value=bytes(8 << 20))])] * 3
-    codes, (of_codec, of_size) = produce_to_new_node(tmp_path, batches)
+    codes, (warning,) = produce_to_new_node(tmp_path, batches)
     assert not any(codes)
-    assert "minikafka[compression]" in of_codec
-    assert "more than 8388608 bytes" in of_size
-    assert attempts.read_text() == "x"
+    assert "more than 8388608 bytes" in warning

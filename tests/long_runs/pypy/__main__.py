@@ -88,7 +88,7 @@ def install(pypy: str) -> Path:
     no_compiler = os.environ | {"CC": "false", "CARGO": "false"}
     for command in (
         [pypy, "-m", "venv", "--clear", str(ENVIRONMENT)],
-        [*pip, ".[compression]"],
+        [*pip, "."],
         [*pip, ".[security]"],
     ):
         if subprocess.call(command, cwd=PROJECT, env=no_compiler):

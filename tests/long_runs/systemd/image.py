@@ -90,7 +90,6 @@ def gather_software() -> None:
         *("--constraint", ROOT / "tests/constraints.txt"),
         *declared["build-system"]["requires"],
         *declared["project"]["dependencies"],
-        *declared["project"]["optional-dependencies"]["compression"],
     )
 
 

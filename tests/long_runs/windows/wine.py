@@ -25,6 +25,7 @@ _WHEELS = (
     "blockbuster",
     "colorama",  # pytest needs it on Windows, but pip evaluates markers for the running system.
     "confluent-kafka",
+    "cramjam",
     "crc32c",
     "fastavro",
     "freezegun",

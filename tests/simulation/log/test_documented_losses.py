@@ -16,7 +16,6 @@ from unit.records.raw import batch, record
 from minikafka.doctor.examination import examine_cluster
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import produce
-from minikafka.records import validation
 from minikafka.records.compression import Codec, compress
 from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer, TopicPartition
 
@@ -44,13 +43,12 @@ async def write(world, *values, **options):
 
 @shows(
     "An invalid compressed batch",
-    "Install the `compression` extra, keep batches within the limits, and leave "
-    "`minikafka.trust.compressed.batches` off.",
+    "Keep batches within the limits, and leave `minikafka.trust.compressed.batches` off.",
     "As in Kafka, a wrong record length still passes.",
 )
-@pytest.mark.parametrize("cause", ["no codec", "too large", "trusted", "wrong length", None])
+@pytest.mark.parametrize("cause", ["too large", "trusted", "wrong length", None])
 @simulated(1)
-async def test_consumers_stop_at_an_invalid_batch_that_was_not_checked(world, monkeypatch, cause):
+async def test_consumers_stop_at_an_invalid_batch_that_was_not_checked(world, cause):
     (node,) = world.nodes
     if cause == "trusted":
         node.crash(power=False)
@@ -67,10 +65,7 @@ async def test_consumers_stop_at_an_invalid_batch_that_was_not_checked(world, mo
     await world.create([1])
     async with Queue(world.bootstrap, "t") as broker:
         broker.topic_id = image(world).topics["t"].topic_id
-        with monkeypatch.context() as patch:
-            if cause == "no codec":
-                patch.setattr(validation, "is_installed", lambda codec: False)
-            is_stored = await produce_batch(broker, data) == ErrorCode.NONE
+        is_stored = await produce_batch(broker, data) == ErrorCode.NONE
     await write(world, b"later")
     assert is_stored == bool(cause)
     if is_stored:

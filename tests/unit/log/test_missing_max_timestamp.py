@@ -4,16 +4,15 @@ Like Apache Kafka, the log must use the timestamps of the records.
 """
 
 import shutil
-import sys
 from pathlib import Path
 
 import pytest
 from unit.log.making import append, open_log, record_at, stored
-from unit.records.raw import WALL_MS, batch, gzipped, record
+from unit.records.raw import WALL_MS, gzipped, record
 
 from minikafka.records.batch import BatchHeader, read_header
 from minikafka.records.limits import BatchLimits
-from minikafka.records.validation import InvalidRecordsError, ProduceRules, validate
+from minikafka.records.validation import ProduceRules, validate
 from minikafka.server.log.partition_log import PartitionLog
 
 HOUR_MS = 3_600_000
@@ -48,32 +47,15 @@ def test_understated_maximum_is_corrected_unless_it_is_trusted(age_ms: int, erro
 
 
 def test_old_batch_that_cannot_be_examined_is_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "cramjam", None)
     monkeypatch.setattr("minikafka.records.validation.PRODUCED_LIMITS", BatchLimits(10, 10, 10))
     times = {"base_timestamp": WALL_MS - HOUR_MS, "max_timestamp": WALL_MS - HOUR_MS + 5}
-    for sent in (batch(attributes=2, **times), gzipped(THREE, **times)):
-        assert accept(sent)[0] == sent
+    sent = gzipped(THREE, **times)
+    assert accept(sent)[0] == sent
 
 
 def test_batch_without_any_timestamp_is_unchanged() -> None:
     sent = gzipped(base_timestamp=-1)
     assert accept(sent)[0] == sent
-
-
-@pytest.mark.parametrize(
-    ("first", "stored"), [(WALL_MS - HOUR_MS, WALL_MS - HOUR_MS), (0, -1), (-1, -1)]
-)
-def test_base_timestamp_is_used_if_the_codec_is_not_installed(
-    monkeypatch: pytest.MonkeyPatch, first: int, stored: int
-) -> None:
-    monkeypatch.setitem(sys.modules, "cramjam", None)
-    for codec in (2, 3, 4):
-        for left_out in (-1, 0):
-            sent = batch(attributes=codec, base_timestamp=first, max_timestamp=left_out)
-            assert accept(sent)[1].max_timestamp == stored
-        ahead = batch(attributes=codec, base_timestamp=WALL_MS + 2 * HOUR_MS, max_timestamp=-1)
-        with pytest.raises(InvalidRecordsError, match="invalid timestamp"):
-            accept(ahead)
 
 
 @pytest.mark.parametrize("left_out", [-1, 0])

@@ -16,7 +16,6 @@ from minikafka.records.compression import Codec, compress, decompress
 from minikafka.records.errors import (
     CorruptRecordError,
     DecompressionLimitError,
-    MissingExtraError,
 )
 
 SMALL = b"hello world hello world"
@@ -188,30 +187,24 @@ def test_snappy_block_with_a_huge_declared_size_hits_the_limit() -> None:
         decompress(Codec.SNAPPY, b"\xff\xff\xff\xff\x0f" + b"aa", 1 << 20)
 
 
-@pytest.mark.parametrize("codec", [Codec.SNAPPY, Codec.LZ4, Codec.ZSTD])
-def test_a_missing_package_is_named(codec: Codec, monkeypatch: pytest.MonkeyPatch) -> None:
-    framed = compress(codec, SMALL)
-    monkeypatch.setitem(sys.modules, "cramjam", None)
-    for attempt in (lambda: compress(codec, SMALL), lambda: decompress(codec, framed, 100)):
-        with pytest.raises(MissingExtraError, match=r"\[compression\]: pip install .cramjam") as e:
-            attempt()
-        assert codec.name.lower() in e.value.message
-        assert e.value.code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
-    assert decompress(Codec.GZIP, compress(Codec.GZIP, SMALL), 100) == SMALL
-
-
 SHORTAGE = """
 import asyncio, resource, sys
-from minikafka.records.compression import Codec, is_installed
+from minikafka.records.compression import Codec, compress
+from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.late_imports import pin_modules
 
 async def main():
     await pin_modules(sys.argv[1:])
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (3, limits[1]))
-    assert not is_installed(Codec.LZ4)
+    try:
+        compress(Codec.LZ4, b"")
+    except OSError as error:
+        assert lacks_descriptors(error)
+    else:
+        sys.exit("the codec was loaded without a descriptor")
     resource.setrlimit(resource.RLIMIT_NOFILE, limits)
-    assert is_installed(Codec.LZ4)
+    assert compress(Codec.LZ4, b"")
 
 asyncio.run(main())
 """

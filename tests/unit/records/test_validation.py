@@ -1,7 +1,6 @@
 """Tests which batches the leader accepts and rejects, based on the behavior of Kafka 4.3."""
 
 import struct
-import sys
 import zlib
 from typing import Any
 
@@ -10,7 +9,6 @@ from unit.records.raw import WALL_MS, batch, gzip, gzipped, record, sized, varin
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records.batch import BatchHeader, has_valid_crc, read_header, rewrite_crc
-from minikafka.records.errors import MissingExtraError
 from minikafka.records.record import decode_records
 from minikafka.records.validation import InvalidRecordsError, ProduceRules, validate
 
@@ -523,23 +521,6 @@ def test_compressed_batch_is_decompressed_if_its_header_timestamp_is_invalid(
     error = refuse(true)
     assert error.code == TIMESTAMP
     assert error.record_errors == [(0, window_text(WALL_MS + FAR))]
-
-
-def test_without_the_extra_compressed_batches_are_stored(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "cramjam", None)
-    for codec in (2, 3, 4):
-        sent = batch(TWO, attributes=codec)
-        stored, _ = accept(sent)
-        assert stored == sent
-        for rules in (COMPACTED, TO_NONE):
-            with pytest.raises(
-                MissingExtraError, match=r"minikafka\[compression\]: pip install .cramjam"
-            ) as e:
-                validate(memoryview(bytearray(sent)), rules, WALL_MS)
-            assert e.value.code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
-        late = refuse(batch(TWO, attributes=codec, max_timestamp=WALL_MS + FAR))
-        assert late.code == TIMESTAMP
-        assert late.record_errors == [(0, window_text(WALL_MS + FAR))]
 
 
 def test_decompression_bomb_is_rejected() -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import HEADER_BYTES, has_valid_crc, read_header
-from minikafka.records.errors import CorruptRecordError, MissingExtraError
+from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import BatchLimits
 from minikafka.records.record import decode_batch
 
@@ -157,7 +157,7 @@ class LogBatches:
             return None
         try:
             return sorted(each.offset for each in decode_batch(batch, _DECODING_LIMITS))
-        except (CorruptRecordError, MissingExtraError):
+        except CorruptRecordError:
             return None
 
     def _read_intact(self, index: int) -> bytes | None:

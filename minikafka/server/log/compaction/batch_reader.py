@@ -70,9 +70,9 @@ def records_of(
 ) -> tuple[bytes, int]:
     """Return the uncompressed data of a batch and the position of its first record in that data.
 
-    An uncompressed batch is not copied. Raises `CorruptRecordError` or `MissingExtraError` if
-    decompression fails, `DecompressionLimitError` if the batch exceeds `STORED_LIMITS`, and
-    `OversizedRecordError` if a decompressed record is too large. Compaction never parses headers.
+    An uncompressed batch is not copied. Raises `CorruptRecordError` if decompression fails,
+    `DecompressionLimitError` if the batch exceeds `STORED_LIMITS`, and `OversizedRecordError` if a
+    decompressed record is too large. Compaction never parses headers.
     """
     if not header.codec or not header.record_count:
         return batch, HEADER_BYTES

@@ -9,11 +9,11 @@ from random import Random
 from typing import Any, NamedTuple
 
 from minikafka.sim.loop import SimLoop
-from minikafka_client import ClientError, ConfigError, ShareRecord, ShareService
+from minikafka_client import ClientError, CorruptData, ShareRecord, ShareService
 
 JOBS, DEAD, GROUP = "jobs", "jobs.dead", "workers"
 LOCK_S = 2.0
-HAS_CODEC = ContextVar("HAS_CODEC", default=True)
+IS_WORKER = ContextVar("IS_WORKER", default=False)
 
 
 class Job(NamedTuple):
@@ -50,7 +50,6 @@ class Fleet:
     disturbances: list[float] = field(default_factory=list)
     errors: list[ClientError] = field(default_factory=list)
     most_held: int = 0
-    has_codec: bool = True
     is_in_outage: bool = False
     _exits: dict[str, asyncio.Event] = field(default_factory=dict)
 
@@ -82,7 +81,7 @@ class Fleet:
                 raise OSError("the job has failed")
             self.handled.add(job)
 
-        HAS_CODEC.set(self.has_codec)
+        IS_WORKER.set(True)
         service: ShareService = ShareService(
             handle,
             self.bootstrap,
@@ -95,7 +94,7 @@ class Fleet:
         )
         self.services[name] = service
         try:
-            with suppress(*(() if self.has_codec else (ConfigError,))):
+            with suppress(CorruptData):  # An unreadable batch ends a worker, which then restarts.
                 await service.run()
         except ClientError as error:
             self.errors.append(error)

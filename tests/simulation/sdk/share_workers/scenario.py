@@ -14,11 +14,11 @@ from typing import Any, NamedTuple
 import pytest
 from harness.sdk.consumer_scenario import SETTINGS
 from harness.waiting import eventually
-from simulation.sdk.share_workers.fleet import DEAD, GROUP, HAS_CODEC, JOBS, LOCK_S, Fleet, Job
+from simulation.sdk.share_workers.fleet import DEAD, GROUP, IS_WORKER, JOBS, LOCK_S, Fleet, Job
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records import compression
-from minikafka.records.errors import MissingExtraError
+from minikafka.records.errors import CorruptRecordError
 from minikafka.server.broker_services.share.delayed_share_fetch import DelayedShareFetch
 from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
 from minikafka.server.broker_services.share.sessions import ShareSessionCache
@@ -38,7 +38,7 @@ TROUBLES = (
     "crashing job",
     "kills",
     "outage",
-    "codec",
+    "unreadable batch",
     "recreation",
     "drain",
     "leaders",
@@ -119,7 +119,6 @@ class Run:
             await self.admin.alter_configs(ResourceType.GROUP, GROUP, configs)
             await self.admin.create_topic(NewTopic(DEAD, 1, 1))
             await self._create_jobs_topic()
-            self.fleet.has_codec = "codec" not in self.troubles
             for name in self.names:
                 self.loop.create_task(self.fleet.supervise(name))
             await asyncio.sleep(2.5 * self.random.random())
@@ -179,17 +178,12 @@ class Run:
         await asyncio.sleep(4)
         self.fleet.is_in_outage = False
 
-    async def _codec(self) -> None:
+    async def _unreadable_batch(self) -> None:
         async with Producer(self.fleet.bootstrap, compression="lz4") as producer:
-            await self._write(10, 0.1, producer=producer)
-        await asyncio.sleep(10)
-        self.fleet.has_codec = True
-        for service in self.fleet.services.values():
-            service.stop()
+            await self._write(10, 0.1, "unreadable", producer=producer)
 
     async def _recreation(self) -> None:
         """Recreate the topic, so that jobs of both topics run with the same offsets."""
-        self.fleet.has_codec, had_codec = True, self.fleet.has_codec
         (old,) = await self._write(1, 4.0, partition=0)
         await eventually(lambda: old in self.fleet.calls)
         await self.admin.delete_topic(JOBS)
@@ -198,7 +192,6 @@ class Run:
         await self.producer.close()
         await self.producer.start()
         await self._write(1, 9.0, "flaky", partition=0)
-        self.fleet.has_codec = had_codec
 
     async def _drain(self) -> None:
         await asyncio.sleep(4)
@@ -252,9 +245,9 @@ class Run:
         self.error_share = 0.0
 
     def instrument(self, patch: pytest.MonkeyPatch) -> None:
-        """Let brokers inject errors and report last deliveries, and let workers lack a codec."""
+        """Let brokers inject errors and report last deliveries, and damage lz4 for workers."""
         acknowledge, advance = SharePartitionManager.acknowledge, ShareSessionCache.advance
-        acquire, cramjam = DelayedShareFetch._acquire_in, compression._cramjam
+        acquire, decompress = DelayedShareFetch._acquire_in, compression._decompress_frames
 
         def refuse_acknowledgement(*arguments: Any) -> None:
             if self.random.random() < self.error_share:
@@ -276,15 +269,15 @@ class Run:
                     self.last_deliveries[partition[1], offset] = self.loop.now
             return ranges
 
-        def load_codec(name: str) -> Any:
-            if not HAS_CODEC.get():
-                raise MissingExtraError(name)
-            return cramjam(name)
+        def damage(*arguments: Any) -> bytes:
+            if IS_WORKER.get():
+                raise CorruptRecordError("lz4: a block is damaged")
+            return decompress(*arguments)
 
         patch.setattr(SharePartitionManager, "acknowledge", refuse_acknowledgement)
         patch.setattr(ShareSessionCache, "advance", refuse_request)
         patch.setattr(DelayedShareFetch, "_acquire_in", note_deliveries)
-        patch.setattr(compression, "_cramjam", load_codec)
+        patch.setattr(compression, "_decompress_frames", damage)
 
     # --- checks
 
@@ -341,7 +334,7 @@ class Run:
         """Return how many sound jobs a single trouble may send to the dead-letter topic."""
         if trouble == "outage":
             return 0 if self.limit >= 5 else 5 * len(self.names) * (self.concurrency + 4)
-        lost_deliveries = {"crashing job": 1, "codec": len(self.names) + 1, "leaders": 4}
+        lost_deliveries = {"crashing job": 1, "leaders": 4}
         if trouble == "kills" or lost_deliveries.get(trouble, 0) >= self.limit - 1:
             return len(self.jobs)
         return 0

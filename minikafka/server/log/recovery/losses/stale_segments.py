@@ -35,7 +35,7 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 from typing import NamedTuple
 
-from minikafka.records.errors import CorruptRecordError, MissingExtraError
+from minikafka.records.errors import CorruptRecordError
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
 from minikafka.runtime.disk import Disk, FileStatus
@@ -252,7 +252,7 @@ def _has_original(stale: Segment, segment: Segment, ending: _Ending) -> Steps[bo
     # A producer can send equal records many times, and their equality then proves nothing.
     if ending.is_repeated or not last.header.record_count:
         return False
-    with closing(stale), suppress(CorruptRecordError, MissingExtraError):
+    with closing(stale), suppress(CorruptRecordError):
         original = yield from _batch_reaching(stale, last.header.last_offset)
         return original is not None and _may_come_from(segment, last, stale, original)
     return False
@@ -260,7 +260,7 @@ def _has_original(stale: Segment, segment: Segment, ending: _Ending) -> Steps[bo
 
 def _contradicts(stale: Segment, segment: Segment, last: WholeBatch) -> Steps[bool]:
     """Return whether `stale` shows that the batch `last` of `segment` never had its offsets."""
-    with closing(stale), suppress(CorruptRecordError, MissingExtraError):
+    with closing(stale), suppress(CorruptRecordError):
         original = yield from _batch_reaching(stale, last.header.last_offset)
         return original is not None and not _may_come_from(segment, last, stale, original)
     return False
