@@ -8,6 +8,7 @@ from simulation.tools.exports import SCRIPT, consume, fill, on_one_broker, send,
 
 from minikafka.cli.exits import ToolError
 from minikafka.runtime.clock import WallClock
+from minikafka.scripts import console_consumer
 from minikafka_client import Producer
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -57,6 +58,17 @@ async def test_an_export_gives_up_and_commits_what_it_has_printed(world, reader,
 async def test_kafkas_script_and_read_uncommitted_do_not_wait(world, reader, line):
     await abandon_transaction(world, 900_000)
     assert (await consume(world, line), reader.numbers) == (0, [0, 9, 1, 2])
+
+
+@pytest.mark.parametrize("reset", ["", "--command-property auto.offset.reset=none"])
+@on_one_broker
+async def test_kafkas_script_starts_a_new_group_at_the_end(world, reader, reset):
+    await abandon_transaction(world, 900_000)
+    line = f"--topic t --group g --timeout-ms 9000 --bootstrap-server {world.bootstrap} {reset}"
+    tail = asyncio.ensure_future(console_consumer._run(console_consumer.SYNTAX.parse(line.split())))
+    await asyncio.sleep(5)
+    await send(world, [3])
+    assert (await tail, reader.numbers) == (0, [3])
 
 
 @pytest.mark.parametrize(
