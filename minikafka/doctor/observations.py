@@ -140,6 +140,7 @@ class ClusterState(NamedTuple):
     lists the partitions whose records have all been deleted. `own_min_isr` has each node's static
     `min.insync.replicas`, and `stored_min_isr` is the cluster-wide dynamic value.
     `leaders_without_log` has the partitions whose leader reports no log, with that broker's id.
+    `weakly_flushed` has the topics that set their own `flush.messages` above 1.
     """
 
     wall_ms: int
@@ -158,6 +159,7 @@ class ClusterState(NamedTuple):
     own_min_isr: Mapping[int, int] = {}
     stored_min_isr: int | None = None
     leaders_without_log: Mapping[TopicPartition, int] = {}
+    weakly_flushed: Sequence[str] = ()
 
 
 class OpenTransaction(NamedTuple):

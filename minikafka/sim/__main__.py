@@ -134,10 +134,9 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--durability",
         choices=("page-cache", "fsync"),
-        default="page-cache",
-        help="how the 'records' workload stores data on a single node: 'fsync' flushes every "
-        "record to disk "
-        "(flush.messages=1), and 'page-cache' does not (default: page-cache)",
+        help="how the nodes of the 'records' workload store data: with 'fsync' they have the "
+        "default settings and flush every record, and with 'page-cache' they emulate Kafka "
+        "(default: each seed chooses, and most choose 'fsync')",
     )
     parser.add_argument(
         "--order",
@@ -277,8 +276,8 @@ def _command(workload: str, options: Options, seed: int) -> str:
     flags = f"--nodes {options.topology or 'any'}"
     if workload != RECORDS:
         flags = f"--workload {workload} {flags}"
-    elif options.topology == ONE_NODE:
-        flags = f"--durability {options.durability}"
+    elif options.durability:
+        flags += f" --durability {options.durability}"
     flags += f" --order {options.order}{' --light' if options.light else ''}"
     for name, values in (
         ("faults", options.faults),

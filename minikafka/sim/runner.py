@@ -10,9 +10,8 @@ from typing import Any, NamedTuple
 
 from minikafka.sim.cluster import findings
 from minikafka.sim.cluster.cluster import LIMIT_S, ClusterOutcome, SimCluster
-from minikafka.sim.cluster.parameters import ClusterParameters
+from minikafka.sim.cluster.parameters import ClusterParameters, Durability
 from minikafka.sim.cluster.schedule import Fault
-from minikafka.sim.cluster.single_broker import Durability
 from minikafka.sim.loop import SimLoop, simulation
 from minikafka.sim.scheduler import Order
 
@@ -28,7 +27,7 @@ class Options(NamedTuple):
         keep: The numbers of the scheduled faults to inject, or None for all.
         forced, omitted: The parts and faults that a combined run must have, and must not have.
         until_violated: Whether to stop at the first violated guarantee.
-        durability: "fsync" if the topics of `records` on a single node flush every record.
+        durability: Whether the nodes of `records` flush or emulate Kafka, or None for either.
         light: Whether the producers of `records` write less between the faults.
     """
 
@@ -40,7 +39,7 @@ class Options(NamedTuple):
     omitted: Sequence[str] = ()
     with_trace: bool = False
     until_violated: bool = False
-    durability: Durability = "page-cache"
+    durability: Durability | None = None
     light: bool = False
 
     def faults_or(self, usual: Sequence[str]) -> Sequence[str]:

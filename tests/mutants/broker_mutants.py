@@ -22,8 +22,9 @@ from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.storage.absent_logs import AbsentLogs
 from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka.sim.cluster.cluster import ClusterOutcome
+from minikafka.sim.cluster.parameters import Durability
 from minikafka.sim.cluster.scenario import run_cluster
-from minikafka.sim.cluster.single_broker import FAULTS, Durability
+from minikafka.sim.cluster.single_broker import FAULTS
 from minikafka.sim.disk_jobs import DiskJobs
 from minikafka.sim.file import SimFile
 

@@ -9,7 +9,10 @@ from setting_effects.probe import probe
 
 PROMPT = {"log.initial.task.delay.ms": 100}
 RETENTION = PROMPT | {"log.retention.check.interval.ms": 500}
-CHECKPOINTS = PROMPT | {"log.flush.offset.checkpoint.interval.ms": 500}
+CHECKPOINTS = PROMPT | {
+    "log.flush.offset.checkpoint.interval.ms": 500,
+    "minikafka.emulate.kafka": "true",  # Otherwise, minikafka flushes without the probed setting.
+}
 CLEANER_BACKOFF_S = 15
 LEVELS = {"gzip": 1, "lz4": 17, "zstd": 12}
 

@@ -24,7 +24,7 @@ def judge_eligible_leaders(state: ClusterState) -> Iterator[Finding]:
     yield Finding(
         "eligible-leaders-off",
         f"The cluster has the feature {ELIGIBLE_LEADER_REPLICAS} disabled. If the last in-sync "
-        "replica of a partition loses power, it leads again without its unflushed records, so "
+        "replica of a partition loses records in a crash, it leads again without them, so "
         "writes with acks=all can be lost although other replicas have them.",
         f"Once all nodes run a version that supports the feature{_metadata_condition(state)}, "
         f"{_steps(state)}",

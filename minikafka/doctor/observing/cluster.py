@@ -29,6 +29,11 @@ from minikafka.operations import (
 from minikafka.operations.throttles import THROTTLE_KEYS
 from minikafka.operations.topics import describe_topics, partition_states
 from minikafka.runtime.clock import WallClock
+from minikafka.server.settings.safeguards import (
+    BROKER_FLUSH_COUNT,
+    EMULATE_KAFKA,
+    TOPIC_FLUSH_COUNT,
+)
 from minikafka_client import (
     EARLIEST,
     MAX_TIMESTAMP,
@@ -45,8 +50,15 @@ from minikafka_client import (
 _TOPICS_MAX: Final = 500
 _PARTITIONS_MAX: Final = 2_000
 _RECHECK_DELAY_S: Final = 0.5
-_TOPIC_KEYS: Final = (MIN_ISR, *TOPIC_KEYS, *THROTTLE_KEYS)
-_BROKER_KEYS: Final = (*INTERNAL_TOPICS, DEFAULT_FACTOR, MIN_ISR, CHECK_INTERVAL)
+_TOPIC_KEYS: Final = (MIN_ISR, TOPIC_FLUSH_COUNT, *TOPIC_KEYS, *THROTTLE_KEYS)
+_BROKER_KEYS: Final = (
+    *INTERNAL_TOPICS,
+    DEFAULT_FACTOR,
+    MIN_ISR,
+    CHECK_INTERVAL,
+    BROKER_FLUSH_COUNT,
+    EMULATE_KAFKA,
+)
 
 
 async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> ClusterState:
@@ -105,6 +117,7 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
         own_min_isr=_min_isr_from(ConfigSource.STATIC_BROKER_CONFIG, of_brokers),
         stored_min_isr=max(stored_min_isr.values(), default=None),
         leaders_without_log=without_log,
+        weakly_flushed=[name for name, each in of_topics.items() if _sets_weak_flushing(each)],
     )
 
 
@@ -144,6 +157,13 @@ def _missing_logs(
 
 def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
     return {key: entry.value for key, entry in configs.items() if entry.value is not None}
+
+
+def _sets_weak_flushing(configs: Mapping[str, ConfigEntry]) -> bool:
+    entry = configs.get(TOPIC_FLUSH_COUNT)
+    if entry is None or entry.source is not ConfigSource.DYNAMIC_TOPIC_CONFIG:
+        return False
+    return entry.value != "1"
 
 
 def _min_isr_from(

@@ -13,6 +13,7 @@ DescribeConfigs, and whether it can be changed at run time.
 | `resources`, `group_configs` | the configs of groups and of client metrics subscriptions |
 | `dynamic` | a node's static settings combined with its dynamic configs |
 | `derived`, `consistency` | values that are computed from other keys; invalid combinations |
+| `safeguards` | the defaults that are safer than Kafka's, unless a node emulates it |
 | `directory_paths` | the paths that `log.dirs` cannot hold |
 | `alter`, `describe` | IncrementalAlterConfigs and DescribeConfigs as pure functions |
 | `properties`, `environment` | parsers for `server.properties` and `KAFKA_*` variables |

@@ -7,8 +7,9 @@ one extreme setting.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, Literal, NamedTuple, TypeVar
 
+from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 
 STALLED_DISK: Final = "stalled disk"
@@ -41,7 +42,14 @@ _EQUAL_SPEEDS_SHARE: Final = 0.15
 _EXTREME_SHARE: Final = 0.4
 _DESTRUCTIVE_ADMINS_SHARE: Final = 0.3
 _RACKS_SHARE: Final = 0.3
+FLUSHING_SHARE: Final = 0.7
+"""The share of the seeds whose nodes have the default settings. The others emulate Kafka."""
 
+Durability = Literal["page-cache", "fsync"]
+"""Whether the nodes flush before they acknowledge, as they do by default, or emulate Kafka.
+
+With "page-cache", a power loss may take unflushed records, but a kill may not.
+"""
 Random = Callable[[], float]
 Item = TypeVar("Item")
 
@@ -49,8 +57,8 @@ Item = TypeVar("Item")
 class TopicPlan(NamedTuple):
     """The name, size and settings of a topic that the simulated clients use.
 
-    `durable` means that the topic has flush.messages=1, and `unclean` means that it allows unclean
-    leader elections.
+    `durable` means that the topic sets flush.messages=1, which matters only on nodes that emulate
+    Kafka. `unclean` means that it allows unclean leader elections.
     """
 
     name: str
@@ -162,6 +170,13 @@ def random_parameters(
         may_stall=STALLED_DISK in faults,
         frequent_snapshots=random() < 0.5,
     )
+
+
+def with_durability(parameters: ClusterParameters, durability: Durability) -> ClusterParameters:
+    """Return parameters whose nodes either emulate Kafka, or flush without any setting."""
+    if durability == "page-cache":
+        return parameters._replace(settings=parameters.settings | {EMULATE_KAFKA: "true"})
+    return parameters._replace(topics=tuple(e._replace(durable=False) for e in parameters.topics))
 
 
 def between(random: Random, low: float, high: float) -> float:

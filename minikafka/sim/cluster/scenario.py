@@ -27,7 +27,14 @@ from minikafka.sim.cluster.clients import (
 )
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.final_state import offsets_of, read_all
-from minikafka.sim.cluster.parameters import FAULTS, ClusterParameters, random_parameters
+from minikafka.sim.cluster.parameters import (
+    FAULTS,
+    FLUSHING_SHARE,
+    ClusterParameters,
+    Durability,
+    random_parameters,
+    with_durability,
+)
 from minikafka.sim.cluster.schedule import Fault, draw_schedule
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.runner import Options, Part, Plan, simulate
@@ -126,7 +133,11 @@ def _plan(loop: SimLoop, options: Options) -> Plan:
     faults = options.faults_or(single_broker.FAULTS if is_single else FAULTS)
     parameters = random_parameters(loop.stream("climate").random, options.topology, faults)
     if is_single:
-        parameters = single_broker.adapt_parameters(parameters, options.durability)
+        parameters = single_broker.adapt_parameters(parameters)
+    drawn: Durability = (
+        "fsync" if loop.stream("durability").random() < FLUSHING_SHARE else "page-cache"
+    )
+    parameters = with_durability(parameters, options.durability or drawn)
     schedule = draw_schedule(loop.stream("schedule").random, parameters, options.keep)
     return Plan(
         _with_light_traffic(parameters, schedule) if options.light else parameters,

@@ -12,7 +12,7 @@ records, so they occur only if `--faults` names them.
 """
 
 import asyncio
-from typing import Final, Literal
+from typing import Final
 
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.raft_runtime.storage import METADATA_LOG
@@ -25,13 +25,6 @@ from minikafka_client import Admin
 from minikafka_client.errors import ClientError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.offsets import LATEST
-
-Durability = Literal["page-cache", "fsync"]
-"""The durability mode of a single broker's topics.
-
-"fsync" sets flush.messages=1 on the topics. "page-cache" is Kafka's default. In that mode,
-unflushed records are allowed to be lost in a power loss, but not when the process is killed.
-"""
 
 TOPOLOGY: Final = "1"
 FAULTS: Final = (
@@ -64,23 +57,20 @@ _MOUNT_POINT_SHARE: Final = 0.7
 _POWER_SHARE: Final = 0.3
 
 
-def adapt_parameters(parameters: ClusterParameters, durability: Durability) -> ClusterParameters:
+def adapt_parameters(parameters: ClusterParameters) -> ClusterParameters:
     """Return a copy of the parameters of a simulated cluster that is adapted to a single broker.
 
     There is no failover to wait for, so the faults are shorter and closer together than in a
     cluster. Record values are larger, so that a power loss leaves more batches partly written.
     """
-    # A topic that a client creates automatically would lack flush.messages=1 and its partitions.
+    # A topic that a client creates automatically would lack its configs and its partitions.
     settings = parameters.settings | {"auto.create.topics.enable": "false"}
     if MISSING_DISK in parameters.faults:
         settings["log.dirs"] = f"{LOG_DIR},{SECOND_LOG_DIR}"
     return parameters._replace(
         settings=settings,
         # The checkers excuse every loss at an unclean election, so the topics allow none.
-        topics=tuple(
-            topic._replace(durable=durability == "fsync", unclean=False)
-            for topic in parameters.topics
-        ),
+        topics=tuple(topic._replace(durable=False, unclean=False) for topic in parameters.topics),
         faults_for_s=parameters.faults_for_s / 4,
         longest_fault_s=3.0,
         restart_s=min(parameters.restart_s, 0.5),
@@ -100,7 +90,6 @@ class SingleBroker:
         self._cluster = cluster
         self._history = history
         (self._node,) = cluster.nodes.values()
-        self._durable_topics = {topic.name for topic in cluster.parameters.topics if topic.durable}
         self._durable_records: set[tuple[RecordPosition, bytes]] = set()
         self._disk_swap = asyncio.Lock()
         self._fault_count = 0
@@ -131,7 +120,8 @@ class SingleBroker:
             self._cluster.findings.violate(DURABLE, message)
 
     def _require_durable_record(self, value: bytes, position: RecordPosition, verb: str) -> None:
-        if position.topic not in self._durable_topics or (position, value) in self._durable_records:
+        is_flushed = self._cluster.partitions.is_flushed(position.topic)
+        if not is_flushed or (position, value) in self._durable_records:
             return
         if self._disk_swap.locked() or self._history.may_be_gone(value, position):
             return  # The segment may have been unmounted or deleted since the broker responded.

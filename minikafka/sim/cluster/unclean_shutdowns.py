@@ -4,7 +4,8 @@ After an unclean shutdown (a kill, a power loss or a disk failure), the broker's
 removes it from the ISR and the ELR, whether or not it lost records (KIP-966). No committed record
 may be lost while at least one ISR or ELR member has had no unclean shutdown since it registered.
 Otherwise the last known leader continues with the data on its disk: all records after a kill, but
-only the flushed records after a power loss.
+only the flushed records after a power loss. With the default flushing, those are all committed
+records, so a power loss excuses nothing.
 """
 
 from collections.abc import Callable
@@ -20,16 +21,19 @@ class UncleanShutdowns:
 
     When these shutdowns allow Kafka to lose a partition's records from some offset on, the callback
     `at_risk` is called with the partition and that offset. `certain` has the (broker id, broker
-    epoch) of each crash that cannot have left the marker of a clean shutdown.
+    epoch) of each crash that cannot have left the marker of a clean shutdown. `is_flushed` returns
+    whether a topic commits only flushed records.
     """
 
     def __init__(self, nodes: dict[int, BrokerNode], metadata: MetadataChecker) -> None:
         self.at_risk: Callable[[TopicIdPartition, int], None] = _ignore_risk
+        self.is_flushed: Callable[[str], bool] = lambda topic: True
         self.certain: set[tuple[int, int]] = set()
         self._nodes = nodes
         self._metadata = metadata
         self._died: dict[int, int] = {}  # broker id -> broker epoch
         self._lost_power: dict[int, int] = {}
+        self._damaged: dict[int, int] = {}
         self._durable_ends: dict[tuple[int, TopicIdPartition], int] = {}
 
     def has_died(self, broker_id: int) -> bool:
@@ -77,6 +81,7 @@ class UncleanShutdowns:
         it can also remove records that had survived an earlier one.
         """
         self._durable_ends = {k: end for k, end in self._durable_ends.items() if k[0] != broker_id}
+        self._damaged[broker_id] = self._metadata.broker_epoch(broker_id)
         self.crashed(broker_id, power=True)
 
     def check_partition(self, key: TopicIdPartition, partition: PartitionImage) -> None:
@@ -84,8 +89,9 @@ class UncleanShutdowns:
         certain to still have them.
 
         That is the case if all members had an unclean shutdown, whether or not the controller knows
-        it yet, and at least one member lost power. Call this method after an unclean shutdown and
-        after a change of the ISR or the ELR.
+        it yet, and at least one member lost power. If the topic flushes, that member must have been
+        damaged too. Call this method after an unclean shutdown and after a change of the ISR or the
+        ELR.
         """
         members = dict.fromkeys((*partition.isr, *partition.elr))
         if not all(self.has_died(member) for member in members):
@@ -93,9 +99,9 @@ class UncleanShutdowns:
         # The last known leader may have registered again with only the data that survived its
         # shutdown.
         members |= dict.fromkeys(partition.last_known_elr)
-        without_power = [
-            m for m in members if m in self._died and self._lost_power.get(m) == self._died[m]
-        ]
+        is_flushed = self.is_flushed(self._metadata.image.topics_by_id[key[0]].name)
+        harmed = self._damaged if is_flushed else self._lost_power
+        without_power = [m for m in members if m in self._died and harmed.get(m) == self._died[m]]
         if without_power:
             self.at_risk(
                 key, min(self._durable_ends.get((member, key), 0) for member in without_power)

@@ -7,6 +7,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from minikafka.sim.cluster.deployment import NODE_USER
+from minikafka.sim.cluster.parameters import FLUSHING_SHARE
 from minikafka.sim.combined import (
     audit,
     careless,
@@ -212,7 +213,7 @@ PARTS: Final = {
         },
     ),
     # Brokers
-    "fsync": PartSpec(0.3, settings={"log.flush.interval.messages": 1}),
+    "fsync": PartSpec(FLUSHING_SHARE),  # Without this part, the nodes emulate Kafka.
     "small key map": PartSpec(0.2, settings={"log.cleaner.io.buffer.load.factor": "0.000004"}),
     "small fetches": PartSpec(0.3, settings={"replica.fetch.max.bytes": 300}, needs=(PEERS,)),
     "short fetch timeout": PartSpec(0.6, settings=idle.SHORT_FETCH_TIMEOUT, needs=(PEERS,)),

@@ -13,6 +13,7 @@ from functools import partial
 from itertools import chain, combinations
 from typing import Final
 
+from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters, between, pick
 from minikafka.sim.cluster.schedule import TARGETS, Fault
@@ -152,6 +153,8 @@ def _draw_parameters(loop: SimLoop, topology: str, names: set[str]) -> ClusterPa
     settings = {**transactions.short_timeouts(3 if PEERS in names else 1), **catalog.SETTINGS}
     for name, spec in PARTS.items():
         settings |= spec.settings if name in names else {}
+    if "fsync" not in names:
+        settings[EMULATE_KAFKA] = "true"
     random = loop.stream("cluster").random
     return ClusterParameters(
         topology,

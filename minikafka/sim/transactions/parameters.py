@@ -8,8 +8,15 @@ in a large set of runs.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.sim.cluster import paused_assignments
-from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters, Random, between
+from minikafka.sim.cluster.parameters import (
+    FLUSHING_SHARE,
+    STALLED_DISK,
+    ClusterParameters,
+    Random,
+    between,
+)
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 
 INPUT: Final = "input"
@@ -171,9 +178,8 @@ def short_timeout_cluster(
         numbers |= {"log.roll.ms": 150, "log.cleaner.backoff.ms": 100}
     settings = {key: str(int(value)) for key, value in numbers.items()}
     excluded = {STALLED_DISK, *(_NEED_PEERS if replicas == 1 else ())}
-    if random() < 0.3:
-        settings["log.flush.interval.messages"] = "1"
-    else:
+    if random() >= FLUSHING_SHARE:
+        settings[EMULATE_KAFKA] = "true"
         excluded.update(_LOSE_PAGE_CACHE)
     possible = tuple(
         fault for fault in weights if fault not in excluded for _ in range(weights[fault])

@@ -506,3 +506,14 @@ def test_refused_metadata_leads_to_the_doctors_advice(node: Node) -> None:
     assert node.report()["findings"][0]["remedy"] == "Delete this file."
     path.unlink()
     assert not node.problems()
+
+
+def test_a_safer_default_is_a_note_until_the_file_has_its_remedy(node: Node) -> None:
+    (note,) = node.report()["notes"]
+    assert note["code"] == "kafka-weaker-default"
+    assert "a power failure can lose acknowledged records" in note["problem"]
+    key, value = note["remedy"].split()[1].split("=")
+    node.edit({key: value})
+    assert not node.report()["notes"]
+    node.edit({key: None, "minikafka.emulate.kafka": "true"})
+    assert [each["code"] for each in node.report()["notes"]] == ["kafka-ignored"]

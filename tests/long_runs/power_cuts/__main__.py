@@ -2,7 +2,7 @@
 
     PYTHONPATH=tests python -m long_runs.power_cuts --minutes 20
 
-The nodes have the settings that docs/operating/durability.md recommends. Each cycle has its own
+No setting tells the nodes to flush, so the run tests the default. Each cycle has its own
 seed, and starts one node or three on new disks. After each cut, the nodes must start unaided, have
 every acknowledged record, offset and transaction, and give the doctor no finding.
 
@@ -27,7 +27,6 @@ from long_runs.power_cuts.cycle import Cycle, layout_of
 from long_runs.power_cuts.disks import CommandFailed, missing_requirements
 from long_runs.power_cuts.drives import Drives, served_drives
 from long_runs.power_cuts.rack import DRIVE_COUNT
-from long_runs.power_cuts.recipe import Recipe, read_recipe
 
 RESULTS = PROJECT / "build/power-cuts"
 _ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -41,10 +40,10 @@ def say(text: str) -> None:
 class Run:
     """Runs cycles, and counts their results."""
 
-    def __init__(self, checkout: Path, recipe: Recipe, minutes: float) -> None:
+    def __init__(self, checkout: Path, settings: dict[str, str], minutes: float) -> None:
         self.failed_seeds: list[int] = []
         self._checkout = checkout
-        self._recipe = recipe
+        self._settings = settings
         self._deadline = time.monotonic() + minutes * 60
         self._by_layout: Counter[str] = Counter()
         self._by_moment: Counter[str] = Counter()
@@ -58,7 +57,7 @@ class Run:
         layout = layout_of(seed)
         say(f"{time.strftime('%X')} seed {seed}: {layout}")
         directory = Path(tempfile.mkdtemp(prefix=f"{seed}-", dir=RESULTS))
-        cycle = Cycle(seed, directory, drives, self._checkout, self._recipe)
+        cycle = Cycle(seed, directory, drives, self._checkout, self._settings)
         faults = []
         try:
             faults = cycle.run(self._deadline)
@@ -102,7 +101,7 @@ def _parse_options() -> argparse.Namespace:
     add("--minutes", type=float, default=20, help="how long to run (default: 20)")
     add("--seed", type=int, default=secrets.randbelow(10**6), help="the seed of the first cycle")
     add("--cycles", type=int, help="stop after this many cycles")
-    add("--checkout", type=Path, default=PROJECT, help="test this tree's nodes and manual")
+    add("--checkout", type=Path, default=PROJECT, help="test this tree's nodes")
     add("--set", action="append", default=[], metavar="KEY=VALUE", help="add a broker setting")
     options = parser.parse_args()
     if not all("=" in each for each in options.set):
@@ -122,17 +121,11 @@ def main() -> int:
     if missing := missing_requirements():
         say("\n  ".join(["This run needs:", *missing]))
         return 2
-    try:
-        recipe = read_recipe(options.checkout)
-    except (OSError, ValueError) as error:
-        say(f"The recommended settings cannot be read: {error}")
-        return 2
-    recipe.broker_settings.update(each.split("=", 1) for each in options.set)
-    say(f"The nodes run with {recipe}.")
+    settings = dict(each.split("=", 1) for each in options.set)
     RESULTS.mkdir(parents=True, exist_ok=True)
     for number in _ENDING_SIGNALS:
         signal.signal(number, _interrupt_once)
-    run = Run(options.checkout.resolve(), recipe, options.minutes)
+    run = Run(options.checkout.resolve(), settings, options.minutes)
     status = 0
     try:
         with (

@@ -15,7 +15,6 @@ from long_runs.power_cuts.drives import Drives
 from long_runs.power_cuts.ledger import Ledger
 from long_runs.power_cuts.observation import Fault, Observer, false_alarms, findings_of_doctor
 from long_runs.power_cuts.rack import Layout, PoweredNode, Rack
-from long_runs.power_cuts.recipe import Recipe
 
 ROUND_COUNT = 5
 _NUMBERS_PER_ROUND = 10_000_000
@@ -37,21 +36,21 @@ class Cycle:
     """The seed decides every choice, but the timing is real, so no cycle repeats exactly."""
 
     def __init__(
-        self, seed: int, directory: Path, drives: Drives, checkout: Path, recipe: Recipe
+        self, seed: int, directory: Path, drives: Drives, checkout: Path, settings: dict[str, str]
     ) -> None:
         self.cuts: list[str] = []
         """The moment that each cut has hit."""
         self.ledger = Ledger()
         self._seed = seed
         self._directory = directory
-        self._recipe = recipe
+        self._settings = settings
         self._rack = Rack(directory, drives, layout_of(seed), checkout)
         self._events = directory / "ledger"
         self._events.touch()
 
     def run(self, deadline: float) -> list[str]:
         """Run the cycle, or as many rounds as begin before the deadline. Return the faults."""
-        with self._rack.installed(self._recipe.broker_settings):
+        with self._rack.installed(self._settings):
             try:
                 self._first_start(Random(f"first start {self._seed}"))
                 for number in range(1, ROUND_COUNT + 1):
@@ -75,12 +74,11 @@ class Cycle:
             drawn = {"preallocate": random.choice(("true", "false"))}
             if len(rack.nodes) == 1:  # A replica that is away for longer would miss tombstones.
                 drawn["delete.retention.ms"] = "500"
-            configs = drawn | configs | self._recipe.topic_configs
-            rack.create_topic(name, counts[name], len(rack.nodes), configs)
+            rack.create_topic(name, counts[name], len(rack.nodes), drawn | configs)
 
     def _round(self, number: int, random: Random) -> None:
         rack = self._rack
-        # Only a cut of all nodes puts the recipe to the test, so most cuts are of that kind.
+        # Only a cut of all nodes puts flushing to the test, so most cuts are of that kind.
         victims = random.sample(rack.powered, min(len(rack.nodes), random.choice((1, 2, 3, 3, 3))))
         moment = random.choice([*moments.MOMENTS, *[moments.MOVE] * (rack.layout.disk_count > 1)])
         load_s, silence_s = random.uniform(0, 1.5), random.choice((0.1, 0.1, 1))
@@ -88,7 +86,6 @@ class Cycle:
         job = workload.Job(
             {node.bootstrap: list(map(str, node.log_dirs)) for node in rack.powered},
             str(self._events),
-            self._recipe.topic_configs,
             number * _NUMBERS_PER_ROUND,
             random.random(),
         )

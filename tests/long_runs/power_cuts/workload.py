@@ -40,7 +40,6 @@ class Job(NamedTuple):
     log_dirs: dict[str, list[str]]
     """The log directories of the node at each address."""
     ledger: str
-    topic_configs: dict[str, str]
     first_number: int
     """The workload numbers its records and transactions from here."""
     seed: float
@@ -197,7 +196,7 @@ class _Clients:
         if name in admin.list_topics(timeout=TIMEOUT_S).topics:
             with self._changing(f"the topic {name}", None):
                 result_of(admin.delete_topics([name]))
-        configs = self._job.topic_configs | {"retention.bytes": number}
+        configs = {"retention.bytes": number}
         with self._changing(f"the topic {name}", number):
             topic = NewTopic(name, 2, len(self._job.log_dirs), config=configs)
             result_of(admin.create_topics([topic]))

@@ -5,9 +5,9 @@ import asyncio
 import pytest
 from harness.promises import shows
 from simulation.replication.test_documented_losses import (
-    FLUSH,
     QUICK,
     SAFE,
+    WITH_AND_WITHOUT_FLUSHING,
     lose_power,
     restart_with,
     until_in_sync,
@@ -68,10 +68,10 @@ async def test_the_sdks_consumer_receives_aborted_records_only_on_request(world)
             assert [each.value async for each in consumer] == values
 
 
-@shows("Uncommitted records appear committed", "Set `log.flush.interval.messages=1`")
-@pytest.mark.parametrize("settings", [{}, FLUSH], ids=["default", "flush"])
+@shows("You have weakened", "`log.flush.interval.messages` and `minikafka.emulate.kafka` unset.")
+@WITH_AND_WITHOUT_FLUSHING
 @simulated(1)
-async def test_a_power_failure_joins_an_open_transaction_to_the_next(world, settings):
+async def test_a_power_failure_joins_an_open_transaction_to_the_next(world, weakened):
     async def crash_in_a_transaction():
         producer = Producer(world.bootstrap, transactional_id="p")
         await producer.start()
@@ -79,7 +79,7 @@ async def test_a_power_failure_joins_an_open_transaction_to_the_next(world, sett
         await producer.begin_transaction()
         await producer.send("t", b"never committed")
 
-    await restart_with(world, settings)
+    await restart_with(world, weakened)
     async with Admin(world.bootstrap) as admin:
         await admin.create_topic(NewTopic("t", configs={"flush.messages": "1"}))
     machine = asyncio.get_running_loop().machine("writer")
@@ -89,12 +89,10 @@ async def test_a_power_failure_joins_an_open_transaction_to_the_next(world, sett
     await world.start()
     async with Producer(world.bootstrap, transactional_id="p") as producer:
         await commit(producer, b"committed")
-    assert await world.stored() == [b"never committed"] * (not settings) + [b"committed"]
+    assert await world.stored() == [b"never committed"] * bool(weakened) + [b"committed"]
 
 
-@shows(
-    "Uncommitted records appear committed", "Have a replica that was away copy its partitions again"
-)
+@shows("On a compacted topic, aborted", "Have a replica that was away copy its partitions again")
 @pytest.mark.parametrize("is_copied", [False, True])
 @simulated("1+3", SAFE | EAGER_CLEANER | {"transaction.state.log.min.isr": "2"})
 async def test_a_replica_that_was_away_misses_an_abort(world, is_copied):
@@ -117,7 +115,7 @@ async def test_a_replica_that_was_away_misses_an_abort(world, is_copied):
 
 
 @shows(
-    "Uncommitted records appear committed",
+    "On a compacted topic, aborted",
     "and keep `delete.retention.ms` longer than a copy takes.",
 )
 @pytest.mark.parametrize("retention_ms", [1000, pytest.param(60_000, marks=pytest.mark.slow)])

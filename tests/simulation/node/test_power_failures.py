@@ -160,4 +160,4 @@ def test_flush_that_fails_as_the_node_stops_leaves_no_marker(file):
         assert node.disk.has_failed_fsync
         assert not node.has_shutdown_marker(LOG_DIR)
 
-    run(scenario, {})
+    run(scenario, {"log.flush.interval.messages": str(2**63 - 1)})  # The stop has data to flush.

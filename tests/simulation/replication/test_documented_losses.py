@@ -29,7 +29,11 @@ OLD, NEW = [b"old"], [b"new %d" % number for number in range(5)]
 QUICK = SETTINGS | {"replica.lag.time.max.ms": "2000", "auto.leader.rebalance.enable": "false"}
 SAFE = QUICK | {"min.insync.replicas": "2"}
 RACK_AWARE = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
-FLUSH = {"log.flush.interval.messages": "1"}
+EMULATE = {"minikafka.emulate.kafka": "true"}
+NEVER_FLUSH = {"log.flush.interval.messages": str(2**63 - 1)}
+WITH_AND_WITHOUT_FLUSHING = pytest.mark.parametrize(
+    "weakened", [{}, EMULATE, NEVER_FLUSH], ids=["default", "emulated", "count"]
+)
 
 
 async def write(world, values, **options):
@@ -124,7 +128,7 @@ async def test_a_leader_that_was_alone_in_sync_needs_eligible_replicas(world, le
     """The leader stops answering its followers, and then loses its unflushed records."""
     async with Admin(world.bootstrap) as admin:
         await admin.update_features({"eligible.leader.replicas.version": level}, downgrade=True)
-    await restart_with(world, {})
+    await restart_with(world, NEVER_FLUSH)
     await begin(world)
     await write(world, NEW)
     cut_followers(world, world.network.cut)
@@ -152,12 +156,12 @@ async def test_a_failover_loses_what_only_the_leader_had(world, acks):
     assert await world.stored() == OLD + NEW * (acks == "all")
 
 
-@shows("A power failure loses", "Set `log.flush.interval.messages=1`.")
-@pytest.mark.parametrize("settings", [{}, FLUSH], ids=["default", "flush"])
+@shows("You have weakened", "`log.flush.interval.messages` and `minikafka.emulate.kafka` unset.")
+@WITH_AND_WITHOUT_FLUSHING
 @pytest.mark.parametrize("replicas", [[1], [1, 2, 3]], ids=["one", "three"])
 @simulated("1+3", SAFE)
-async def test_a_power_failure_loses_unflushed_records(world, replicas, settings):
-    await restart_with(world, settings)
+async def test_a_power_failure_loses_unflushed_records(world, replicas, weakened):
+    await restart_with(world, weakened)
     await begin(world, replicas)
     await write(world, NEW)
     for node in world.nodes[2:]:
@@ -167,16 +171,16 @@ async def test_a_power_failure_loses_unflushed_records(world, replicas, settings
     await start(world, 2, 3)
     await start(world, 1)
     await until_in_sync(world)
-    assert await world.stored() == OLD + NEW * bool(settings)
+    assert await world.stored() == OLD + NEW * (not weakened)
 
 
-@shows("A power failure loses", "Set `log.flush.interval.messages=1`.")
-@pytest.mark.parametrize("settings", [{}, FLUSH], ids=["default", "flush"])
+@shows("You have weakened", "`log.flush.interval.messages` and `minikafka.emulate.kafka` unset.")
+@WITH_AND_WITHOUT_FLUSHING
 @simulated("1+3", SAFE)
 async def test_a_follower_that_leads_after_a_power_failure_has_only_what_it_flushed(
-    world, settings
+    world, weakened
 ):
-    await restart_with(world, settings)
+    await restart_with(world, weakened)
     await begin(world)
     await write(world, NEW)
     for node in world.nodes[1:]:
@@ -185,7 +189,31 @@ async def test_a_follower_that_leads_after_a_power_failure_has_only_what_it_flus
     await start(world, 2, 3)
     assert await run(world, "partitions elect t --unclean --lost 1") == []
     await asyncio.sleep(3)
-    assert await world.stored() == OLD + NEW * bool(settings)
+    assert await world.stored() == OLD + NEW * (not weakened)
+
+
+@shows("You have weakened", "Leave `flush.messages`,")
+@pytest.mark.parametrize(
+    ("settings", "config", "is_kept"),
+    [
+        ({}, "flush.messages=9223372036854775807", False),
+        ({}, "flush.ms=60000", True),
+        (EMULATE, "flush.messages=1", True),
+    ],
+)
+@simulated("1+3", SAFE)
+async def test_only_a_topics_own_count_changes_what_a_power_failure_takes(
+    world, settings, config, is_kept
+):
+    await restart_with(world, settings)
+    await begin(world, [1])
+    await run(world, f"configs alter topic t --set {config}")
+    await asyncio.sleep(1)
+    await write(world, NEW)
+    lose_power(world.nodes[1])
+    await until(lambda: image(world).brokers[1].fenced, 60)
+    await start(world, 1)
+    assert await world.stored() == OLD + NEW * is_kept
 
 
 @shows("The only in-sync replica", "Use three replicas")
@@ -264,7 +292,7 @@ def election_of_the_guide():
 
 @shows("A restored node wins", "Follow all three steps, including the election.")
 @pytest.mark.parametrize("has_election", [False, True])
-@simulated(3, SAFE | FLUSH)
+@simulated(3, SAFE)
 async def test_a_restored_node_that_starts_last_wins_without_the_election(world, has_election):
     *intact, restored = world.nodes
     await begin(world)

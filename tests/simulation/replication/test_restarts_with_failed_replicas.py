@@ -265,7 +265,7 @@ def test_flush_that_fails_after_its_replica_has_failed_makes_the_shutdown_unclea
         assert not node.disk.mount().exists(FILE)
         assert not node.has_shutdown_marker(LOG_DIR)
 
-    run(scenario, NO_CHECKPOINTS, ONE_SEGMENT)
+    run(scenario, NO_CHECKPOINTS | {"log.flush.interval.messages": str(2**63 - 1)}, ONE_SEGMENT)
 
 
 @pytest.mark.parametrize("has_crashed", [False, True])

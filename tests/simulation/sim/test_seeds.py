@@ -11,8 +11,9 @@ from simulation.other_processes import output_of_subprocess
 
 from minikafka.sim import __main__ as program
 from minikafka.sim.cluster.client_history import ClientHistory
+from minikafka.sim.cluster.parameters import Durability
 from minikafka.sim.cluster.scenario import run_cluster
-from minikafka.sim.cluster.single_broker import FAULTS, STORAGE_FAULTS, Durability
+from minikafka.sim.cluster.single_broker import FAULTS, STORAGE_FAULTS
 from minikafka.sim.scheduler import Order
 
 SEEDS = 16
@@ -101,5 +102,5 @@ def test_failing_seed_prints_command_to_reproduce_it(
     assert program.main() == 1
     output = capsys.readouterr().out
     assert "on purpose" in output
-    assert "again: python -m minikafka.sim --seed 3 --durability page-cache" in output
+    assert "again: python -m minikafka.sim --seed 3 --nodes 1" in output
     assert "--faults 'kill,power'" in output

@@ -32,6 +32,8 @@ BROKER: Mapping[str, str] = {
     "controller.quorum.voters": "1@127.0.0.1:9093",
     "controller.listener.names": "CONTROLLER",
     "listeners": "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093",
+    # These logs have no flusher, so a test that is about flushing sets its own count.
+    "log.flush.interval.messages": str(2**63 - 1),
 }
 
 

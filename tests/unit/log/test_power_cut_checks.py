@@ -3,11 +3,9 @@
 from collections.abc import Callable
 
 import pytest
-from harness.project_files import ROOT
 from long_runs.power_cuts.checks import Log, Observation, find_faults, settle
 from long_runs.power_cuts.ledger import Ledger, Partition
 from long_runs.power_cuts.observation import is_rightful_stray
-from long_runs.power_cuts.recipe import read_recipe
 from long_runs.power_cuts.topics import LONG, PURGED, TRIMMED
 
 BRIEF = Partition("brief-a")
@@ -107,10 +105,6 @@ def test_an_unanswered_change_may_go_either_way_but_only_once(
     faults = " ".join(find_faults(ledger, other()))
     assert "the committed offset" in faults
     assert "transactions [3]" in faults
-
-
-def test_the_manual_recommends_a_setting_that_covers_the_internal_topics() -> None:
-    assert read_recipe(ROOT).broker_settings == {"log.flush.interval.messages": "1"}
 
 
 @pytest.mark.parametrize(

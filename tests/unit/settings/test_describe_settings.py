@@ -38,7 +38,10 @@ OURS: dict[str, dict[int, Any]] = {
 
 @pytest.fixture(scope="module")
 def broker() -> BrokerSettings:
-    return BrokerSettings.parse(RECORDED["static"])
+    """Return a node that emulates Kafka, but does not list that setting as an additional key."""
+    settings = BrokerSettings.parse(RECORDED["static"] | {"minikafka.emulate.kafka": "true"})
+    settings.originals = BrokerSettings.parse(RECORDED["static"]).originals
+    return settings
 
 
 def rows(entries: list[ConfigEntry]) -> list[list[Any]]:

@@ -27,6 +27,8 @@ KEYS, REASONS = KEYS_BY_KIND["broker"], REASONS_BY_KIND["broker"]
 #: minikafka's defaults for the keys whose default differs from Kafka's.
 OUR_DEFAULTS = {
     "queued.max.request.bytes": "268435456",  # Kafka has no limit.
+    "log.flush.interval.messages": "1",  # Kafka acknowledges before it flushes.
+    "flush.messages": "1",
 }
 
 #: The values that Kafka accepts and minikafka rejects, by key.
@@ -144,7 +146,10 @@ def reason(kind: str, configs: dict[str, str]) -> str | None:
 @pytest.mark.parametrize("kind", ["topic", "group", "client-metrics"])
 def test_topic_group_and_client_metrics_configs_match_kafka(kind: str) -> None:
     ours = {key: (s.kind.name, s.default_text) for key, s in declared(kind).items()}
-    theirs = {key: (of["type"].lower(), of["default"]) for key, of in KEYS_BY_KIND[kind].items()}
+    theirs = {
+        key: (of["type"].lower(), OUR_DEFAULTS.get(key, of["default"]))
+        for key, of in KEYS_BY_KIND[kind].items()
+    }
     assert ours == theirs
     differences = [
         f"{key}={value}: Kafka says {refusal}, we {reason(kind, {key: value})}"

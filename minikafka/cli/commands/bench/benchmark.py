@@ -17,6 +17,7 @@ from minikafka.experiments.lab.meters import OtherLoad, OtherLoadInPauses, descr
 from minikafka.experiments.lab.target import open_target
 from minikafka.experiments.report.page import load_notices
 from minikafka.experiments.table import cell_text
+from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.text.wording import counted
 
 _COLUMNS: Final = {
@@ -58,7 +59,8 @@ async def _on_local(benchmark: Benchmark, where: Options) -> float | None:
     other_load = OtherLoad()
     for count in (1, 3):
         print_message(f"Starting {counted(count, 'broker')}")
-        async with open_target(where, count) as target:
+        # People size their nodes with these figures, so they must include the default flushing.
+        async with open_target(where, count, {EMULATE_KAFKA: "false"}) as target:
             await benchmark.measure(target, is_local=True)
     return other_load.cores()
 

@@ -1,0 +1,50 @@
+"""Notes the settings with which a cluster is less safe than it is by default."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import command, named
+from minikafka.doctor.observations import ClusterState
+from minikafka.server.settings.safeguards import (
+    BROKER_FLUSH_COUNT,
+    EMULATE_KAFKA,
+    PAGE,
+    TOPIC_FLUSH_COUNT,
+    UNFLUSHED,
+)
+
+
+def judge_safeguards(state: ClusterState) -> Iterator[Finding]:
+    """Yield notes on brokers that emulate Kafka, and on brokers and topics that flush late."""
+    brokers = dict(sorted(state.broker_configs.items()))
+    emulating = [each for each in brokers if brokers[each].get(EMULATE_KAFKA) == "true"]
+    if emulating:
+        yield Finding(
+            "emulates-kafka",
+            f"{EMULATE_KAFKA} gives {named('broker', emulating)} Apache Kafka's defaults, which "
+            "can lose records.",
+            f"That is right for tests. Otherwise, remove the setting. See {PAGE}.",
+            tuple(map(str, emulating)),
+            is_note=True,
+        )
+    counts = {each: brokers[each].get(BROKER_FLUSH_COUNT, "1") for each in brokers}
+    if weak := [each for each in brokers if counts[each] != "1" and each not in emulating]:
+        yield Finding(
+            "weak-flushing",
+            f"{BROKER_FLUSH_COUNT} is above 1 on {named('broker', weak)}, so {UNFLUSHED}.",
+            "Unless that is intended, set it to 1 in the file, and in any dynamic config.",
+            tuple(map(str, weak)),
+            is_note=True,
+        )
+    if topics := sorted(state.weakly_flushed):
+        delete = command("configs", "alter", "topic", topics[0], "--delete", TOPIC_FLUSH_COUNT)
+        yield Finding(
+            "weak-flushing",
+            f"{TOPIC_FLUSH_COUNT} is above 1 for {named('topic', topics)}, so {UNFLUSHED}, and "
+            "consumers can then skip new ones.",
+            f"Unless that is intended, delete the config, as in {delete}.",
+            tuple(topics),
+            is_note=True,
+        )

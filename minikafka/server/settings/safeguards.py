@@ -1,0 +1,60 @@
+"""The defaults in which a node is safer than Apache Kafka, and the settings that weaken them.
+
+`minikafka.emulate.kafka` turns these safeguards off, and nothing else. The startup log and the
+doctor describe them from `SAFEGUARDS`, and a test compares that table with `PAGE`.
+"""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from minikafka.server.settings.keys.node import NodeSettings
+from minikafka.server.settings.kinds import LONG_MAX
+
+EMULATE_KAFKA: Final = NodeSettings.minikafka_emulate_kafka.key
+BROKER_FLUSH_COUNT: Final = NodeSettings.log_flush_interval_messages.key
+TOPIC_FLUSH_COUNT: Final = "flush.messages"
+PAGE: Final = "docs/reference/emulating-kafka.md"
+
+UNFLUSHED: Final = "a power failure can lose acknowledged records"
+
+
+class Safeguard(NamedTuple):
+    """A default that prevents a loss which Apache Kafka's default allows.
+
+    Attributes:
+        key: The setting whose explicit value replaces the safeguard, on both programs.
+        loss: A clause that says what can happen without the safeguard.
+        on_kafka: A sentence that says how to prevent that loss on Apache Kafka.
+        role: The value in `process.roles` of the nodes that have the safeguard.
+    """
+
+    key: str
+    loss: str
+    on_kafka: str
+    role: str = "broker"
+
+
+SAFEGUARDS: Final = (
+    Safeguard(BROKER_FLUSH_COUNT, UNFLUSHED, f"Set {BROKER_FLUSH_COUNT}=1 in the file."),
+)
+
+#: The values that replace the declared defaults on a node that emulates Kafka.
+EMULATED_DEFAULTS: Final[Mapping[str, object]] = {BROKER_FLUSH_COUNT: LONG_MAX}
+
+
+def left_to_defaults(settings: NodeSettings) -> list[Safeguard]:
+    """Return a node's safeguards that no explicit setting replaces. The node loses exactly these if
+    it emulates Kafka or moves to Kafka.
+    """
+    return [
+        each
+        for each in SAFEGUARDS
+        if each.role in settings.process_roles and each.key not in settings.originals
+    ]
+
+
+def describe_emulation(settings: NodeSettings) -> str:
+    """Return the startup message of a node that emulates Kafka."""
+    losses = "; ".join(each.loss for each in left_to_defaults(settings))
+    effect = f", with which {losses}" if losses else ""
+    return f"{EMULATE_KAFKA} is on, so this node has Apache Kafka's defaults{effect}. See {PAGE}"
