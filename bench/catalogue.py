@@ -43,8 +43,8 @@ _CONTESTANTS = ("subject", "reference", "baseline", "interpreter")
 _ALL_OPTIONS = ("only", "rounds", *_CONTESTANTS, "directory", "check")
 _WITHOUT_KAFKA = ("only", "rounds", "directory", "check")
 
-EVERYDAY = Suite("everyday", MAIN, "typical loads from real clients", "17 min", _ALL_OPTIONS)
-CALM = Suite("calm", MAIN, "loads that leave the machine half idle", "15 min", _ALL_OPTIONS)
+EVERYDAY = Suite("everyday", MAIN, "typical loads from real clients", "25 min", _ALL_OPTIONS)
+CALM = Suite("calm", MAIN, "loads that leave the machine half idle", "22 min", _ALL_OPTIONS)
 MICRO = Suite("micro", MAIN, "startup, memory and microbenchmarks", "4 min", _ALL_OPTIONS)
 TLS = Suite("tls", MAIN, "three of the everyday loads with TLS", "4 min", _ALL_OPTIONS)
 VARIANTS = Suite(

@@ -20,6 +20,7 @@ from bench.contestants import Contestants
 from bench.scenario import BaseScenario, Brokers, Figures, ReportedScenario
 from minikafka.experiments.lab import machine_memory
 from minikafka.experiments.lab.meters import Stopwatch
+from minikafka.server.settings.safeguards import BROKER_FLUSH_COUNT, EMULATE_KAFKA
 
 # Maps a scenario name and then a contestant name to the figures of each round.
 Results = dict[str, dict[str, list[Figures]]]
@@ -209,9 +210,15 @@ class Comparison(ABC, Generic[Brokers]):
 
 
 def settings_for(
-    scenarios: Iterable[BaseScenario[Brokers]], usual: Mapping[str, str]
+    scenarios: Sequence[BaseScenario[Brokers]], usual: Mapping[str, str]
 ) -> dict[str, str]:
-    return dict(usual) | dict(item for each in scenarios for item in each.settings)
+    """Return the settings with which every implementation runs the scenarios.
+
+    The flush count changes nothing on minikafka, and Apache Kafka ignores the other key.
+    """
+    (flushes,) = {each.flushes for each in scenarios}
+    durability = {BROKER_FLUSH_COUNT: "1"} if flushes else {EMULATE_KAFKA: "true"}
+    return durability | dict(usual) | dict(item for each in scenarios for item in each.settings)
 
 
 class BrokerComparison(Comparison[RunningBroker]):

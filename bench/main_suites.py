@@ -8,7 +8,7 @@ from importlib.util import find_spec
 
 from harness.brokers.broker import Software
 
-from bench import RESULTS, everyday
+from bench import RESULTS, everyday, price
 from bench.catalogue import CALM, MICRO, TLS, VARIANTS, Selection
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import not_installed
@@ -27,6 +27,7 @@ from bench.scenarios import all_scenarios
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.experiment import Experiment, Options
 from minikafka.experiments.report.files import write_html
+from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.report.page import page_of
 from minikafka.experiments.runner import (
     describe_plan,
@@ -34,6 +35,7 @@ from minikafka.experiments.runner import (
     interrupt_on_termination,
     run_all,
 )
+from minikafka.experiments.table import Table
 
 PAGE = RESULTS / "report.html"
 # These are estimates of one round's duration on two idle cores, for an everyday load, a calm
@@ -41,15 +43,22 @@ PAGE = RESULTS / "report.html"
 LOAD_ROUND_S = 4.0
 CALM_ROUND_S = 6.5
 ROUND_S = {Software.MINIKAFKA: 2.0, Software.APACHE: 5.0}
+_FLUSHING = (
+    'In the loads with "flushed" in their names, minikafka has its default, and Apache Kafka has '
+    "log.flush.interval.messages=1. In the others, Apache Kafka has its default, and minikafka has "
+    "minikafka.emulate.kafka=true."
+)
 LOADS = (
     "Everyday loads",
     "These loads come from real clients: franz-go, confluent-kafka, aiokafka and "
-    "kafka-producer-perf-test. The benchmark checks that no record is lost or duplicated.",
+    "kafka-producer-perf-test. The benchmark checks that no record is lost or duplicated. "
+    + _FLUSHING,
 )
 CALM_LOADS = (
     "Calm loads",
     "These loads of real clients are meant to leave the machine at least half idle. Nearly every "
-    "record is then produced in its own request. The CPU time includes the broker's idle work.",
+    "record is then produced in its own request. The CPU time includes the broker's idle work. "
+    + _FLUSHING,
 )
 SINGLE_COSTS = (
     "Startup, memory and microbenchmarks",
@@ -65,7 +74,9 @@ def scenarios_of(suite_name: str) -> Sequence[Load | Scenario]:
         return calm_loads()
     if suite_name == VARIANTS.name:
         return variant_loads()
-    return everyday.secured_loads(TLS.name) if suite_name == TLS.name else everyday.all_loads()
+    if suite_name == TLS.name:
+        return everyday.secured_loads(TLS.name, flushes=False)
+    return everyday.all_loads()
 
 
 def selected(selection: Selection) -> tuple[list[Load], list[Scenario]]:
@@ -101,7 +112,7 @@ def announce(
             seconds += len(group) * (options.rounds + Load.warm_up_rounds) * round_s
             if contestant.has_jit:
                 seconds += sum(load.warm_up_at_most_s for load in group)
-                firsts = {load.node_count: load.warm_up_at_most_s for load in reversed(group)}
+                firsts = {(e.node_count, e.flushes): e.warm_up_at_most_s for e in reversed(group)}
                 seconds += (FIRST_WARM_UP_FACTOR - 1) * sum(firsts.values())
     lines = [
         f"Running {len(loads) + scenario_count} scenario(s) with {options.rounds} round(s) each "
@@ -128,6 +139,11 @@ def compare(run: Run, loads: Sequence[Load], scenarios: Sequence[Scenario]) -> N
         run.measure(BrokerComparison, scenarios)
 
 
+def _price(run: Run) -> Table | None:
+    loads = (each for each in run.finished if isinstance(each, Load))
+    return price.price_table([(e, e.unflushed) for e in loads if e.unflushed], run.results)
+
+
 def print_and_save(run: Run, skipped: Sequence[str]) -> tuple[list[Section], list[str]]:
     """Report the finished scenarios, and return the sections and notices for the HTML page."""
     saved = run.save()  # Save first, because the terminal may be gone.
@@ -138,6 +154,8 @@ def print_and_save(run: Run, skipped: Sequence[str]) -> tuple[list[Section], lis
     sections = [section for section in kinds if section.scenarios]
     for section in sections:
         print(f"\n{section.title}\n\n{run.markdown(section.scenarios)}")
+    if table := _price(run):
+        print(f"\n{price.TITLE}\n\n{table_markdown(table)}\n\n{price.INTRODUCTION}")
     notices = [*skipped, *run.failures, *cold_notices(loads, run.results)]
     explanation = [legend(run.names)] if loads else []
     print("", *explanation, *notices, saved, sep="\n", flush=True)
@@ -171,7 +189,9 @@ def run_selection(selection: Selection, options: argparse.Namespace) -> int:
     if options.report and sections:
         command = shlex.join(["python", "-m", "bench", *sys.argv[1:]])
         cores = run.other_load_cores
-        page = comparison_page(sections, run.results, run.names, command, cores, notices)
+        page = comparison_page(
+            sections, run.results, run.names, command, cores, notices, _price(run)
+        )
         with interrupt_on_termination():
             answers = run_all(experiments, Options(options.full), RESULTS, sys.stderr)
         write_html([page, *map(page_of, answers)], PAGE)

@@ -4,7 +4,7 @@ import time
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from bench import report
+from bench import price, report
 from bench.comparison import Results
 from bench.saturation import SATURATED, legend, machine_use
 from bench.scenario import ReportedScenario
@@ -37,6 +37,7 @@ def comparison_page(
     command: str,
     other_load_cores: float | None,
     notices: Sequence[str],
+    price_table: Table | None = None,
 ) -> Page:
     """Build the page of the HTML benchmark report that compares the Kafka implementations. It has a
     table of results and charts of broker CPU time for each section.
@@ -68,6 +69,8 @@ def comparison_page(
         blocks += [Heading(section.title), section.introduction]
         blocks.append(report.table(section.scenarios, results, names, was_busy=was_busy))
         blocks += _cpu_charts(section.scenarios, results, chart_caption)
+    if price_table is not None:
+        blocks += [Heading(price.TITLE), price.INTRODUCTION, price_table]
     blocks += [Heading("Reproducing the results"), Code(command, "sh"), origin]
     if len(names) == 1:
         summary = (

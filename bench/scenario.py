@@ -50,6 +50,9 @@ class BaseScenario(ABC, Generic[Brokers]):
     new_memory_bytes: int = 0
     # The broker settings that the scenario needs, as (key, value) pairs.
     settings: tuple[tuple[str, str], ...] = ()
+    # Whether the brokers flush before they acknowledge, as minikafka does by default. Otherwise
+    # they have Apache Kafka's defaults. A comparison never mixes the two.
+    flushes: bool = False
     # An extra scenario runs only when `--only` selects it.
     extra: bool = False
     # A fresh scenario gets new processes on empty storage in every round, and no warm-up.

@@ -11,7 +11,7 @@ from bench.everyday.load import Load
 
 
 def all_scenarios() -> list[Load]:
-    return secured_loads(LOAD_TEAM)
+    return secured_loads(LOAD_TEAM, flushes=True)
 
 
 def scenario_names() -> list[str]:

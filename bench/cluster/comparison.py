@@ -39,14 +39,15 @@ class ClusterComparison(Comparison[RunningCluster]):
         """Run the benchmark scenarios on each Kafka implementation, and add the measurements of
         every round to `results`.
 
-        The clusters of one size are stopped before clusters of the next size start.
+        Scenarios share clusters if they agree in the size and in flushing. Those clusters are
+        stopped before the next ones start.
         """
         for scenario in scenarios:
             if scenario.fresh:
                 self._on_fresh_brokers([scenario])
         reusing = [scenario for scenario in scenarios if not (scenario.fresh or scenario.alone)]
-        for count in sorted({scenario.node_count for scenario in reusing}):
-            self._on_reused_brokers([each for each in reusing if each.node_count == count])
+        for kind in sorted({(each.node_count, each.flushes) for each in reusing}):
+            self._on_reused_brokers([e for e in reusing if (e.node_count, e.flushes) == kind])
         for scenario in scenarios:
             if scenario.alone:
                 self._on_reused_brokers([scenario])

@@ -8,7 +8,7 @@ from dataclasses import replace
 from harness.brokers.cluster import RunningCluster
 
 from bench.everyday.clients import FranzGo, PythonClients
-from bench.everyday.load import Load
+from bench.everyday.load import Load, main_load
 from bench.everyday.rounds import EndOffsets, Outcome, batch_sizes
 from bench.scenario import Figure
 
@@ -61,10 +61,17 @@ def calm_loads() -> list[Load]:
     replicated = replace(plain, records_per_s=200)
     loop = FranzGo(1, 1, records_per_s=50, seconds=_ROUND_S, warm_up_s=0.5, transaction_ms=100)
     return [
-        Load("calm-plain", plain, faster=_faster(plain), warm_up_at_most_s=30),
+        *main_load(
+            "calm-plain", "calm-flushed-plain", plain, faster=_faster(plain), warm_up_at_most_s=30
+        ),
         Load("calm-lz4", lz4, faster=faster_lz4, warm_up_at_most_s=40),
-        Load(
-            "calm-rf3", replicated, faster=_faster(replicated), node_count=3, warm_up_at_most_s=70
+        *main_load(
+            "calm-rf3",
+            "calm-flushed-rf3",
+            replicated,
+            faster=_faster(replicated),
+            node_count=3,
+            warm_up_at_most_s=70,
         ),
         Pipeline("calm-transactions", loop, _faster(loop), warm_up_at_most_s=180),
     ]

@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from itertools import count
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from harness.brokers.cluster import RunningCluster
 
@@ -22,6 +22,7 @@ from bench.everyday.rounds import (
     record_count,
     records_per_batch,
 )
+from bench.price import FLUSH_MS, flush_time_ms
 from bench.saturation import BUSY_SHARE
 from bench.scenario import Figure, Figures
 
@@ -38,6 +39,8 @@ class Load(ClusterScenario):
     """
 
     warm_up_rounds: ClassVar[int] = 1
+    unflushed: str | None = None
+    """The name of the same load without flushing, if this one is its counterpart."""
 
     def __init__(
         self,
@@ -50,6 +53,7 @@ class Load(ClusterScenario):
         topic_configs: Mapping[str, str] | None = None,
         node_count: int = 1,
         warm_up_at_most_s: float = 20,
+        flushes: bool = False,
     ) -> None:
         """Define a benchmark load.
 
@@ -59,6 +63,7 @@ class Load(ClusterScenario):
         """
         self.name = name
         self.client = client
+        self.flushes = flushes
         if faster is not None:
             self.run_faster = partial(self._run_client, faster)
         self.node_count = node_count
@@ -95,7 +100,8 @@ class Load(ClusterScenario):
 
         Raises `LoadFailed` if a client fails, or if records were lost or duplicated.
         """
-        return self._run_client(self.client, cluster)
+        disk = {FLUSH_MS: flush_time_ms(cluster.nodes[0].log_dir.parent)} if self.unflushed else {}
+        return self._run_client(self.client, cluster) | disk
 
     def _run_client(self, client: Client, cluster: RunningCluster) -> Figures:
         topics = self._reused_topics.get(cluster) or self._create_topics(cluster)
@@ -124,6 +130,13 @@ class Load(ClusterScenario):
         for topic in topics:
             cluster.create_topic(topic, self._partition_count, self.node_count, self._topic_configs)
         return topics
+
+
+def main_load(name: str, flushed_name: str, client: Client, **options: Any) -> tuple[Load, Load]:
+    """Define a load twice: with minikafka's default flushing, and with Apache Kafka's default."""
+    flushed = Load(flushed_name, client, flushes=True, **options)
+    flushed.unflushed = name
+    return flushed, Load(name, client, **options)
 
 
 def figures_of(outcome: Outcome) -> Figures:

@@ -53,6 +53,7 @@ class Limit(ClusterScenario):
     """Runs a load at several sizes to find the largest with a p99 latency below 100 ms."""
 
     node_count = 1
+    flushes = True
 
     def __init__(
         self, name: str, unit: str, load_of: Callable[[int], Load], *, first: int, most: int

@@ -27,7 +27,7 @@ class MetricsComparison(ClusterComparison):
 
 
 def all_scenarios() -> list[Load]:
-    return secured_loads("metrics")
+    return secured_loads("metrics", flushes=True)
 
 
 def scenario_names() -> list[str]:

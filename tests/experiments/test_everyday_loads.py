@@ -13,6 +13,7 @@ from bench.__main__ import DEFAULT
 from bench.acls.bindings import all_acls
 from bench.catalogue import select
 from bench.cluster.comparison import ClusterComparison
+from bench.comparison import settings_for
 from bench.contestants import contestants
 from bench.everyday import all_loads
 from bench.everyday.calm import Pipeline
@@ -21,10 +22,12 @@ from bench.everyday.load import Load, cold_notices, figures_of, runnable
 from bench.everyday.rounds import LoadFailed, Outcome, records_per_batch, running
 from bench.main_suites import selected
 from bench.page import Section, comparison_page
+from bench.price import flush_time_ms, price_table
 from minikafka.experiments.answer import Bars
 from minikafka.experiments.lab.meters import Usage
 from minikafka.experiments.report.page import Notice
 from minikafka.experiments.table import Table
+from minikafka.server.settings.broker import BrokerSettings
 
 
 def names(scenarios):
@@ -39,6 +42,30 @@ def test_only_selects_loads_by_prefix_or_by_group_name():
     assert (names(loads), others) == (names(all_loads()), [])
 
 
+def test_each_main_load_runs_with_both_defaults():
+    loads = {each.name: each for each in selected(select(DEFAULT))[0]}
+    pairs = [(each, loads[each.unflushed]) for each in loads.values() if each.flushes]
+    assert len(pairs) == 6
+    for flushed, unflushed in pairs:
+        assert (flushed.client, flushed.node_count) == (unflushed.client, unflushed.node_count)
+        assert settings_for([flushed], {}) == {"log.flush.interval.messages": "1"}
+        settings = BrokerSettings.parse(settings_for([unflushed], {}))
+        assert settings.log_flush_interval_messages == 2**63 - 1
+
+
+def test_the_price_compares_our_default_with_kafkas(tmp_path):
+    flushed = SimpleNamespace(name="flushed", figures=all_loads()[0].figures[:1])
+    results = {
+        "flushed": {"minikafka": [{"cpu_us": 30, "flush_ms": 2}], "Apache Kafka": [{"cpu_us": 90}]},
+        "plain": {"minikafka": [{"cpu_us": 10}], "Apache Kafka": [{"cpu_us": 20}]},
+    }
+    (row,) = price_table([(flushed, "plain")], results).rows
+    assert list(row.values()) == ["plain", "broker CPU", "µs/record", "30", "20", "1.5", "2"]
+    assert price_table([(flushed, "not run")], results) is None
+    assert flush_time_ms(tmp_path) > 0
+    assert not list(tmp_path.iterdir())
+
+
 def test_tls_loads_run_only_when_selected():
     loads, others = selected(select(["tls"]))
     assert (names(loads), others) == (["tls-orders", "tls-services", "tls-bulk"], [])
@@ -47,7 +74,14 @@ def test_tls_loads_run_only_when_selected():
 
 def test_calm_loads_run_by_default_and_show_cpu_and_latency():
     loads, _ = selected(select(["calm"]))
-    assert names(loads) == ["calm-plain", "calm-lz4", "calm-rf3", "calm-transactions"]
+    assert names(loads) == [
+        "calm-flushed-plain",
+        "calm-plain",
+        "calm-lz4",
+        "calm-flushed-rf3",
+        "calm-rf3",
+        "calm-transactions",
+    ]
     assert set(names(loads)) < set(names(selected(select(DEFAULT))[0]))
     for load in loads:
         assert {"cpu_us", "p50_ms", "p99_ms"} <= {figure.key for figure in load.figures}
