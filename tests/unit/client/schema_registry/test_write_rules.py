@@ -65,3 +65,14 @@ async def test_a_failed_lookup_is_not_taken_for_a_schema_without_rules(server, r
     server.lookup_status = 400
     with pytest.raises(SchemaRegistryError):
         await write(AvroSerializer(registry, '"string"'), "secret")
+
+
+async def test_a_subclass_that_omits_the_subject_still_refuses(server):
+    class Wrapping(SchemaRegistry):
+        async def get_schema(self, schema_id):
+            return await super().get_schema(schema_id)
+
+    server.add("t-value", '"string"')["ruleSet"] = {"domainRules": [RULE]}
+    async with Wrapping(server.url) as registry:
+        with pytest.raises(ConfigError, match=REFUSAL):
+            await write(AvroSerializer(registry, '"string"'), "secret")
