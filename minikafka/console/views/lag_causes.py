@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from minikafka.console.watching.history import some_of
+from minikafka.console.watching.history import NAMED
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka.operations.group_kinds import SHARE
 from minikafka.operations.topics import partition_name
-from minikafka.text.wording import counted
+from minikafka.text.wording import counted, some_of
 from minikafka_client import TopicPartition
 
 _WINDOW_MS: Final = 60_000
@@ -153,4 +153,4 @@ def _speed(group: GroupLag, trend: Trend) -> Iterator[Cause]:
 
 
 def _names(partitions: Sequence[PartitionProgress]) -> str:
-    return some_of([partition_name(each.topic_partition) for each in partitions])
+    return some_of([partition_name(each.topic_partition) for each in partitions], NAMED)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from minikafka.console.arguments import Arguments, Json, long
-from minikafka.console.watching.history import some_of
+from minikafka.console.watching.history import NAMED
 from minikafka.console.watching.logs import leader_offsets
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session, describe_gaps, known_total
@@ -14,6 +14,7 @@ from minikafka.operations import Survey
 from minikafka.operations.listings import why_transactions_are_hidden
 from minikafka.operations.topics import partition_name
 from minikafka.operations.transactions import describe_transactions, list_transactions
+from minikafka.text.wording import some_of
 from minikafka_client import LogMark, TransactionDescription
 
 _OPEN: Final = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
@@ -63,7 +64,9 @@ def _transaction(transaction: TransactionDescription) -> Json:
         "epoch": transaction.producer_epoch,
         "started": transaction.start_time_ms,
         "timeoutMs": transaction.timeout_ms,
-        "partitions": some_of([partition_name(each) for each in sorted(transaction.partitions)]),
+        "partitions": some_of(
+            [partition_name(each) for each in sorted(transaction.partitions)], NAMED
+        ),
     }
 
 
@@ -71,7 +74,7 @@ async def _holds(survey: Survey, topology: Topology, names: dict[int, str]) -> l
     highs = await leader_offsets(survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
     stables = await leader_offsets(survey, topology, [*highs], LogMark.LAST_STABLE)
     if unknown := [partition_name(each) for each in topology.partitions if each not in stables]:
-        survey.record_gap(some_of(unknown), "not checked because no leader responded")
+        survey.record_gap(some_of(unknown, NAMED), "not checked because no leader responded")
     held = sorted((stables[p] - highs[p], p) for p in stables if stables[p] < highs[p])
     topic_partitions = [topic_partition for _, topic_partition in held[:_SHOWN]]
     producers = await survey.each(

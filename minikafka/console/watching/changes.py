@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from minikafka.console.watching.history import TimelineEvent, Tone, some_of
+from minikafka.console.watching.history import NAMED, TimelineEvent, Tone
 from minikafka.console.watching.topology import Topology
 from minikafka.operations.topics import partition_name
-from minikafka.text.wording import counted
+from minikafka.text.wording import counted, some_of
 from minikafka_client import PartitionInfo, TopicPartition
 
 _NO_CONTROLLER: Final = (
@@ -75,7 +75,7 @@ def _of_the_quorum(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
         if new.has_lost_quorum and not old.has_lost_quorum:
             voters = [each.replica_id for each in before.voters] if before else []
             down = [str(each) for each in sorted(new.down.intersection(voters))]
-            cause = f"Of {counted(len(voters), 'voter')}, these are down: {some_of(down)}. "
+            cause = f"Of {counted(len(voters), 'voter')}, these are down: {some_of(down, NAMED)}. "
             why = (cause if down else "") + _NO_CONTROLLER
             yield TimelineEvent("bad", "No active controller is responding.", why)
     elif before is None or before.leader_epoch != now.leader_epoch:
@@ -158,8 +158,8 @@ def _why_leaderless(new: Topology, now: PartitionInfo) -> str:
     unavailable = new.down.union(now.offline_replicas)
     if running := [f"broker {each}" for each in now.replicas if each not in unavailable]:
         return (
-            f"The replicas that are still running (on {some_of(running)}) are not in the ISR, so "
-            "they may lack committed records."
+            f"The replicas that are still running (on {some_of(running, NAMED)}) are not in the "
+            "ISR, so they may lack committed records."
         )
     return "Every replica is offline."
 

@@ -8,14 +8,15 @@ from heapq import nsmallest
 from typing import Final, Generic, Literal, NamedTuple, TypeVar
 
 from minikafka.console.arguments import Json
-from minikafka.text import wording
+from minikafka.text.wording import some_of
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
 
 Tone = Literal["good", "warn", "bad", "info", "gap"]
 
-_NAMED: Final = 3
+NAMED: Final = 3
+"""The number of names that a message of the console shows."""
 _POINTS: Final = 300
 _POINT_EVERY_MS: Final = 1900
 _MAX_EVENTS: Final = 200
@@ -138,15 +139,10 @@ class TimelineEvent(NamedTuple):
         """
         if not self.subjects:
             return self.text
-        topics = [topic] if topic else nsmallest(_NAMED, self.subjects, key=_own_first)
-        names = [name for each in topics for name in self.subjects[each][:_NAMED]]
+        topics = [topic] if topic else nsmallest(NAMED, self.subjects, key=_own_first)
+        names = [name for each in topics for name in self.subjects[each][:NAMED]]
         count = len(self.subjects[topic]) if topic else self.subject_count()
-        return self.text.format(some_of(names, count))
-
-
-def some_of(names: Sequence[str], count: int = 0) -> str:
-    """Format a list of names for a timeline event, showing at most three of them."""
-    return wording.some_of(names, _NAMED, count)
+        return self.text.format(some_of(names, NAMED, count))
 
 
 def _own_first(topic: str) -> tuple[bool, str]:

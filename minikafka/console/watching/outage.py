@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from minikafka.console.watching.history import some_of
+from minikafka.console.watching.history import NAMED
 from minikafka.console.watching.topology import Topology
 from minikafka.operations.topics import partition_name
 from minikafka.protocol.topic_names import (
@@ -13,7 +13,7 @@ from minikafka.protocol.topic_names import (
     SHARE_GROUP_STATE_TOPIC,
     TRANSACTION_STATE_TOPIC,
 )
-from minikafka.text.wording import counted
+from minikafka.text.wording import counted, some_of
 from minikafka_client import ClientError, TopicPartition
 
 _STORED_IN: Final = {
@@ -55,7 +55,7 @@ def failures_of(topology: Topology) -> list[Failure]:
     failures = [*_of_the_quorum(topology), *_of_partitions(topology)]
     if failures and topology.down:
         down = [str(each) for each in sorted(topology.down)]
-        subject = f"Brokers {some_of(down)} are" if len(down) > 1 else f"Broker {down[0]} is"
+        subject = f"Brokers {some_of(down, NAMED)} are" if len(down) > 1 else f"Broker {down[0]} is"
         failures.insert(0, Failure(f"{subject} down or unreachable.", ""))
     return failures
 
@@ -75,12 +75,13 @@ def _of_partitions(topology: Topology) -> Iterator[Failure]:
     if own := _without_internal(offline):
         yield Failure(
             f"No leader for {counted(len(own), 'partition')}.",
-            f"Clients cannot write to or read from {some_of(own)}.",
+            f"Clients cannot write to or read from {some_of(own, NAMED)}.",
         )
     if own := _without_internal(stalled):
         yield Failure(
             f"Records cannot be committed in {counted(len(own), 'partition')}.",
-            f"Writes with acks=all to {some_of(own)} fail, and consumers get no new records.",
+            f"Writes with acks=all to {some_of(own, NAMED)} fail, and consumers get no new "
+            "records.",
         )
     for topic, (stored, actions) in _STORED_IN.items():
         if count := sum(each.topic == topic for each in offline):

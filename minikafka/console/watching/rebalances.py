@@ -6,8 +6,9 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from minikafka.console.watching.history import Series, Timeline, TimelineEvent, some_of
+from minikafka.console.watching.history import NAMED, Series, Timeline, TimelineEvent
 from minikafka.operations.topics import partition_name
+from minikafka.text.wording import some_of
 from minikafka_client import GroupDescription, MemberDescription
 
 _STATES: Final = {
@@ -57,9 +58,9 @@ class GroupHistory:
         before, now = member_names(old.members), member_names(new.members)
         if left := [name for member, name in before.items() if member not in now]:
             why = "The member left the group, or its session timed out."
-            yield TimelineEvent("warn", f"Left: {some_of(left)}.", why)
+            yield TimelineEvent("warn", f"Left: {some_of(left, NAMED)}.", why)
         if joined := [name for member, name in now.items() if member not in before]:
-            yield TimelineEvent("info", f"Joined: {some_of(joined)}.")
+            yield TimelineEvent("info", f"Joined: {some_of(joined, NAMED)}.")
         state = TimelineEvent("info", f"The group is {new.state}.", _STATES.get(new.state, ""))
         if new.state not in (old.state, "Stable"):
             yield state
@@ -69,7 +70,7 @@ class GroupHistory:
         ):
             moves = {m: sorted({*has.get(m, ())} - {*had.get(m, ())}) for m in now}
             texts = [
-                f"{now[m]} {verb} {some_of(topic_partitions)}."
+                f"{now[m]} {verb} {some_of(topic_partitions, NAMED)}."
                 for m, topic_partitions in moves.items()
                 if topic_partitions
             ]
