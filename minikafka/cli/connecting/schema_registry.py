@@ -73,7 +73,8 @@ def registry_connection(options: Namespace, arguments: Arguments) -> tuple[str, 
         if TEST_CLUSTER_VARIABLE in os.environ and not getattr(options, "proto", None):
             raise UsageError(
                 f"this test cluster has no schema registry, and {DEFAULT_REGISTRY} may be a real "
-                "one; to start its own, use {registry} in the command of `up` or of the drill"
+                "one; to start its own, use {registry} in the command of `up` or of the drill, or "
+                "name another with --schema-registry"
             )
         url = DEFAULT_REGISTRY
     if "http://" in url.lower() and any(name.startswith("ssl") for name in arguments):
