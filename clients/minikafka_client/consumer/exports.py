@@ -32,3 +32,8 @@ async def renew_offsets(consumer: Consumer, *, at_once: bool) -> None:
 def has_joined(consumer: ShareConsumer[bytes, bytes]) -> bool:
     """Return whether a share group has ever admitted the consumer, with or without partitions."""
     return consumer._open.worker.membership.has_joined
+
+
+def api_timeout_s(consumer: ShareConsumer[bytes, bytes]) -> float:
+    """Return for how long an open transaction may block a read to the end."""
+    return consumer._open.cluster.config.api_timeout_s

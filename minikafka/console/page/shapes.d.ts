@@ -195,7 +195,6 @@ type DeadLetterPage = Incomplete & { rows: DeadLetter[]; next: string | null; ot
 type Resent = Incomplete & { topics: [name: string, records: number][]; total: number };
 type ResendPlan = Resent & {
   readsFrom: string[];
-  unchecked: string[];
   duplicates: number;
   withoutOrigin: number;
   withoutContent: number;

@@ -100,7 +100,6 @@ async def plan(session: Session, arguments: Arguments) -> Json:
     return {
         "topics": planned.counts.most_common(),
         "readsFrom": sorted(planned.sources),
-        "unchecked": sorted(planned.unchecked),
         "total": planned.counts.total(),
         "duplicates": planned.duplicates,
         "withoutOrigin": planned.without_origin,

@@ -43,9 +43,12 @@ def test_copy_option_redirects_records_and_its_absence_is_refused(cli: Commands)
     assert cli.run("consume", "typed-from", "-e").out == "a\n"
     assert cli.run("produce", "--json", stdin=dump).err == ""
     assert cli.run("produce", "typed-from", "--json", stdin=dump).err == ""
-    cli.run("produce", "typed-to", "-f", r"%t %s\n", stdin=b"typed-from a\n")
+    layout, line = ("-f", r"%t %s\n"), b"typed-from a\n"
+    assert cli.run("produce", "typed-to", *layout, stdin=line, code=1).err == refusal
+    cli.run("produce", *layout, stdin=line)
+    cli.run("produce", "typed-to", "--copy", *layout, stdin=line)
     shown = cli.run("consume", "--regex", "typed-(from|to)", "-e", "-f", r"%t\n").out
-    assert sorted(shown.split()) == ["typed-from"] * 4 + ["typed-to"]
+    assert sorted(shown.split()) == ["typed-from"] * 4 + ["typed-to"] * 2
 
 
 def test_bom_and_carriage_returns_are_sent_with_one_warning(cli: Commands) -> None:

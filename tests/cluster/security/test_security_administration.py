@@ -210,7 +210,7 @@ def test_the_quotas_command(secured: Secured) -> None:
     assert "INVALID_REQUEST" in secured.run(f"quotas alter {whose} --set nothing=1", code=1)
 
 
-async def test_resending_dead_letters_needs_only_read_and_write(secured: Secured) -> None:
+async def test_resending_to_a_named_topic_needs_only_read_and_write(secured: Secured) -> None:
     async with Admin(secured.open) as admin, Producer(secured.open) as producer:
         for topic in ("mail", "mail.dead", "salaries"):
             await admin.create_topic(NewTopic(topic, 1))
@@ -230,7 +230,8 @@ async def test_resending_dead_letters_needs_only_read_and_write(secured: Secured
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"
         "sasl.username=erin\nsasl.password=secret\n"
     )
-    outcome = erin.run("dead-letters resend mail.dead 0:0")
+    assert "mail may be compacted" in erin.run("dead-letters resend mail.dead 0:0", code=1)
+    outcome = erin.run("dead-letters resend mail.dead 0:0 --origin mail --to mail")
     assert outcome["topics"] == [{"topic": "mail", "records": 1}]
     refusal = erin.run("dead-letters resend mail.dead 0:1", code=1)
     assert "salaries: TOPIC_AUTHORIZATION_FAILED" in refusal

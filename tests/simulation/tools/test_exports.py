@@ -469,3 +469,17 @@ async def test_new_share_group_prints_the_committed_records_and_ends(world, read
         assert not task.done()
         await producer.abort_transaction()
     assert (await task, reader.numbers) == (0, [0])
+
+
+@pytest.mark.parametrize("committed", [[], [0]])
+@on_one_broker
+async def test_share_group_does_not_wait_for_ever_for_a_transaction(world, reader, committed):
+    await fill(world, numbers=committed)
+    async with Producer(world.bootstrap, transactional_id="p") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"%-10000d" % 1)
+        with pytest.raises(ToolError, match=f"blocked t-0 at offset {len(committed)} for 15 s"):
+            await consume(world, "-e --share g -X default.api.timeout.ms=15000")
+        assert reader.numbers == committed
+        await producer.commit_transaction()
+    assert (await consume(world, "-e --share g"), reader.numbers) == (0, [*committed, 1])

@@ -3,7 +3,6 @@
 import re
 
 import pytest
-from harness.promises import shows
 from simulation.groups.test_documented_queue_losses import ACLS
 from simulation.sdk_world import intercept, simulated
 from simulation.tools.test_moving_replicas import run
@@ -53,20 +52,20 @@ async def test_a_failed_lookup_is_not_taken_for_an_uncompacted_topic(world, monk
 
     await fill(world, "delete")
     intercept(monkeypatch, DescribeConfigsResponse, fail)
-    with pytest.raises(IncompleteError, match="cannot tell whether a topic is compacted"):
+    with pytest.raises(IncompleteError, match="t may be compacted"):
         await resend(world)
     await resend(world)
     assert await world.stored() == [b"new", b"old"]
 
 
-@shows("Without the permission to read a compacted", "Grant `DESCRIBE_CONFIGS` on the topic.")
 @simulated(1, ACLS)
-async def test_the_check_needs_the_permission_to_read_configs(world, capsys):
-    await fill(world, "compact")
+async def test_without_the_permission_to_read_configs_the_topic_must_be_named(world):
+    await fill(world, "delete")
     await run(world, f"{ALLOW} Read --operation Write")
-    await resend(world)
-    assert "You may not read the configs of t." in capsys.readouterr().err
-    await run(world, f"{ALLOW} DescribeConfigs")
-    with pytest.raises(IncompleteError, match="t is compacted"):
+    with pytest.raises(IncompleteError, match=r"t may be compacted.*DESCRIBE_CONFIGS") as refusal:
         await resend(world)
-    assert await world.stored() == [b"new", b"old"]
+    assert await world.stored() == [b"new"]
+    await resend(world, re.search(r"\((--origin .*)\)", str(refusal.value))[1])
+    await run(world, f"{ALLOW} DescribeConfigs")
+    await resend(world)
+    assert await world.stored() == [b"new", b"old", b"old"]

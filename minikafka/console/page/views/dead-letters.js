@@ -183,17 +183,9 @@ function confirm(choice, plan) {
       `The original records are read from ${plan.readsFrom.join(", ")}. Any writer of ` +
         `${choice.name} can name a topic in a dead letter's headers.`,
     );
-  const unchecked =
-    plan.unchecked.length > 0 &&
-    notice(
-      "warn",
-      `The console may not read the configs of ${plan.unchecked.join(", ")}. In a compacted ` +
-        "topic, a resent record replaces any newer value of its key.",
-    );
-  const notes = [skipped, copies, unchecked, gaps];
   openForm({
     title: `${choice.name}: Resend ${plural(plan.total, "dead letter")}?`,
-    body: () => [reads, byTopic(plan.topics), notes, h("p.muted", null, warning)],
+    body: () => [reads, byTopic(plan.topics), skipped, copies, gaps, h("p.muted", null, warning)],
     action: "Resend",
     submit: async () => {
       // The user may tick other dead letters before the response arrives.
