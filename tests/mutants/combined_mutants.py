@@ -42,6 +42,7 @@ from minikafka.server.raft_core.elections import Elections
 from minikafka.server.replication.fetch.implicit_session import ImplicitSession
 from minikafka.server.replication.fetch.reading import PartitionReader
 from minikafka.server.replication.leader import isr_manager
+from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka.server.replication.repair.log_checker import LogChecker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
@@ -60,6 +61,7 @@ from minikafka.sim.combined.audit import (
     STAYS_DELETED,
 )
 from minikafka.sim.combined.catalog import PARTS
+from minikafka.sim.combined.doubt import DOUBTS_ITSELF
 from minikafka.sim.combined.failed_restart import STAYS_ELIGIBLE
 from minikafka.sim.combined.gateway import NOBODY_FENCED
 from minikafka.sim.combined.idle import WHILE_IDLE
@@ -381,7 +383,16 @@ def start_with_the_file_alone(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(broker, "starting_security", lambda own, _, *rest: NodeSecurity(own, *rest))
 
 
+def fence_without_a_lifeline(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(UnreachableBrokers, "has_exited", lambda *_: True)
+
+
+def never_doubt(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(FollowerFetches, "may_be_replaced", lambda *_: False)
+
+
 def judge_each_absence_alone(patch: pytest.MonkeyPatch) -> None:
+    fence_without_a_lifeline(patch)
     patch.setattr(UnreachableBrokers, "lone_absences", lambda brokers: brokers.absences)
     patch.setattr(UnreachableBrokers, "can_fail_over", lambda *_: True)
 
@@ -465,6 +476,12 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "implicit session misses an append": mutant(
         repeat_quiet_responses, "reader, implicit sessions, three partitions", "did not get"
+    ),
+    "refusals count as a death": mutant(
+        fence_without_a_lifeline, "long sessions, proxy outage", NOBODY_FENCED, topology="1+3"
+    ),
+    "isolated leader trusts itself": mutant(
+        never_doubt, "isolated leader", DOUBTS_ITSELF, topology="3"
     ),
     "shared network failure counts as deaths": mutant(
         judge_each_absence_alone, "long sessions, gateway outage", NOBODY_FENCED, topology="1+3"

@@ -174,6 +174,16 @@ class ProxiedCluster(RunningCluster):
         return topic.partitions[0].leader_id
 
 
+def committed_offsets(consumer):
+    """Return the group's offsets, or None if the coordinator has moved during the call."""
+    try:
+        return consumer.committed(consumer.assignment(), TIMEOUT_S)
+    except confluent_kafka.KafkaException as error:
+        if error.args[0].name() not in ("NOT_COORDINATOR", "_WAIT_COORD", "_TRANSPORT"):
+            raise
+        return None
+
+
 def copy_exactly_once(consumer, address):
     """Run the usual exactly-once loop on two inputs. Its first attempt at the last one aborts."""
     write(address, b"first", b"last", topic="input")
@@ -187,7 +197,7 @@ def copy_exactly_once(consumer, address):
         if record.value() == b"last" and not has_aborted:
             has_aborted = True
             producer.abort_transaction(TIMEOUT_S)
-            for committed in consumer.committed(consumer.assignment(), TIMEOUT_S):
+            for committed in wait_until(lambda: committed_offsets(consumer)):
                 committed.offset = max(committed.offset, 0)
                 consumer.seek(committed)
             continue
@@ -199,21 +209,18 @@ def copy_exactly_once(consumer, address):
             return
 
 
-EARLY, LONG_SESSION = "minikafka.early.fencing.enable", {"broker.session.timeout.ms": "600000"}
+LONG_SESSION = {"broker.session.timeout.ms": "600000"}
 OUTAGES = {
-    "longer than a session": ({EARLY: "false"}, True),
-    "shorter than a session": (LONG_SESSION, True),
-    "shorter, without early fencing": (LONG_SESSION | {EARLY: "false"}, False),
+    "longer than a session": ({}, True, False),
+    "shorter than a session": (LONG_SESSION, False, False),
+    "replaced before it doubts itself": (LONG_SESSION, True, True),
 }
 
 
-@shows(
-    "Beside an isolated coordinator",
-    "No remedy is known. `minikafka.early.fencing.enable=false` prevents only those short cases.",
-)
+@shows("Beside an isolated coordinator", "No remedy is known.")
 @pytest.mark.parametrize("outage", OUTAGES)
-async def test_confluent_kafka_repeats_outputs_beside_an_isolated_coordinator(tmp_path, outage):
-    settings, is_moved = OUTAGES[outage]
+async def test_confluent_kafka_repeats_outputs_only_until_the_coordinator_doubts(tmp_path, outage):
+    settings, is_moved, is_early = OUTAGES[outage]
     cluster = ProxiedCluster(tmp_path, settings)
     address = cluster[1].bootstrap
     async with AsyncExitStack() as stack:
@@ -233,6 +240,9 @@ async def test_confluent_kafka_repeats_outputs_beside_an_isolated_coordinator(tm
 
         for proxy in cluster.between_nodes:
             await proxy.stop()
+        if is_early:
+            async with Admin(address) as admin:
+                await admin.unregister_broker(2)
         if is_moved:
             await eventually(cluster.group_coordinator, lambda node_id: node_id == 1)
             # Otherwise, it would be left to chance which broker the producer asks.
@@ -246,4 +256,4 @@ async def test_confluent_kafka_repeats_outputs_beside_an_isolated_coordinator(tm
         outputs = await eventually(
             lambda: asyncio.to_thread(stored, address), lambda found: b"last" in found
         )
-    assert outputs == [b"first"] * (1 + is_moved) + [b"last"]
+    assert outputs == [b"first"] * (1 + is_early) + [b"last"]

@@ -12,6 +12,7 @@ from minikafka.sim.combined import (
     audit,
     careless,
     damage,
+    doubt,
     failed_restart,
     file_actions,
     from_kafka,
@@ -304,8 +305,18 @@ FAULTS: Final = {
         partial(afterwards, idle.outage_before_idle_period), (PEERS, "short fetch timeout"), 3, 2
     ),
     "gateway outage": FaultSpec(
-        partial(afterwards, gateway.outage), (PEERS, "long sessions"), weight=3, at_most=2
+        partial(afterwards, partial(gateway.outage, gateway.close_and_stay_silent)),
+        (PEERS, "long sessions"),
+        weight=3,
+        at_most=2,
     ),
+    "proxy outage": FaultSpec(
+        partial(afterwards, partial(gateway.outage, gateway.refuse_for_one_broker)),
+        (PEERS, "long sessions"),
+        weight=2,
+        at_most=2,
+    ),
+    "isolated leader": FaultSpec(partial(afterwards, doubt.isolate_leader), (PEERS,), at_most=1),
     "slow names": FaultSpec(name_faults.slow_names, at_most=2),
     "failing names": FaultSpec(name_faults.failing_names, at_most=2),
     "stale names": FaultSpec(name_faults.stale_names, (PEERS,), weight=2, at_most=2),

@@ -17,7 +17,8 @@ from minikafka.testing import Cluster
 from minikafka_client import Admin, Producer
 
 FIRST = TopicPartition("t", 0)
-CONFIG = {"broker.session.timeout.ms": 3000, "replica.lag.time.max.ms": 3000}
+SHORT_SESSION = {"broker.session.timeout.ms": 3000, "broker.heartbeat.interval.ms": 300}
+LONG_SESSION = {"broker.session.timeout.ms": 600_000}
 
 
 class Scene:
@@ -41,8 +42,12 @@ class Scene:
         assert await next_offset(consumer) == 0
         return consumer
 
-    async def isolate(self):
+    async def isolate(self, is_early=True):
+        """Cut the old leader off. It is replaced early, before it doubts itself, or in time."""
         await self.faults.cut(self.old, peers=self.others)
+        if is_early:
+            async with Admin(self.kafka.addresses[self.others[0]]) as admin:
+                await admin.unregister_broker(self.old)
         for node in self.others:
             async with Admin(self.kafka.addresses[node]) as admin:
                 await eventually(
@@ -52,8 +57,11 @@ class Scene:
 
 
 @pytest.fixture
-async def scene():
-    async with Cluster(3, config=CONFIG, topics=["t"]) as kafka, AsyncExitStack() as stack:
+async def scene(request):
+    config = getattr(request, "param", LONG_SESSION)
+    async with Cluster(3, config=config, topics=["t"]) as kafka, AsyncExitStack() as stack:
+        if kafka.leader("t") == kafka.controller():  # The others must be able to act at once.
+            await kafka.aio.faults.move_leader("t")
         scene = Scene(kafka, stack)
         await scene.write(2)
         yield scene
@@ -89,6 +97,15 @@ async def test_a_deposed_leader_resets_a_position_that_is_in_the_log(scene, vani
     async with asyncio.timeout(TIMEOUT_S):
         assert await latest.position(FIRST) == (10 if vanishes else 2)
     assert await next_offset(earliest) == 0
+
+
+@pytest.mark.parametrize("scene", [SHORT_SESSION], indirect=True)
+async def test_a_leader_whose_session_has_expired_resets_nothing(scene):
+    consumer = await scene.consumer(auto_offset_reset="none")
+    await scene.isolate(is_early=False)
+    await scene.write(8)
+    consumer.seek(FIRST, 5)
+    assert await next_offset(consumer) == 5
 
 
 @shows("A leader that is isolated or paused", "Stop an isolated node.")

@@ -4,6 +4,7 @@ import pytest
 from property.sdk_programs.kinds import KINDS, draw_features, run_program
 from property.sdk_programs.program import BrokenPromise
 
+from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka_client import Consumer, TransactionHandle
 from minikafka_client.consumer.leases import Leases
 from minikafka_client.coordinator import Coordinator
@@ -96,6 +97,7 @@ def test_a_planted_producer_that_takes_a_leftover_tasks_records_is_found(monkeyp
 def test_a_consumer_that_stays_with_an_isolated_coordinator_is_found(
     features, found_by, monkeypatch
 ):
+    monkeypatch.setattr(FollowerFetches, "may_be_replaced", lambda *_: False)  # As in Kafka.
     run_program("pipeline", found_by, set(features.split()))
     monkeypatch.setattr(Coordinator, "follow", lambda *_: None)
     with pytest.raises(BrokenPromise, match="copied twice"):

@@ -10,6 +10,7 @@ from simulation.sdk_world import SINGLE_COPY, intercept, simulated
 
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorResponse
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
+from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka.sim.cluster import topologies
 from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 from minikafka_client.cluster import broker_check
@@ -25,6 +26,14 @@ PROTOCOLS = [{"group_protocol": "classic"}, {"group_protocol": "consumer"}]
 def _late_broker_checks(monkeypatch):
     """Keep the periodic check from noticing the isolation first, as it does in some runs."""
     monkeypatch.setattr(broker_check, "_INTERVAL_S", 60)
+
+
+@pytest.fixture(autouse=True)
+def doubts(request, monkeypatch):
+    """Unless a test sets this, the old coordinator answers, as in Kafka or in its first seconds."""
+    if not (doubts := getattr(request, "param", False)):
+        monkeypatch.setattr(FollowerFetches, "may_be_replaced", lambda *_: False)
+    return doubts
 
 
 def consumer_of(world, *topics, **options):
@@ -179,6 +188,22 @@ async def test_losing_the_new_coordinator_leads_back_unless_the_node_is_stopped(
             world.network.heal("app", node)
         await copy(consumer, producer)
         assert await output(world) == [b"0", b"1" if is_stopped else b"0"]
+
+
+@pytest.mark.parametrize("doubts", [True], indirect=True)
+@simulated(3, SETTINGS)
+async def test_a_coordinator_in_doubt_misleads_no_consumer_with_assign(world):
+    async with failed_over(world) as (consumer, producer):
+        await copy(consumer, producer)
+        await consumer.close()
+        async with consumer_of(world) as restarted:
+            restarted.assign([INPUT])
+            copying = asyncio.ensure_future(copy(restarted, producer))
+            await asyncio.sleep(8)
+            for peer in ("b2", "b3"):
+                world.network.heal("b1", peer)
+            await copying
+        assert await world.stored() == [b"0", b"1"]
 
 
 @simulated(1)

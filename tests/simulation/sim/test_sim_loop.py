@@ -154,7 +154,7 @@ def test_peers_notice_a_kill_immediately_and_a_power_loss_late() -> None:
 
             client = loop.run_until_complete(_outlive(loop, server, power))
             ends[power] = client.lost_at_s
-            assert isinstance(client.error, ConnectionResetError)
+            assert isinstance(client.error, ConnectionResetError) if power else client.error is None
     assert ends[False] < 1 < 30 < ends[True] < 31
 
 

@@ -81,7 +81,8 @@ async def test_large_leadership_change_is_summarized(
 ) -> None:
     await node.create("t", 500)
     caplog.clear()
-    node.host.fence_dead_broker(1, node.quorum.image.brokers[1].epoch)
+    epoch = node.host.unreachable.exited[1] = node.quorum.image.brokers[1].epoch
+    node.host.fence_dead_broker(1, epoch)
     fenced, first, *named, others = caplog.messages
     assert (
         fenced == "broker 1 is fenced; the process of broker 1 has exited, or its disk has stalled"

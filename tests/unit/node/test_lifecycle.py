@@ -93,6 +93,7 @@ async def test_unregistered_broker_registers_again(make_node: Any) -> None:
 async def test_wrongly_fenced_broker_sends_a_heartbeat_immediately(make_node: Any) -> None:
     node = await make_node()
     lifecycle = await join(node, 2)
+    node.host.unreachable.exited[2] = lifecycle.broker_epoch
     node.host.fence_dead_broker(2, lifecycle.broker_epoch)
     await node.quorum.committed(node.quorum.log_end_offset - 1)
     found = await until_up(node, 2)

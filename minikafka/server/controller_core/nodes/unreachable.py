@@ -33,18 +33,26 @@ class UnreachableBrokers:
     `dead` maps the id of each broker that refuses connections to its broker epoch. `absences` has
     the other brokers. `never_reached` has the brokers that this node has not reached since they
     registered their endpoint, for example because it does not know their listener.
+
+    A proxy can imitate all of that, so only the brokers in `exited` are fenced early. It has the
+    epoch of each broker that has closed a trusted lifeline (docs/design/quorum.md#lifelines).
     """
 
     def __init__(self) -> None:
         self.dead: dict[int, int] = {}
         self.absences: dict[int, Absence] = {}
         self.never_reached: set[int] = set()
+        self.exited: dict[int, int] = {}
         self._left_ms: dict[int, int] = {}
         """When each broker's latest absence began, if it has ended with a return or a death."""
 
     def has_left(self, broker_id: int) -> bool:
         """Return whether a broker has closed its connection and has not been reached since."""
         return broker_id in self.absences or broker_id in self.dead
+
+    def has_exited(self, broker_id: int, broker_epoch: int) -> bool:
+        """Return whether a broker has closed its lifeline of this epoch, and opened no other."""
+        return self.exited.get(broker_id) == broker_epoch
 
     def refused(self, broker_id: int, broker_epoch: int) -> None:
         """Record that a broker refuses connections."""
