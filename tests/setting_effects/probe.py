@@ -18,6 +18,7 @@ from setting_effects.cluster import Cluster
 from setting_effects.nodes import PLANS, ProcessNode, SimulatedNode
 
 _SMALL_CLUSTER = {
+    "default.replication.factor": "1",
     "offsets.topic.num.partitions": "1",
     "offsets.topic.replication.factor": "1",
     "transaction.state.log.num.partitions": "1",

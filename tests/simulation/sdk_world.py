@@ -13,6 +13,9 @@ SETTINGS = {
     "offsets.topic.num.partitions": "1",
     "transaction.state.log.num.partitions": "1",
     "group.initial.rebalance.delay.ms": "0",
+    # A test chooses its replication. The defaults are in quorum/test_default_replication.py.
+    "default.replication.factor": "1",
+    "min.insync.replicas": "1",
 }
 SINGLE_COPY = {
     "offsets.topic.replication.factor": "1",

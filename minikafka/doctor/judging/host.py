@@ -11,6 +11,7 @@ from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.disks import judge_local_disk
 from minikafka.doctor.judging.wording import named, some
 from minikafka.doctor.observations import Directory, Host, Obstacle, Probe
+from minikafka.server.node.formatting.creation import HOW_TO_CREATE
 from minikafka.server.node.formatting.lost_identity import identity_remedy
 from minikafka.server.raft_runtime.storage import empty_directory_remedy, is_sole_voter
 from minikafka.text.cluster_ids import BACKSLASH_ADVICE, differ_only_in_backslashes, names_cluster
@@ -208,7 +209,7 @@ def _missing_metadata(
             "metadata-missing",
             f"The node cannot start: {first.path} has no meta.properties, and "
             "minikafka.cluster.creation.enable=false forbids creating a cluster.",
-            "Check that the disk is mounted. To create a cluster, run `minikafka storage format`.",
+            f"Check that the disk is mounted, and that log.dirs names it. {HOW_TO_CREATE}",
             (first.path,),
         )
 

@@ -29,6 +29,7 @@ from minikafka.server.log.directories.partition_directories import (
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.log.formats.loss_notes import describe_losses, noted_losses
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
+from minikafka.server.node.formatting.creation import temporary_folders
 from minikafka.server.raft_core.election_state import FILE_NAME as QUORUM_STATE
 from minikafka.server.raft_runtime.committed import CONFLICT_FILE
 from minikafka.server.raft_runtime.inspection import StoredMetadata, inspect_stored
@@ -181,8 +182,7 @@ def _temporary_folder(path: Path) -> str | None:
     """Return the temporary folder that holds `path`, unless the data is disposable or on a volume
     that is mounted within that folder.
     """
-    names = ("/tmp", "/var/tmp", "/dev/shm", os.environ.get("TMPDIR"), os.environ.get("TEMP"))
-    folders = {os.path.realpath(name) for name in names if name}
+    folders = temporary_folders(os.environ)
     real = Path(os.path.realpath(path))
     for each in (real, *real.parents):
         if str(each) in folders:

@@ -26,16 +26,31 @@ class Safeguard(NamedTuple):
         loss: A clause that says what can happen without the safeguard.
         on_kafka: A sentence that says how to prevent that loss on Apache Kafka.
         role: The value in `process.roles` of the nodes that have the safeguard.
+        is_stored: Whether a new cluster stores the value, so that it survives a move to Kafka.
     """
 
     key: str
     loss: str
     on_kafka: str
     role: str = "broker"
+    is_stored: bool = False
 
 
 SAFEGUARDS: Final = (
     Safeguard(BROKER_FLUSH_COUNT, UNFLUSHED, f"Set {BROKER_FLUSH_COUNT}=1 in the file."),
+    Safeguard(
+        "default.replication.factor",
+        "a new topic gets one replica, however many brokers there are",
+        "Set default.replication.factor=3 in the file, or the number of brokers if that is lower.",
+        role="controller",
+    ),
+    Safeguard(
+        "min.insync.replicas",
+        "a new cluster lets a single replica acknowledge a record",
+        "Set min.insync.replicas=2 in the file before you create a cluster.",
+        role="controller",
+        is_stored=True,
+    ),
 )
 
 #: The values that replace the declared defaults on a node that emulates Kafka.
@@ -44,7 +59,7 @@ EMULATED_DEFAULTS: Final[Mapping[str, object]] = {BROKER_FLUSH_COUNT: LONG_MAX}
 
 def left_to_defaults(settings: NodeSettings) -> list[Safeguard]:
     """Return a node's safeguards that no explicit setting replaces. The node loses exactly these if
-    it emulates Kafka or moves to Kafka.
+    it emulates Kafka, and those that are not stored if it moves to Kafka.
     """
     return [
         each

@@ -42,6 +42,8 @@ _EQUAL_SPEEDS_SHARE: Final = 0.15
 _EXTREME_SHARE: Final = 0.4
 _DESTRUCTIVE_ADMINS_SHARE: Final = 0.3
 _RACKS_SHARE: Final = 0.3
+_DEFAULT_REPLICATION: Final = {"default.replication.factor": "3", "min.insync.replicas": "2"}
+"""What a cluster with three voters chooses by itself, unless it emulates Kafka."""
 FLUSHING_SHARE: Final = 0.7
 """The share of the seeds whose nodes have the default settings. The others emulate Kafka."""
 
@@ -173,10 +175,22 @@ def random_parameters(
 
 
 def with_durability(parameters: ClusterParameters, durability: Durability) -> ClusterParameters:
-    """Return parameters whose nodes either emulate Kafka, or flush without any setting."""
+    """Return parameters whose nodes either emulate Kafka, or flush and replicate by default."""
     if durability == "page-cache":
         return parameters._replace(settings=parameters.settings | {EMULATE_KAFKA: "true"})
-    return parameters._replace(topics=tuple(e._replace(durable=False) for e in parameters.topics))
+    topics = tuple(each._replace(durable=False) for each in parameters.topics)
+    return with_default_replication(parameters._replace(topics=topics))
+
+
+def with_default_replication(parameters: ClusterParameters) -> ClusterParameters:
+    """Return parameters without the replication settings, if the nodes choose the same values."""
+    settings = parameters.settings
+    voter_count = sum(plan.is_controller for plan in TOPOLOGIES[parameters.topology])
+    has_defaults = _DEFAULT_REPLICATION.items() <= settings.items()
+    if voter_count < 3 or EMULATE_KAFKA in settings or not has_defaults:
+        return parameters
+    others = {key: value for key, value in settings.items() if key not in _DEFAULT_REPLICATION}
+    return parameters._replace(settings=others)
 
 
 def between(random: Random, low: float, high: float) -> float:

@@ -15,7 +15,12 @@ from typing import Final
 
 from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.sim.cluster.cluster import SimCluster
-from minikafka.sim.cluster.parameters import ClusterParameters, between, pick
+from minikafka.sim.cluster.parameters import (
+    ClusterParameters,
+    between,
+    pick,
+    with_default_replication,
+)
 from minikafka.sim.cluster.schedule import TARGETS, Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 from minikafka.sim.combined import (
@@ -156,7 +161,7 @@ def _draw_parameters(loop: SimLoop, topology: str, names: set[str]) -> ClusterPa
     if "fsync" not in names:
         settings[EMULATE_KAFKA] = "true"
     random = loop.stream("cluster").random
-    return ClusterParameters(
+    parameters = ClusterParameters(
         topology,
         choose_values(settings, lambda key: loop.stream(f"setting {key}").random),
         dynamic_voters="dynamic voters" in names,
@@ -172,6 +177,7 @@ def _draw_parameters(loop: SimLoop, topology: str, names: set[str]) -> ClusterPa
         racks="racks" in names,
         users=rights.USERS if "ACLs" in names else (),
     )
+    return with_default_replication(parameters)
 
 
 def _draw_faults(

@@ -509,11 +509,12 @@ def test_refused_metadata_leads_to_the_doctors_advice(node: Node) -> None:
 
 
 def test_a_safer_default_is_a_note_until_the_file_has_its_remedy(node: Node) -> None:
-    (note,) = node.report()["notes"]
-    assert note["code"] == "kafka-weaker-default"
-    assert "a power failure can lose acknowledged records" in note["problem"]
-    key, value = note["remedy"].split()[1].split("=")
-    node.edit({key: value})
+    notes = {each["subjects"][0]: each for each in node.report()["notes"]}
+    assert {each["code"] for each in notes.values()} == {"kafka-weaker-default"}
+    assert "a power failure can lose" in notes["log.flush.interval.messages"]["problem"]
+    assert "one replica" in notes["default.replication.factor"]["problem"]
+    assert "min.insync.replicas" not in notes  # The cluster has stored it.
+    node.edit(dict(each["remedy"].split()[1].split("=") for each in notes.values()))
     assert not node.report()["notes"]
-    node.edit({key: None, "minikafka.emulate.kafka": "true"})
+    node.edit(dict.fromkeys(notes) | {"minikafka.emulate.kafka": "true"})
     assert [each["code"] for each in node.report()["notes"]] == ["kafka-ignored"]

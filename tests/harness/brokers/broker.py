@@ -31,6 +31,7 @@ from harness.waiting import TIMEOUT_S, WaitTimedOut, wait_until
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.runtime.ports import CAN_RESERVE_PORTS, is_port_taken
+from minikafka.server.node.formatting.creation import temporary_folders
 
 if sys.platform == "win32":
     import msvcrt
@@ -284,7 +285,11 @@ class RunningBroker:
     def _command(self) -> list[str]:
         if self.software is Software.APACHE:
             return apache.server_command(self.properties_file, self.jvm_flags)
-        return [self.python, "-m", "minikafka.broker", str(self.properties_file)]
+        command = [self.python, "-m", "minikafka.broker", str(self.properties_file)]
+        if not any(map(self.log_dir.resolve().is_relative_to, temporary_folders(os.environ))):
+            # Benchmarks and long runs can keep their data in a lasting directory.
+            command.append("--override=minikafka.cluster.creation.enable=true")
+        return command
 
     def _wait_for_response(
         self, api: str, send: Callable[[Wire], object], timeout_s: float

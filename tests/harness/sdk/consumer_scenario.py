@@ -22,6 +22,8 @@ from minikafka.sim.node import BrokerNode
 from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 
 SETTINGS = {
+    "default.replication.factor": "1",
+    "min.insync.replicas": "1",
     "offsets.topic.num.partitions": "1",
     "offsets.topic.replication.factor": "1",
     "transaction.state.log.num.partitions": "1",

@@ -163,6 +163,12 @@ def test_seed_with_all_parts_is_reproducible_in_another_process() -> None:
     assert f"ok, digest {digest:08x}" in output_of_subprocess(arguments)
 
 
+def test_only_nodes_that_emulate_kafka_need_settings_for_their_replication() -> None:
+    safe, emulating = (plan(1, topology="3", **{how: ("fsync",)}) for how in ("forced", "omitted"))
+    assert "min.insync.replicas" not in safe.parameters.settings
+    assert emulating.parameters.settings["min.insync.replicas"] == "2"
+
+
 def test_one_more_part_or_fault_changes_no_other_choice() -> None:
     for seed in range(10):
         less, more = (plan(seed, **{how: ("reader", "kill")}) for how in ("omitted", "forced"))

@@ -23,6 +23,7 @@ leader when another is in sync. `handover` moves a transaction coordinator to a 
 does the same, but only fails the replica of the last follower.
 """
 _SETTINGS = {
+    "min.insync.replicas": "1",  # Topics with two replicas must stay writable without one of them.
     "broker.session.timeout.ms": "4000",
     "broker.heartbeat.interval.ms": "1000",
     "replica.lag.time.max.ms": "4000",

@@ -57,10 +57,10 @@ examples:
   minikafka storage info -c server.properties
 """,
     "format": """\
-Format the directories of a node. A node formats empty directories at its first
-start, so you need this only to choose feature levels, to create the first
-SCRAM users, to start a dynamic quorum with several voters, to replace one of
-several disks, or if the node's settings forbid creating a cluster.
+Format the directories of a node. You need this to create a cluster in lasting
+directories, to choose feature levels, to create the first SCRAM users, to start
+a dynamic quorum with several voters, or to replace one of several disks. A node
+that joins a cluster, or has a relative or temporary directory, formats itself.
 
 examples:
   # Use the same id, from random-uuid, on all nodes of a cluster.

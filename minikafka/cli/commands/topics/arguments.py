@@ -182,7 +182,7 @@ def _add_creating(creating: ArgumentParser) -> None:
         type=int,
         default=-1,
         metavar="N",
-        help="the number of replicas (default: the controller's default.replication.factor)",
+        help="the number of replicas (default: default.replication.factor, or up to 3 if unset)",
     )
     creating.add_argument(
         "-c",

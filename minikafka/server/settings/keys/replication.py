@@ -22,7 +22,9 @@ class ReplicationSettings(Declared):
         dynamic="cluster-wide",
         doc="The leader rejects writes with acks=all while fewer than this many replicas are in "
         "sync. With eligible leader replicas, the cluster stores a value that overrides the "
-        "file's, so change it with `minikafka configs alter broker`.",
+        "file's, so change it with `minikafka configs alter broker`. If this is unset, a "
+        "new cluster stores 2 if its controller's default.replication.factor is at least 3, or if "
+        "that is unset and there are at least three voters and three replicas for offsets.",
     )
     unclean_leader_election_enable = setting(
         "unclean.leader.election.enable",
