@@ -13,7 +13,7 @@ from typing import Any, ClassVar
 from minikafka.server.settings.broker import BrokerSettings, find_setting, unprefixed
 from minikafka.server.settings.declare import Setting, SettingError, SettingRequestError
 from minikafka.server.settings.dynamic import ONE_LISTENER
-from minikafka.server.settings.kinds import LIST_TYPE
+from minikafka.server.settings.kinds import LIST_TYPE, has_duplicates
 from minikafka.server.settings.references import provider_names, require_no_references
 from minikafka.server.settings.resources import (
     group_settings,
@@ -198,10 +198,26 @@ def alter_broker(
             declared = find_setting(unprefixed(key))
             if declared is not None:
                 declared.parse(text)
+                _require_distinct(declared, text)
         _require_connections(broker.with_dynamic(altered, {}))
     except SettingError as error:
         raise SettingRequestError(error.key, error.value, error.allowed, str(error)) from None
     return altered
+
+
+def _require_distinct(declared: Setting[Any], text: str) -> None:
+    """Raise SettingError if a new value is a list that contains an element twice.
+
+    As in Kafka, a node drops the duplicates in its file, and `config.providers` may have them.
+    """
+    key = declared.key
+    if (
+        declared.kind.config_type == LIST_TYPE
+        and key != "config.providers"
+        and has_duplicates(text)
+    ):
+        whole = f"Configuration '{key}' values must not be duplicated."
+        raise SettingError(key, text, "values that are not duplicated", whole)
 
 
 def _require_connections(broker: BrokerSettings) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from minikafka.server.settings.declare import SettingError
-from minikafka.server.settings.kinds import parse_list
+from minikafka.server.settings.kinds import has_duplicates
 
 _BOUNDED = {
     "consumer": ("heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"),
@@ -46,7 +46,7 @@ def require_group_limits(given: Mapping[str, str], value: Callable[[str], Any]) 
 def require_distinct_tags(given: Mapping[str, str], key: str) -> None:
     """Raise SettingError if the list of client tags in the setting `key` has a duplicate."""
     text = given.get(key, "")
-    if text.strip() and len(parse_list(text)) <= text.count(","):  # Parsing drops duplicates.
+    if has_duplicates(text):
         raise SettingError(
             key, text, "distinct keys", f"{key} must not contain duplicate tag keys."
         )

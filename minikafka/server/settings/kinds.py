@@ -121,6 +121,11 @@ def parse_list(text: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(part.strip() for part in word.split(","))) if word else ()
 
 
+def has_duplicates(text: str) -> bool:
+    """Return whether a comma-separated list contains an element twice."""
+    return 0 < len(parse_list(text)) <= text.count(",")
+
+
 def parse_map(text: str) -> list[tuple[str, str]]:
     """Split a comma-separated list of `key:value` into trimmed pairs, and skip empty elements.
 

@@ -15,12 +15,14 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.serialization import Encoding, PrivateFormat
 from harness.brokers.broker import RunningBroker, Software, free_port, target
+from harness.protocol.peer import Peer
 from harness.security.certificates import Identity, jks, pkcs12_trust_store
 from harness.tools.advice import EAGER_CHECK, RECORD_COUNT, fill, flip_bit
 from harness.tools.commands import Commands, Done, captured
 from harness.waiting import wait_until
 
 from minikafka.cli.main import main
+from minikafka.protocol.messages import incremental_alter_configs as alter
 from minikafka.records.batch import HEADER_BYTES, encode_batch, walk
 from minikafka.server.log.formats.checkpoints import encode_flushed_shutdown
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
@@ -385,7 +387,7 @@ def test_target_of_a_providers_link_is_allowed(node: Node) -> None:
 @pytest.mark.parametrize(
     ("key", "values", "later"),
     [
-        ("log.local.retention.ms", [-1], {}),
+        ("log.local.retention.bytes", [100], {"log.retention.bytes": 50}),
         ("num.replica.fetchers", [2, 4], {}),
         ("metric.reporters", ["shop.Reporter"], {}),
         ("log.cleaner.threads", [2], {"log.cleaner.dedupe.buffer.size": 2 << 20}),
@@ -410,7 +412,12 @@ def test_conflicting_config_is_deleted(
 
 def test_list_is_set_without_its_repetition(node: Node) -> None:
     node.start()
-    node.alter("broker", "--set", "log.cleanup.policy=compact,compact")
+    # A broker refuses this value, which earlier versions have stored. A controller does not check.
+    config = alter.AlterableConfig(name="log.cleanup.policy", value="compact,compact")
+    resource = alter.AlterConfigsResource(resource_type=4, resource_name="", configs=[config])
+    with Peer(node.host, node.controller_port) as peer:
+        peer.call(alter.IncrementalAlterConfigsRequest(resources=[resource]), 1)
+    node.alter("broker", "--set", "log.retention.ms=1000000000")  # This waits for the broker.
     assert node.problems() == {"repeated-value": ["log.cleanup.policy"]}
     node.alter("broker", "--set", "log.cleanup.policy=compact,delete")
     assert not node.problems()

@@ -45,12 +45,6 @@ REJECTED_ONLY_BY_US = {
 ACCEPTED_ONLY_BY_US = {
     # minikafka loads no class, and warns that the setting has no effect.
     "group.streams.topology.description.plugin.class": {"", "com.example.Absent"},
-    # Kafka drops duplicates only at startup. minikafka also drops them in a dynamic update.
-    "metric.reporters": {"x,x"},
-    "sasl.enabled.mechanisms": {"x,x"},
-    "sasl.kerberos.principal.to.local.rules": {"x,x"},
-    "ssl.cipher.suites": {"x,x"},
-    "ssl.enabled.protocols": {"x,x"},
 }
 
 #: Combinations that contain one of these settings may get a different result than in Kafka.
