@@ -9,6 +9,7 @@ import asyncio
 import weakref
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import count
 from queue import SimpleQueue
 from threading import Lock, Thread
@@ -70,18 +71,34 @@ class FlushTurns:
 
 
 class _Round:
-    """Calls `flush` for each of `targets`, in all the threads that call `work`."""
+    """Calls `flush` for each of `targets`, in all the threads that call `work`.
 
-    __slots__ = ("_flush", "_left", "_on_end", "_working", "busy_s", "outcomes")
+    They first call `prepare` for the targets that must wait for a thread.
+    """
+
+    __slots__ = (
+        "_flush",
+        "_left",
+        "_on_end",
+        "_prepare",
+        "_waiting",
+        "_working",
+        "busy_s",
+        "outcomes",
+    )
 
     def __init__(
         self,
+        prepare: Callable[[Any], None],
         flush: Callable[[Any], None],
         targets: Sequence[Any],
         thread_count: int,
         on_end: Callable[[], object],
     ) -> None:
+        self._prepare = prepare
         self._flush = flush
+        # The threads share these iterators, which give each item to only one of them.
+        self._waiting = iter(targets[thread_count:])
         self._left = iter(list(enumerate(targets)))
         self._working = iter(list(range(thread_count - 1, -1, -1)))
         self._on_end = on_end
@@ -90,6 +107,9 @@ class _Round:
 
     def work(self) -> None:
         began_s = monotonic()
+        with suppress(Exception):  # The preparation only saves time, and the round must end.
+            for target in self._waiting:
+                self._prepare(target)
         for index, target in self._left:
             try:
                 self._flush(target)
@@ -120,10 +140,16 @@ class FlushThreads:
         weakref.finalize(self, _stop, self._queue, self._threads)
 
     def start(
-        self, flush: Callable[[Any], None], targets: Sequence[Any], release: Callable[[], None]
+        self,
+        prepare: Callable[[Any], None],
+        flush: Callable[[Any], None],
+        targets: Sequence[Any],
+        release: Callable[[], None],
     ) -> asyncio.Future[Outcomes]:
         """Start a round that calls `flush` for each target, and return a future with each call's
         exception or None. `release` runs on the loop at the end, even if the future is cancelled.
+
+        `prepare` is called ahead of `flush` if a target has to wait for a thread.
         """
         loop = asyncio.get_running_loop()
         size = len(targets)
@@ -140,7 +166,7 @@ class FlushThreads:
                     each.set_result(started.outcomes)
             release()
 
-        started = _Round(flush, targets, width, lambda: loop.call_soon_threadsafe(end))
+        started = _Round(prepare, flush, targets, width, partial(loop.call_soon_threadsafe, end))
         self._waiting[ended] = []
         self._busy_count += width
         for _ in range(width):

@@ -9,7 +9,7 @@ import pytest
 from harness.system_calls import failing_slowly, refusing
 from harness.waiting import eventually
 
-from minikafka.runtime.disk import flush_threads
+from minikafka.runtime.disk import flush_threads, local_disk
 from minikafka.runtime.disk.local_disk import LocalDisk
 
 SYNC_DATA = "minikafka.runtime.disk.local_file.sync_data"
@@ -96,6 +96,20 @@ async def test_an_exception_ends_no_thread_and_drops_no_other_file(disk, files, 
     for _ in range(40):
         outcomes = await disk.flush_together(files)
         assert [type(each) for each in outcomes if each] == [MemoryError] == [type(outcomes[1])]
+
+
+@pytest.mark.parametrize("is_broken", [False, True])
+async def test_waiting_files_start_their_writes_first(disk, files, monkeypatch, is_broken):
+    def start_writing(fd):
+        events.append("write")
+        refusing(errno.ENOSYS)() if is_broken else start(fd)
+
+    events, start = [], local_disk.start_writing
+    monkeypatch.setattr(flush_threads, "THREADS_PER_ROUND", 1)
+    monkeypatch.setattr(local_disk, "start_writing", start_writing)
+    monkeypatch.setattr(SYNC_DATA, lambda fd: events.append("flush"))
+    assert await disk.flush_together(files) == [None] * 4
+    assert events == ["write"] * (1 if is_broken else 3) + ["flush"] * 4
 
 
 async def test_a_round_may_have_more_files_than_descriptors(disk, tmp_path, monkeypatch):
