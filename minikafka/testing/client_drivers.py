@@ -89,6 +89,7 @@ class KitOutbox(KitDriver, Outbox):
         self.transactions.end_tasks()
 
     def put(self, *arguments: Any) -> None:
+        self.thread.check_open()
         self._pass_to(self.client, *arguments)
 
     def put_in(self, handle: TransactionHandle[Any, Any], *arguments: Any) -> None:
@@ -105,6 +106,8 @@ class KitOutbox(KitDriver, Outbox):
         timestamp_ms: int | None,
         observer: Callable[[Delivery], None] | None = None,
     ) -> None:
+        if observer is None:
+            self.note_poster()
         method: Callable[..., Any] = sender.post if observer is None else sender.send
         send = partial(
             method,

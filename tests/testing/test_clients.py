@@ -12,6 +12,7 @@ from minikafka_client import (
     Admin,
     Consumer,
     Producer,
+    RecordsLost,
     ShareConsumer,
     TransactionAborted,
     TransactionStateError,
@@ -143,6 +144,19 @@ async def test_an_async_block_yields_a_handle_for_coroutines_and_threads(one):
             with pytest.raises(TransactionStateError):
                 handle.post("t", b"late")
     one.assert_values("t", [b"post", b"send", b"many", b"thread"])
+
+
+async def test_the_producer_raises_for_a_lost_record_in_both_modes(one):
+    def post_and_flush():
+        p.post("t", bytes(2 << 20))
+        p.flush()
+
+    async with connect(Producer, one.bootstrap) as p:
+        p.post("t", bytes(2 << 20))
+        with pytest.raises(RecordsLost):
+            await asyncio.to_thread(post_and_flush)
+        with pytest.raises(RecordsLost):
+            await p.flush()
 
 
 async def test_the_producer_takes_only_the_sends_of_the_open_block(one):

@@ -48,6 +48,8 @@ class UndeliveredReporter:
     """Keeps records until their outcome is known, and calls `on_undelivered` in its own thread."""
 
     def __init__(self, callback: Callable[[UndeliveredRecord], object]) -> None:
+        self.on_unsaved: Callable[[ClientError], None] = lambda _: None
+        """Receives a record's error if the callback raises and no future has reported it."""
         self._callback = callback
         self._pending: dict[ProduceResult, list[tuple[QueuedRecord, int, Delivery]]] = {}
         self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
@@ -71,9 +73,10 @@ class UndeliveredReporter:
             if (batch := delivery.batch) not in self._pending:
                 batch.wait().add_done_callback(lambda _: self._review(batch))
             self._pending.setdefault(batch, []).append((record, size_bytes, delivery))
-        elif (error := delivery.failure) is not None and not self._has_ended:
+        elif (error := delivery.batch.failure) is not None and not self._has_ended:
             self._failed_bytes += size_bytes
-            self._jobs.put(partial(self._report, UndeliveredRecord(*record, error), size_bytes))
+            undelivered = UndeliveredRecord(*record, error)
+            self._jobs.put(partial(self._report, undelivered, size_bytes, delivery))
 
     def catch_up(self, patience_ms: float) -> None:
         """Wait for the calls so far. Raise Timeout if one takes longer than `patience_ms`."""
@@ -128,9 +131,11 @@ class UndeliveredReporter:
             job()
         self._thread_id = None
 
-    def _report(self, record: UndeliveredRecord, size_bytes: int) -> None:
+    def _report(self, record: UndeliveredRecord, size_bytes: int, delivery: Delivery) -> None:
         try:
             self._callback(record)
         except (Exception, SystemExit):  # The other records must still be reported.
             logger.exception("on_undelivered raised an exception for a record of %s", record.topic)
+            if delivery.index not in delivery.batch.examined:
+                self.on_unsaved(record.error)
         self._reported_bytes += size_bytes

@@ -232,6 +232,60 @@ def test_a_default_read_is_complete_and_hides_aborted_records(run_program, first
     assert run_program(program, first=first) == ""
 
 
+def test_a_greenlet_receives_its_error_after_another_has_taken_it(run_program):
+    # The producer is older than the patch, as it is with gunicorn's --preload.
+    program = """
+        producer = Producer(bootstrap)
+        import gevent.monkey; gevent.monkey.patch_all(ssl=False)
+        def request(value):
+            producer.post(topic, value)
+            try:
+                producer.flush()
+            except ClientError as error:
+                return type(error).__name__
+        producer.post(topic, bytes(2 << 20))
+        outcomes = [gevent.spawn(request, b"0").get(), gevent.spawn(request, b"1").get()]
+        outcomes += [request(b"2"), request(b"3")]
+        assert outcomes == ["RecordsLost", None] * 2, outcomes
+    """
+    assert "MESSAGE_TOO_LARGE" in run_program(program)
+
+
+@posix_only
+def test_a_forked_worker_raises_for_its_own_losses_only(run_program):
+    program = """
+        from minikafka_client import RecordsLost
+        def fails(call):
+            try:
+                call()
+            except RecordsLost:
+                return True
+            return False
+        producer = Producer(bootstrap)
+        producer.post(topic, bytes(2 << 20))
+        producer.send(topic, b"0")
+        for uses_producer in False, True:
+            if os.fork() == 0:
+                for value in [b"1", bytes(2 << 20), b"2"] * uses_producer:
+                    producer.post(topic, value)
+                    assert fails(producer.flush) == (len(value) > 1)
+                os._exit(fails(producer.close))
+            assert os.wait()[1] == 0
+        assert fails(producer.flush)
+    """
+    run_program(program)
+
+
+@pytest.mark.parametrize("status", [0, 3])
+def test_the_exit_logs_a_loss_and_keeps_the_programs_status(python, stage, status):
+    program = f"p = Producer(bootstrap); p.post(topic, bytes(2 << 20)); sys.exit({status})"
+    process = python("-c", PRELUDE + program, stage.bootstrap, stage.topic)
+    _, errors = process.communicate(timeout=90)
+    assert process.returncode == status
+    assert "MESSAGE_TOO_LARGE" in errors
+    assert "Traceback" not in errors
+
+
 def test_other_greenlets_run_during_a_call(run_program):
     program = """
         producer = Producer(bootstrap)
@@ -335,6 +389,29 @@ def test_gunicorn_loses_no_record(python, stage, tmp_path, workers):
         server.terminate()
         _, errors = server.communicate(timeout=60)
     assert numbers(stage) == list(range(200)), errors
+
+
+@posix_only
+@pytest.mark.slow
+@pytest.mark.parametrize("workers", ["--preload", "--preload -kgevent"])
+def test_a_lost_record_fails_only_its_own_request_in_gunicorn(python, stage, tmp_path, workers):
+    def status_for(size):
+        with closing(HTTPConnection(*listener.getsockname(), timeout=60)) as connection:
+            connection.request("POST", "/visits", bytes(size))
+            return connection.getresponse().status
+
+    source = files("client/blocking.md")["shop.py"].replace("localhost:9092", stage.bootstrap)
+    source = source.replace("    return", "    producer.flush()\n    return")
+    (tmp_path / "shop.py").write_text(source.replace('"visits"', repr(stage.topic)))
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        words = f"-m gunicorn -w1 -b fd://{listener.fileno()} {workers} shop:app".split()
+        places = dict.fromkeys(("HOME", "XDG_RUNTIME_DIR"), str(tmp_path))
+        server = python(*words, pass_fds=[listener.fileno()], env=os.environ | places)
+        statuses = [status_for(size) for size in (1, 2 << 20, 1)]
+        server.terminate()
+        _, errors = server.communicate(timeout=60)
+    assert statuses == [202, 500, 202], errors
+    assert "RecordsLost" in errors
 
 
 @posix_only

@@ -26,15 +26,17 @@ ENDINGS = {
     "with upload(): pass": True,
     "with upload(): sys.exit()": True,
     "threading.Timer(0.1, upload().close).start()": True,
-    "with upload('submit'): pass": False,
+    "with upload('submit'): pass": True,
+    "with upload(): 1 / 0": False,
+    "p = upload(close_timeout_ms=5000)": False,
     "with upload(on_undelivered=print): pass": False,
-    "p = upload()\ntry: 1 / 0\nfinally: p.close()": False,
-    "p = upload()": False,
-    "upload()": False,
-    "atexit.register(upload().close)": False,
+    "p = upload()\ntry: 1 / 0\nfinally: p.close()": True,
+    "p = upload()": True,
+    "upload()": True,
+    "atexit.register(upload().close)": True,
     "when_extended(_thread.interrupt_main); upload().close()": False,
     "when_extended((extended := threading.Event()).set)\n"
-    "threading.Thread(target=upload().close, daemon=True).start(); extended.wait()": False,
+    "threading.Thread(target=upload().close, daemon=True).start(); extended.wait()": True,
 }
 """The ends of a program, and whether each delivers the last record."""
 

@@ -9,11 +9,21 @@ from random import Random
 from uuid import uuid4
 
 import kafka.admin
+import pytest
 from harness.brokers.broker import RunningBroker
 from harness.sdk.sdk_topics import committed_records, committed_values, new_topic
 from harness.waiting import eventually
 
-from minikafka_client import Admin, BrokerError, Consumer, NewTopic, Producer, Retry, Service
+from minikafka_client import (
+    Admin,
+    BrokerError,
+    Consumer,
+    NewTopic,
+    Producer,
+    RecordsLost,
+    Retry,
+    Service,
+)
 
 SMALL = {"max.message.bytes": "2000"}
 
@@ -23,6 +33,8 @@ async def test_oversized_record_is_logged(shared_broker: RunningBroker, caplog):
     topic = await new_topic(shared_broker, configs=SMALL)
     async with Producer(shared_broker.bootstrap) as producer:
         producer.post(topic, bytes(3000))
+        with pytest.raises(RecordsLost):
+            await producer.close()
     assert "failed" in caplog.text
     assert "MESSAGE_TOO_LARGE" in caplog.text
 

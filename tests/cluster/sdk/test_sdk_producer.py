@@ -17,6 +17,7 @@ from minikafka_client import (
     ErrorCode,
     NotConnected,
     Producer,
+    RecordsLost,
     Timeout,
 )
 
@@ -177,7 +178,8 @@ async def test_calls_time_out_when_the_broker_is_killed_or_stopped(
         with pytest.raises(DeliveryTimeout):
             await producer.send_many("sdk-gone", [b"more"] * 10)
         left = producer.send("sdk-gone", b"never")
-        await producer.close(timeout_ms=50)
+        with pytest.raises(RecordsLost, match=r"^1 record"):
+            await producer.close(timeout_ms=50)
         with pytest.raises(Closed):
             await left
     with pytest.raises((NotConnected, Timeout)):

@@ -16,6 +16,7 @@ from minikafka_client import (
     ConfigError,
     NewTopic,
     Producer,
+    RecordsLost,
     SerializationError,
     W3CTracer,
 )
@@ -122,7 +123,8 @@ async def test_failures_reach_the_log(
     shared_broker: RunningBroker, producer: Producer, topic: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     producer.post("not a topic", b"x")
-    await producer.flush()
+    with pytest.raises(RecordsLost):
+        await producer.flush()
     assert "1 record(s) for not a topic failed" in caplog.text
 
     def resend_and_raise(*_: object) -> None:
@@ -131,7 +133,8 @@ async def test_failures_reach_the_log(
 
     async with Producer(shared_broker.bootstrap, on_failure=resend_and_raise) as hooked:
         hooked.post("not a topic", b"x")
-        await hooked.flush()
+        with pytest.raises(RecordsLost):
+            await hooked.flush()
     assert "a bug in the hook" in caplog.text
     assert await committed_values(shared_broker, topic) == [b"from the hook"]
 

@@ -24,6 +24,7 @@ from minikafka_client import (
     Consumer,
     NewTopic,
     Producer,
+    RecordsLost,
     ResourceType,
     TopicPartition,
 )
@@ -104,7 +105,7 @@ def stage(shared_broker):
     return Stage(shared_broker)
 
 
-@shows("A posted record fails later", "With other clients, check each record's result.")
+@shows("A record fails later", "Check each record's result.")
 async def test_librdkafka_reports_a_refused_record_only_in_its_result(stage):
     await stage.create(**{"max.message.bytes": "100"})
     errors, producer = [], confluent_kafka.Producer({"bootstrap.servers": stage.bootstrap})
@@ -113,18 +114,14 @@ async def test_librdkafka_reports_a_refused_record_only_in_its_result(stage):
     assert ([each.name() for each in errors], await stage.stored()) == (["MSG_SIZE_TOO_LARGE"], [])
 
 
-@shows("A posted record fails later", "Use `send` or `flush(check=True)`.")
-async def test_only_a_send_or_a_checked_flush_reports_a_refused_schema(stage):
+async def test_a_flush_reports_a_refused_schema(stage):
     await stage.create()
     async with standing_in(max_lag_ms=0) as (_, registry):
         serializer = JsonSchemaSerializer(registry, "{}", auto_register_schemas=False)
         async with Producer(stage.bootstrap, value_serializer=serializer) as producer:
             producer.post(stage.name, {})
-            await producer.flush()
-        async with Producer(stage.bootstrap, value_serializer=serializer) as producer:
-            producer.post(stage.name, {})
-            with pytest.raises(ClientError):
-                await producer.flush(check=True)
+            with pytest.raises(RecordsLost):
+                await producer.flush()
             with pytest.raises(ClientError):
                 await producer.send(stage.name, {})
     assert await stage.stored() == []
@@ -132,6 +129,7 @@ async def test_only_a_send_or_a_checked_flush_reports_a_refused_schema(stage):
 
 PROGRAM = """
 import os, sys
+from minikafka_client import RecordsLost
 from minikafka_client.blocking import Producer
 bootstrap, topic, ending = sys.argv[1:]
 producer = Producer(bootstrap, linger_ms=60_000)
@@ -143,7 +141,7 @@ if "kill" in ending:
 """
 
 
-@shows("The interpreter's exit", "Flush before you report success.")
+@shows("A producer that is neither flushed nor closed", "Flush before you report success.")
 def test_a_process_that_ends_during_an_outage_loses_its_queue(own_broker):
     stage = Stage(own_broker)
     asyncio.run(stage.create())

@@ -18,6 +18,10 @@ async def start(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     await producer.close()
 
 
+def _ignore(*_: object) -> None:
+    """Accept the loss of the records that a trial leaves behind."""
+
+
 @trial("Producer.__aenter__")
 async def enter(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     producer = Producer(
@@ -29,7 +33,7 @@ async def enter(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 @trial("Producer.__aexit__")
 async def leave(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    producer = Producer(world.bootstrap, close_timeout_ms=timeout_ms)
+    producer = Producer(world.bootstrap, close_timeout_ms=timeout_ms, on_failure=_ignore)
     await producer.start()
     await producer.partitions(WRITTEN)
 
@@ -43,7 +47,7 @@ async def leave(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 @trial("Producer.close")
 async def close(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    producer = Producer(world.bootstrap)
+    producer = Producer(world.bootstrap, on_failure=_ignore)
     await producer.start()
 
     async def call() -> None:
@@ -98,7 +102,9 @@ async def send_many_to_unknown(world: World, timeout_ms: float) -> AsyncIterator
 
 @trial("Producer.ready")
 async def ready(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Producer(world.bootstrap, buffer_bytes=1000, **SHORT_TIMEOUTS) as producer:
+    async with Producer(
+        world.bootstrap, buffer_bytes=1000, on_failure=_ignore, **SHORT_TIMEOUTS
+    ) as producer:
         await producer.partitions(WRITTEN)
 
         async def call() -> None:
@@ -110,7 +116,9 @@ async def ready(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 @trial("Producer.flush")
 async def flush(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Producer(world.bootstrap, linger_ms=10_000, **SHORT_TIMEOUTS) as producer:
+    async with Producer(
+        world.bootstrap, linger_ms=10_000, on_failure=_ignore, **SHORT_TIMEOUTS
+    ) as producer:
         await producer.partitions(WRITTEN)
 
         async def call() -> None:

@@ -5,12 +5,12 @@ No record is lost without a report, and no delivery is pending after `flush` or 
 """
 
 import asyncio
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 
 from property.sdk_programs.inputs import TOPICS
 from property.sdk_programs.timeouts import StepTimeout
 
-from minikafka_client import ClientError, NewTopic, Producer
+from minikafka_client import ClientError, NewTopic, Producer, RecordsLost
 
 ANY_PRODUCER_FEATURES = {
     "gzip": "The batches are compressed.",
@@ -22,6 +22,7 @@ FEATURES = ANY_PRODUCER_FEATURES | {
     "close": "The producer is closed while its tasks send, and `close` may be cancelled.",
     "expire": "The delivery timeout is shorter than a fault.",
     "grow": "A topic gets more partitions.",
+    "unhooked": "There is no `on_failure`, so `flush` and `close` must raise for lost records.",
     "reuse": "The application overwrites its buffers after each call.",
     "serializer": "A serializer returns a view of the application's buffer.",
 }
@@ -70,23 +71,39 @@ class Writers:
         self._deliveries = {}
         self._acknowledged = set()
         self._posted = set()
+        self._awaited = set()
         self._failed_count = 0
 
     async def run(self, ending):
         program = self._program
-        options = producer_options(program) | {"on_failure": self._count_failure}
+        options = producer_options(program)
+        if not program.has("unhooked"):
+            options["on_failure"] = self._count_failure
         if program.has("expire"):
             options["delivery_timeout_ms"] = 1500
         if program.has("serializer"):
             options["value_serializer"] = memoryview
         self._producer = Producer(program.bootstrap, **options)
+        with self._counting_losses():
+            await self._write_and_close(ending)
+
+    @contextmanager
+    def _counting_losses(self):
+        try:
+            yield
+        except RecordsLost as lost:
+            self._program.check(self._program.has("unhooked"), "a reported loss was raised")
+            self._failed_count += int(str(lost).split()[0])
+
+    async def _write_and_close(self, ending):
+        program = self._program
         async with self._producer, asyncio.TaskGroup() as tasks:
             for name in "xyz":
                 tasks.create_task(self._write(name))
             await ending.wait()
             if program.has("close"):
                 step, is_late = program.pick(0, 1, 2, 9), program.pick(True, False)
-                with suppress(TimeoutError):
+                with suppress(TimeoutError), self._counting_losses():
                     await StepTimeout(self._producer.close(), step, is_late=is_late)
 
     def _count_failure(self, topic, partition, count, error):
@@ -98,7 +115,7 @@ class Writers:
         while not program.is_calm:
             await asyncio.sleep(program.pick(0, 0, 0.002, 0.05, 0.7))
             call = program.pick("send", "await send", "post", "send_many", "flush", "ready")
-            with suppress(ClientError, TimeoutError):
+            with suppress(ClientError, TimeoutError), self._counting_losses():
                 if call == "send_many":
                     await self._send_many(name)
                 elif call == "flush":
@@ -124,6 +141,7 @@ class Writers:
             buffer[:] = bytes(len(buffer))
             headers.clear()
         if call == "await send":
+            self._awaited.add(value)
             await program.impatiently(self._deliveries[value])
 
     async def _send_many(self, name):
@@ -140,7 +158,9 @@ class Writers:
         check(len(stored) == len(records), "a record was stored twice")
         check(self._acknowledged <= stored.keys(), "send_many lost a record")
         lost = {*self._posted, *self._deliveries} - stored.keys()
-        check(len(lost) <= self._failed_count, "on_failure missed a lost record")
+        if self._program.has("unhooked"):
+            lost -= self._awaited
+        check(len(lost) <= self._failed_count, "a lost record was not reported")
         for value, delivery in self._deliveries.items():
             check(delivery.done, "a delivery is pending after close")
             if delivery.done and not delivery.failure:

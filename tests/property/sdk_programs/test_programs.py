@@ -34,6 +34,7 @@ def test_a_random_program_with_failovers(kind, seed):
         ("consumer", "cancel quiet slow"),
         ("transactions", "workers explicit oversize timeout"),
         ("transactions", "workers gather fail"),
+        ("producer", "unhooked oversize small timeout close"),
         ("transactions", "leftovers workers fail"),
         ("pipeline", "recreate blocked"),
         ("pipeline", "restart"),

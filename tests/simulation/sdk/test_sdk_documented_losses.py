@@ -19,6 +19,7 @@ from minikafka_client import (
     HandlerError,
     NewTopic,
     Producer,
+    RecordsLost,
     Service,
     TopicPartition,
 )
@@ -47,34 +48,33 @@ async def consume(world, **options):
         return [record.value async for record in consumer.records(2000)]
 
 
-@shows("A posted record fails later", "Use `send` or `flush(check=True)`.")
+@shows("A record fails later", "Check each record's result.")
 @simulated(1)
-async def test_only_a_send_or_a_checked_flush_reports_a_refused_record(world):
+async def test_a_flush_raises_for_a_posted_record_but_not_for_a_handle(world):
     async with Admin(world.bootstrap) as admin:
         await admin.create_topic(NewTopic("t", configs={"max.message.bytes": "100"}))
     async with Producer(world.bootstrap) as producer:
         producer.post("t", bytes(200))
+        with pytest.raises(RecordsLost):
+            await producer.flush()
+        delivery = producer.send("t", bytes(200))
         await producer.flush()
-    async with Producer(world.bootstrap) as producer:
-        producer.post("t", bytes(200))
-        with pytest.raises(ClientError):
-            await producer.flush(check=True)
-        with pytest.raises(ClientError):
-            await producer.send("t", bytes(200))
+        with pytest.raises(ClientError, match="MESSAGE_TOO_LARGE"):
+            await delivery
     assert await world.stored() == []
 
 
-@shows("Closing drops the queue", "Flush before you close.")
 @pytest.mark.parametrize("is_flushed", [False, True])
 @simulated(1)
-async def test_closing_during_an_outage_drops_the_queue(world, is_flushed):
+async def test_closing_during_an_outage_raises_unless_a_flush_has_waited(world, is_flushed):
     await world.create([1])
-    async with Producer(world.bootstrap) as producer:
-        world.nodes[0].crash(power=False)
-        asyncio.get_running_loop().call_later(10, world.nodes[0].start)
-        producer.post("t", b"queued")
-        if is_flushed:
-            await producer.flush()
+    with nullcontext() if is_flushed else pytest.raises(RecordsLost):
+        async with Producer(world.bootstrap) as producer:
+            world.nodes[0].crash(power=False)
+            asyncio.get_running_loop().call_later(10, world.nodes[0].start)
+            producer.post("t", b"queued")
+            if is_flushed:
+                await producer.flush()
     await until(lambda: world.nodes[0].is_serving)
     assert await world.stored() == [b"queued"] * is_flushed
 

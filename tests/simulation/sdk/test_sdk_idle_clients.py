@@ -9,7 +9,7 @@ from simulation.sdk_world import intercept, simulated
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.offset_commit import OffsetCommitResponse
 from minikafka.protocol.messages.offset_fetch import OffsetFetchResponse
-from minikafka_client import Admin, ClientError, NewTopic, Producer, Service
+from minikafka_client import Admin, ClientError, NewTopic, Producer, RecordsLost, Service
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -245,4 +245,6 @@ async def test_a_producer_keeps_its_order_after_the_broker_has_forgotten_it(worl
         producer.post("t", b"The broker refuses the batch of this record, which has no key.")
         for value in values[1:]:
             producer.post("t", value, key=b"k")
+        with pytest.raises(RecordsLost, match=r"^1 record"):
+            await producer.flush()
     assert await world.stored() == values

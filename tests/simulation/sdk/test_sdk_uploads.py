@@ -1,10 +1,9 @@
 """A producer finishes a healthy upload when it closes, and a checked flush reports every loss."""
 
 import asyncio
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext, suppress
 
 import pytest
-from harness.promises import shows
 from simulation.sdk_world import simulated
 
 from minikafka.sim.process import PROCESS
@@ -16,6 +15,7 @@ from minikafka_client import (
     ConfigError,
     DeliveryTimeout,
     Producer,
+    RecordsLost,
     Timeout,
 )
 from minikafka_client.serialization.interfaces import Serializer
@@ -54,6 +54,15 @@ async def uploading(world, method="post", **options):
     return producer
 
 
+@asynccontextmanager
+async def losing(producer):
+    """Open a producer, and expect its close to raise for lost records."""
+    await producer.start()
+    yield producer
+    with pytest.raises(RecordsLost):
+        await producer.close()
+
+
 async def leave_block(producer, error):
     async with producer:
         raise error
@@ -90,7 +99,7 @@ async def test_every_closer_waits_for_the_upload_while_new_records_are_refused(w
     assert caplog.text.count(EXTENDED) == 1
 
 
-@pytest.mark.parametrize("end", [leave_block, close_in_another_task, fail_in_exit_stack])
+@pytest.mark.parametrize("end", [leave_block, fail_in_exit_stack])
 @pytest.mark.parametrize(
     ("error", "wait_s"), [(SystemExit(0), COUNT), (SystemExit(""), 5), (KeyError(), 5)]
 )
@@ -102,10 +111,17 @@ async def test_only_a_successful_exit_waits(world, end, error, wait_s):
     assert now() - began == pytest.approx(wait_s, rel=0.1)
 
 
+@pytest.mark.parametrize("method", ["post", "send"])
+@simulated(1)
+async def test_a_close_in_a_finally_clause_finishes_the_upload(world, method):
+    with pytest.raises(KeyError):
+        await close_in_another_task(await uploading(world, method), KeyError())
+    assert await world.stored() == [VALUE] * COUNT
+
+
 @pytest.mark.parametrize(
     ("options", "timeout_ms"),
     [
-        ({"method": "send"}, None),
         ({"on_failure": lambda *_: None}, None),
         ({"close_timeout_ms": 5000}, None),
         ({}, 5000),
@@ -114,7 +130,8 @@ async def test_only_a_successful_exit_waits(world, end, error, wait_s):
 @simulated(1)
 async def test_the_limit_is_fixed_for_a_program_that_may_rely_on_it(world, options, timeout_ms):
     producer, began = await uploading(world, **options), now()
-    await producer.close(timeout_ms)
+    with nullcontext() if "on_failure" in options else pytest.raises(RecordsLost):
+        await producer.close(timeout_ms)
     assert now() - began == pytest.approx(5, abs=0.1)
 
 
@@ -122,30 +139,29 @@ async def test_the_limit_is_fixed_for_a_program_that_may_rely_on_it(world, optio
 async def test_the_limit_counts_from_the_last_acknowledgement(world):
     producer, began = await uploading(world), now()
     asyncio.get_running_loop().call_later(7.7, world.network.cut, "app", "b1")
-    await producer.close()
+    with pytest.raises(RecordsLost):
+        await producer.close()
     assert now() - began == pytest.approx(12, abs=0.5)
 
 
+@pytest.mark.parametrize("method", ["post", "send"])
 @simulated(1)
-async def test_serializing_the_queue_does_not_use_up_the_limit(world):
+async def test_serializing_the_queue_does_not_use_up_the_limit(world, method):
     await world.create([1])
     async with Producer(world.bootstrap, value_serializer=Slow()) as producer:
         for _ in range(COUNT):
-            producer.post("t", VALUE)
+            getattr(producer, method)("t", VALUE)
     assert await world.stored() == [VALUE] * COUNT
 
 
-@shows("Closing drops the queue", "Flush before you close.")
 @pytest.mark.parametrize("flushes", [False, True])
-@pytest.mark.parametrize(
-    ("method", "options"), [("send", {}), ("post", {"on_failure": lambda *_: None})]
-)
 @simulated(1)
-async def test_a_fixed_limit_includes_serializing_unless_you_flush(world, method, options, flushes):
+async def test_a_fixed_limit_includes_serializing_unless_you_flush(world, flushes):
     await world.create([1])
-    async with Producer(world.bootstrap, value_serializer=Slow(), **options) as producer:
+    options = {"value_serializer": Slow(), "on_failure": lambda *_: None}
+    async with Producer(world.bootstrap, **options) as producer:
         for _ in range(COUNT):
-            getattr(producer, method)("t", VALUE)
+            producer.post("t", VALUE)
         if flushes:
             await producer.flush()
     assert await world.stored() == [VALUE] * COUNT * flushes
@@ -155,7 +171,7 @@ async def test_a_fixed_limit_includes_serializing_unless_you_flush(world, method
 @simulated(1)
 async def test_the_limit_restarts_after_serializing_but_not_for_a_registry(world, bind_s, wait_s):
     await world.create([1])
-    async with Producer(world.bootstrap, value_serializer=Slow(bind_s)) as producer:
+    async with losing(Producer(world.bootstrap, value_serializer=Slow(bind_s))) as producer:
         producer.post("t", VALUE)
         world.network.link("app", "b1").bandwidth = 500
         began = now()
@@ -165,7 +181,7 @@ async def test_the_limit_restarts_after_serializing_but_not_for_a_registry(world
 @simulated(1)
 async def test_late_metadata_is_not_progress(world):
     await world.create([1])
-    async with Producer(world.bootstrap) as producer:
+    async with losing(Producer(world.bootstrap)) as producer:
         world.network.link("app", "b1").bandwidth = 30
         producer.post("t", VALUE)
         began = now()
@@ -176,7 +192,7 @@ async def test_late_metadata_is_not_progress(world):
 @simulated(1)
 async def test_expiring_records_are_not_progress(world, caplog):
     await world.create([1])
-    async with Producer(world.bootstrap, delivery_timeout_ms=20_000) as producer:
+    async with losing(Producer(world.bootstrap, delivery_timeout_ms=20_000)) as producer:
         world.network.cut("app", "b1")
         for _ in range(20):
             producer.post("t", b"")
@@ -203,7 +219,8 @@ async def test_a_quotas_pause_counts_until_it_or_its_connection_ends(world, cras
     async with Admin(world.bootstrap) as admin:
         await admin.alter_client_quotas({"client-id": "slow"}, {"producer_byte_rate": 300})
     await asyncio.sleep(1)
-    async with Producer(world.bootstrap, client_id="slow") as producer:
+    producer = Producer(world.bootstrap, client_id="slow")
+    async with losing(producer) if crashes else producer:
         await producer.send("t", VALUE)
         producer.post("t", b"paused")
         began = now()
@@ -244,7 +261,7 @@ async def test_a_check_raises_for_every_failure_until_a_restart(world):
 
 @simulated(1)
 async def test_a_check_counts_the_records_that_send_many_could_not_queue(world):
-    async with Producer(world.bootstrap, allow_auto_create_topics=False) as producer:
+    async with losing(Producer(world.bootstrap, allow_auto_create_topics=False)) as producer:
         producer.post("missing", b"")
         with pytest.raises(Timeout):
             await producer.flush(100, check=True)

@@ -111,8 +111,8 @@ async def test_a_refused_batch_leaves_no_gap(scripted: ScriptedCluster) -> None:
     async with producer(scripted) as sending:
         handles = [sending.send(TOPIC, value) for value in VALUES]
         await sending.flush()
+        lost = [value for value, each in zip(VALUES, handles, strict=True) if each.failure]
     per_batch = scripted.batches[0].record_count
-    lost = [value for value, each in zip(VALUES, handles, strict=True) if each.failure]
     assert lost == VALUES[2 * per_batch : 3 * per_batch]
     assert all(isinstance(each.failure, BrokerError) for each in handles if each.failure)
     assert scripted.stored == [value for value in VALUES if value not in lost]
@@ -129,7 +129,7 @@ async def test_batch_after_an_expired_batch_is_not_duplicated(
         return None if silent else answer
 
     scripted.nodes[0].answers[ApiKey.PRODUCE] = store
-    async with producer(scripted, delivery_timeout_ms=1_500) as sending:
+    async with producer(scripted, delivery_timeout_ms=1_500, on_failure=lambda *_: None) as sending:
         first = sending.send(TOPIC, b"first")
         with pytest.raises(DeliveryTimeout):
             await asyncio.gather(first, _later(sending, scripted))
