@@ -24,7 +24,7 @@ from minikafka.server.coordinators.share import records
 from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
 from minikafka.sim.cluster.cluster import AVAILABLE
 from minikafka.sim.queues import scenario
-from minikafka.sim.queues.dead_letter_checker import NONE_LOST, TRUTHFUL
+from minikafka.sim.queues.dead_letter_checker import NONE_LOST, TRUTHFUL, WAITS
 from minikafka.sim.queues.parameters import FAULTS, NOT_ENABLED, READY
 from minikafka.sim.queues.queue_checker import (
     GENUINE,
@@ -143,6 +143,11 @@ def give_up_silently(original: Any, source: Any, failed: Any, count: int, *_: An
     return count
 
 
+@wrap(writer.DeadLetterWriter, "_overdue")
+def give_up_at_once(original: Any, dead_letters: Any, replica: Any, failed: Any, _: Any) -> int:
+    return writer._count(failed)
+
+
 @wrap(Originals, "copy_of")
 def copy_the_next_record(original: Any, originals: Any, offset: int) -> Any:
     return original(originals, offset + 1)
@@ -233,6 +238,9 @@ MUTANTS = {
     ),
     "refused dead letters not logged": mutant(
         with_topic(NOT_ENABLED, give_up_silently), NONE_LOST, faults=()
+    ),
+    "dead letter does not wait for its topic": mutant(
+        with_topic(NOT_ENABLED, give_up_at_once), WAITS, faults=()
     ),
     "dead letter copies another record": mutant(copy_the_next_record, TRUTHFUL, faults=()),
     "the SDK's commit does not wait": mutant(

@@ -42,6 +42,7 @@ FOUND_SOON = (
     "queues: dead letters not retried",
     "queues: only the first batch of dead letters written",
     "queues: refused dead letters not logged",
+    "queues: dead letter does not wait for its topic",
     "queues: dead letter copies another record",
     "queues: the SDK's commit does not wait",
     "queues: task assigned before it is revoked",

@@ -130,8 +130,8 @@ def omit_aborts_begun_earlier(original: Any, reader: Any, start: int, end: int) 
 
 
 @wrap(ProducerStates, "load")
-def forget_open_transactions(original: Any, producers: Any, *args: Any) -> Any:
-    yield from original(producers, *args)
+def forget_open_transactions(original: Any, producers: Any, *args: Any, **named: Any) -> Any:
+    yield from original(producers, *args, **named)
     producers.transactions.clear()
 
 

@@ -104,10 +104,15 @@ producer_expiration = probe(producers_expire.given, given=producers_expire.setti
 )
 
 
-@probe({"producer.id.expiration.ms": 5 * 86_400_000}, keeps_topic=True)
+@probe(
+    {"producer.id.expiration.ms": 5 * 86_400_000},
+    given={"producer.id.expiration.check.interval.ms": 300},
+    keeps_topic=True,
+)
 async def a_retry_from_before_the_restart_is_detected(cluster):
     if cluster.name not in await cluster.admin.list_topics():
         await cluster.create_topic()
+    await asyncio.sleep(1 + cluster.slack_s)  # minikafka spares any loaded producer for one check.
     batch = {"age_s": 2 * 86_400, "producer_id": 7, "producer_epoch": 0, "base_sequence": 0}
 
     async def is_acknowledged():

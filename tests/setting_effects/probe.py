@@ -90,7 +90,7 @@ class Trial:
         self._altered = _merged(each.settings for each in probes if altered and each.is_dynamic)
         at_start = {k: v for k, v in self._tested.items() if k not in self._altered}
         self._file = _SMALL_CLUSTER | _merged([*(each.given for each in probes), at_start])
-        # After a kill, a log's producers are replayed. They expire only when a snapshot is loaded.
+        # After a kill, a log's producers are replayed. Kafka expires them as it loads a snapshot.
         self._uses_snapshot = bool(self._altered) or any(each.keeps_topic for each in probes)
         self._failures = []
 

@@ -74,8 +74,8 @@ def judge_dead_letters(
     for topic, groups in sorted(by_topic.items()):
         for reason, remedy in _faults(setup, topic):
             problem = (
-                f"The dead letters of {named('group', groups)} are lost, because the dead-letter "
-                f"topic {topic} {reason}."
+                f"The dead letters of {named('group', groups)} can be lost, because the "
+                f"dead-letter topic {topic} {reason}."
             )
             yield Finding("dead-letter-topic", problem, remedy, (topic, *groups))
         if any("compact" in each for each in _values(setup, topic, _POLICY)):
@@ -184,7 +184,7 @@ def _denied(setup: DeadLetterSetup, topic: str, groups: list[str]) -> Iterator[F
         yield Finding(
             "dead-letter-acl",
             f"The ACLs do not allow {some(denied)} to write to the dead-letter topic {topic}. "
-            f"The dead letters of {named('group', groups)} are lost "
+            f"The dead letters of {named('group', groups)} can be lost "
             f"{'because' if is_certain else 'if'} the brokers connect to each other as "
             f"{'that principal' if len(denied) == 1 else 'one of those principals'}.",
             f"Run {grant}, and remove any ACL that denies this operation.",

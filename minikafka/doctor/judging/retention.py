@@ -10,6 +10,7 @@ from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.disks import judge_brokers_disks
 from minikafka.doctor.judging.wording import command, duration, named, set_config
 from minikafka.doctor.observations import ClusterState, RecordTimes
+from minikafka.server.settings.keys.topic import TopicKeys
 from minikafka.text.wording import size_text
 
 CHECK_INTERVAL: Final = "log.retention.check.interval.ms"
@@ -236,13 +237,20 @@ def _past_times(state: ClusterState, topics: list[_Topic], now_ms: int) -> Itera
             "expired-timestamps",
             f"In {named('topic', found)}, even the newest records have timestamps that are "
             f"{duration(now_ms - oldest_ms(topic))} old, which exceeds retention.ms "
-            f"({duration(topic.retention_ms)}). Such records are deleted within minutes of being "
-            f"written{_unit(oldest_ms(topic), now_ms)}.",
+            f"({duration(topic.retention_ms)}). Such records can be deleted within minutes of "
+            f"being written{_unit(oldest_ms(topic), now_ms)}.{_imports(topic)}",
             "Check the producer's timestamps and the clocks. To keep old records, raise "
             "retention.ms or let the broker set the timestamps with "
             f"{set_config(topic.name, *_BY_BROKERS_CLOCK)}.",
             tuple(found),
         )
+
+
+def _imports(topic: _Topic) -> str:
+    # The brokers may be Kafka's, so the doctor cannot tell whether they keep imported records.
+    if topic.retention_ms != TopicKeys.retention_ms.default:
+        return ""
+    return " If the topic inherits that value, minikafka keeps them for a week by default."
 
 
 def _emptied(state: ClusterState, topics: list[_Topic]) -> Iterator[Finding]:

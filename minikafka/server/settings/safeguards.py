@@ -4,10 +4,11 @@
 doctor describe them from `SAFEGUARDS`, and a test compares that table with `PAGE`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from minikafka.server.settings.keys.node import NodeSettings
+from minikafka.server.settings.keys.topic import TopicKeys
 from minikafka.server.settings.kinds import LONG_MAX
 
 EMULATE_KAFKA: Final = NodeSettings.minikafka_emulate_kafka.key
@@ -27,6 +28,7 @@ class Safeguard(NamedTuple):
         on_kafka: A sentence that says how to prevent that loss on Apache Kafka.
         role: The value in `process.roles` of the nodes that have the safeguard.
         is_stored: Whether a new cluster stores the value, so that it survives a move to Kafka.
+        applies: Whether a node's settings leave the safeguard on, if setting `key` does not decide.
     """
 
     key: str
@@ -34,6 +36,7 @@ class Safeguard(NamedTuple):
     on_kafka: str
     role: str = "broker"
     is_stored: bool = False
+    applies: Callable[[NodeSettings], bool] | None = None
 
 
 SAFEGUARDS: Final = (
@@ -51,6 +54,23 @@ SAFEGUARDS: Final = (
         role="controller",
         is_stored=True,
     ),
+    Safeguard(
+        "log.retention.ms",
+        "records with old timestamps are deleted within minutes of their arrival",
+        "Give each topic that has such records a retention.ms above their age.",
+        applies=lambda settings: settings.log_retention_ms == TopicKeys.retention_ms.default,
+    ),
+    Safeguard(
+        "offsets.retention.minutes",
+        "a stopped group loses its offsets after a week",
+        "Set offsets.retention.minutes in the file, above the longest pause of a group.",
+    ),
+    Safeguard(
+        "errors.deadletterqueue.topic.name",
+        "a dead letter is dropped at once if its topic is unusable",
+        "Create each dead-letter topic before a group names it, and run the doctor.",
+        applies=lambda settings: True,
+    ),
 )
 
 #: The values that replace the declared defaults on a node that emulates Kafka.
@@ -64,7 +84,8 @@ def left_to_defaults(settings: NodeSettings) -> list[Safeguard]:
     return [
         each
         for each in SAFEGUARDS
-        if each.role in settings.process_roles and each.key not in settings.originals
+        if each.role in settings.process_roles
+        and (each.applies(settings) if each.applies else each.key not in settings.originals)
     ]
 
 

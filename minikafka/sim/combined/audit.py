@@ -34,6 +34,7 @@ from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
 from minikafka.server.replication.partition import Partition
+from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, watch_log_messages
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.watcher import directories_of, partitions_of, replicas_of
@@ -127,10 +128,20 @@ class Replica:
         if settings.retention_bytes >= 0:
             return  # The ledger does not know how large the leader's log was.
         expired_ms = world.loop.outside.machine.wall_ms() - settings.retention_ms
+        if self._keeps_imports():
+            expired_ms = -1  # No run lasts for the week that starts when a record arrives.
         gone = [log.entries[at] for at in range(log.deletion_asked, start) if at in log.entries]
         recent = [entry for entry in gone if entry.record.timestamp > expired_ms]
         if lost := list(filter(world.ledger.survives_compaction, recent)):
             world.findings.violate(NOT_DELETED, f"{self.name} has lost {lost[:3]}")
+
+    def _keeps_imports(self) -> bool:
+        cluster, topic = self._world.cluster, self.partition.topic
+        return (
+            cluster.parameters.settings.get(EMULATE_KAFKA) != "true"
+            and "retention.ms" not in self._world.image.topic_configs(topic)
+            and self.partition.topic_id not in cluster.partitions.ever_compacted
+        )
 
     def describe_pending_work(self) -> str:
         """Describe an unfinished move or an overdue compaction, or return "" if there is none.

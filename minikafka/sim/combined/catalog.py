@@ -170,6 +170,7 @@ PARTS: Final = {
     "transactions v1": PartSpec(0.2, prepare=operations.downgrade_transactions),
     "compression": PartSpec(0.2),
     "many keys": PartSpec(0.5),
+    "old timestamps": PartSpec(0.1),
     "racks": PartSpec(0.3, needs=(PEERS,)),
     "idle period": PartSpec(0.4, idle.IdlePeriod, needs=(PEERS,)),
     # Topics
@@ -396,6 +397,13 @@ THEMES: Final = {
 }
 """Kinds of faults that act on the same code. A seed with a theme has a few of them, many times."""
 
+_PLAIN_ABSENCES: Final = (
+    *("kill", "kill at an operation", "kill all", "kill container", "clean stop", "long outage"),
+    *("rolling restart", "move leader", "change min ISR", "add partition", "delete records"),
+    *("kill client", "pause client", "cut client"),
+)
+"""The faults after which each replica continues with its own log, and with current metadata."""
+
 EXCLUSIONS: Final = {
     "a topic has one replication factor": [Exclusion(("two replicas",), given=("one replica",))],
     "nothing repairs a partition's only replica": [
@@ -404,8 +412,14 @@ EXCLUSIONS: Final = {
     "a single node loses unflushed records with its power": [
         Exclusion(POWER_LOSSES, unless=("fsync", PEERS))
     ],
-    "a replica that is away for longer than delete.retention.ms misses tombstones and markers": [
-        Exclusion(("tombstones expire",), given=(PEERS,))
+    "a replica misses tombstones if it has old files or metadata, or copies from two leaders": [
+        Exclusion(("tombstones expire",), given=(PEERS, name))
+        for name in ("unclean elections", "failed restart", *FAULTS)
+        if name not in _PLAIN_ABSENCES
+    ],
+    "old timestamps can expire, which the checks of restored files do not expect": [
+        Exclusion(("old timestamps",), given=(fault,))
+        for fault in (returned_files.FAULT, restored_cluster.FAULT)
     ],
     "only a partition's only replica skips lost files, and takes them back": [
         Exclusion((returned_files.FAULT,), given=(PEERS,))

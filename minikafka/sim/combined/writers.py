@@ -19,6 +19,8 @@ EXPIRY_MS: Final = 1_000
 _KEYS: Final = (b"k0", b"k1", b"k2", b"\0\0\0\0", b"\0\0\0\1")
 """The keys that repeat. The last two equal the keys of transaction markers."""
 _LARGE_BYTES: Final = 140_000
+_OLD_AGE_MS: Final = 30 * 86_400_000
+"""This exceeds the defaults of both `retention.ms` and `producer.id.expiration.ms`."""
 _COPY_PREFIX: Final = b"copy of "
 _COPY_TIMEOUT_MS: Final = 5_000
 """As with the defaults, a transaction can survive an outage that ends its consumer's session."""
@@ -50,6 +52,8 @@ async def _write(
     topic, deliveries = pick(random, world.topics), {}
     unique_share = 0.3 if "many keys" in world.parts else 0.03
     max_bytes = _LARGE_BYTES if "large values" in world.parts else pick(random, (20, 180))
+    is_old = "old timestamps" in world.parts
+    timestamp_ms = world.loop.outside.machine.wall_ms() - _OLD_AGE_MS if is_old else None
     for _ in range(1 + int(random() * 4)):
         record_id = world.unique(name).encode()
         key = record_id if random() < unique_share else pick(random, _KEYS)
@@ -59,7 +63,9 @@ async def _write(
             key, value = pick(random, keys), None
         sent[record_id] = topic
         headers = [(ID_HEADER, record_id)]
-        deliveries[record_id] = sender.send(topic, value, key=key, headers=headers)
+        deliveries[record_id] = sender.send(
+            topic, value, key=key, headers=headers, timestamp_ms=timestamp_ms
+        )
     results = await asyncio.gather(*deliveries.values(), return_exceptions=True)
     for record_id, result in zip(deliveries, results, strict=True):
         if isinstance(result, BaseException):

@@ -72,16 +72,22 @@ class QueueOperator:
                 creation = {"errors.deadletterqueue.auto.create.topics.enable": "true"}
                 await client.call(_altering(BROKER_RESOURCE, "", creation))
             elif kind not in (None, MISSING):
-                await self._of_cluster.create_topics({DEAD_LETTERS: (_DEAD_LETTER_PARTITIONS, -1)})
-                of_topic = {
-                    "errors.deadletterqueue.group.enable": str(kind != NOT_ENABLED),
-                    "cleanup.policy": "compact" if kind == COMPACTED else "delete",
-                    "max.message.bytes": str(_DEAD_LETTER_BATCH_BYTES),
-                }
-                await client.call(_altering(TOPIC_RESOURCE, DEAD_LETTERS, of_topic))
+                await self.prepare_dead_letter_topic(kind)
         await self._of_cluster.create_topics(
             {JOBS: (JOBS_PARTITIONS, -1), EVENTS: (EVENTS_PARTITIONS, 1)}
         )
+
+    async def prepare_dead_letter_topic(self, kind: str) -> None:
+        """Give the dead-letter topic the configs of `kind`, and first create it if necessary."""
+        if DEAD_LETTERS not in self._context.cluster.metadata.image.topics:
+            await self._of_cluster.create_topics({DEAD_LETTERS: (_DEAD_LETTER_PARTITIONS, -1)})
+        of_topic = {
+            "errors.deadletterqueue.group.enable": str(kind != NOT_ENABLED),
+            "cleanup.policy": "compact" if kind == COMPACTED else "delete",
+            "max.message.bytes": str(_DEAD_LETTER_BATCH_BYTES),
+        }
+        with closing(self._client()) as client:
+            await client.call(_altering(TOPIC_RESOURCE, DEAD_LETTERS, of_topic))
 
     async def _delete_records(self, random: Random) -> None:
         """Send DeleteRecords for a random partition of the share group's topic, ignoring errors.

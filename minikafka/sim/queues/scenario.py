@@ -30,7 +30,9 @@ from minikafka.sim.queues.parameters import (
     CONSUMER,
     FAULTS,
     RAW,
+    READY,
     SERVICE,
+    USABLE,
     WorkloadParameters,
     random_cluster,
     random_workload,
@@ -90,6 +92,9 @@ class Queues(Part):
         context.faults_are_over = True
         await cluster.within(RECOVERY_TIMEOUT_S, [self._feeding], "jobs cannot be written")
         await cluster.recover()
+        if context.workload.dead_letter_topic not in (None, *USABLE):
+            self._dead_letters.is_usable = True  # The latest dead letters wait for this correction.
+            await self._operator.prepare_dead_letter_topic(READY)
         await cluster.until(RECOVERY_TIMEOUT_S, context.queue.describe_unfinished)
         await cluster.until(RECOVERY_TIMEOUT_S, context.tasks.describe_unconverged)
         if (random := cluster.loop.stream("beyond the end").random)() < _BEYOND_END_SHARE:

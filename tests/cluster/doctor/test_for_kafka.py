@@ -521,7 +521,11 @@ def test_a_safer_default_is_a_note_until_the_file_has_its_remedy(node: Node) -> 
     assert "a power failure can lose" in notes["log.flush.interval.messages"]["problem"]
     assert "one replica" in notes["default.replication.factor"]["problem"]
     assert "min.insync.replicas" not in notes  # The cluster has stored it.
-    node.edit(dict(each["remedy"].split()[1].split("=") for each in notes.values()))
-    assert not node.report()["notes"]
-    node.edit(dict.fromkeys(notes) | {"minikafka.emulate.kafka": "true"})
+    remedies = dict(re.findall(r"Set (\S+)=(\d+)", str(notes)))
+    remedies |= {"log.retention.hours": "-1", "offsets.retention.minutes": "100000"}
+    assert {"log.retention.ms", "offsets.retention.minutes"} < notes.keys()
+    node.edit(remedies)
+    (note,) = node.report()["notes"]  # No setting makes Kafka retry a dead letter.
+    assert "dead letter is dropped" in note["problem"]
+    node.edit(dict.fromkeys(remedies) | {"minikafka.emulate.kafka": "true"})
     assert [each["code"] for each in node.report()["notes"]] == ["kafka-ignored"]

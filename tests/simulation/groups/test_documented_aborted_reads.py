@@ -92,10 +92,10 @@ async def test_a_power_failure_joins_an_open_transaction_to_the_next(world, weak
     assert await world.stored() == [b"never committed"] * bool(weakened) + [b"committed"]
 
 
-@shows("On a compacted topic, aborted", "Have a replica that was away copy its partitions again")
-@pytest.mark.parametrize("is_copied", [False, True])
+@shows("On a compacted topic", "Have a restored replica copy its partitions again")
+@pytest.mark.parametrize("replica", ["away", "restored", "copied"])
 @simulated("1+3", SAFE | EAGER_CLEANER | {"transaction.state.log.min.isr": "2"})
-async def test_a_replica_that_was_away_misses_an_abort(world, is_copied):
+async def test_only_a_replica_with_old_files_misses_an_abort(world, replica):
     async with Admin(world.bootstrap) as admin:
         await admin.create_topic(NewTopic("t", assignments={0: [3, 1, 2]}, configs=COMPACTED))
     async with Producer(world.bootstrap, transactional_id="p") as producer:
@@ -103,27 +103,26 @@ async def test_a_replica_that_was_away_misses_an_abort(world, is_copied):
         await producer.send("t", b"aborted", key=b"aborted")
         await write_keyed(world, b"deleted", b"deleted")
         await kill(world, 3)
+        backup = world.nodes[3].copy_files()
+        if replica != "away":
+            await start(world, 3)
+            await until_in_sync(world)
         await abort_delete_and_compact(world, producer)
-    if is_copied:
-        files = world.nodes[3].copy_files()
-        world.nodes[3].replace_files({k: v for k, v in files.items() if "/t-0/" not in k})
+    if replica != "away":
+        await kill(world, 3)
+        kept = {k: v for k, v in backup.items() if replica == "restored" or "/t-0/" not in k}
+        world.nodes[3].replace_files(kept)
     await start(world, 3)
     await until_in_sync(world)
     await run(world, "partitions elect t")
     assert partition(world).leader == 3
-    assert await revived(world) == (set() if is_copied else {b"aborted", b"deleted"})
+    assert await revived(world) == ({b"aborted", b"deleted"} if replica == "restored" else set())
 
 
-@shows(
-    "On a compacted topic, aborted",
-    "and keep `delete.retention.ms` longer than a copy takes.",
-)
-@pytest.mark.parametrize("retention_ms", [1000, pytest.param(60_000, marks=pytest.mark.slow)])
 @simulated("1+3", QUICK | EAGER_CLEANER | {"replica.fetch.max.bytes": "1500"})
-async def test_a_replica_that_is_copied_slowly_misses_an_abort(world, retention_ms):
-    configs = COMPACTED | {"delete.retention.ms": str(retention_ms)}
+async def test_a_replica_that_is_copied_slowly_gets_an_abort(world):
     async with Admin(world.bootstrap) as admin:
-        await admin.create_topic(NewTopic("t", assignments={0: [1]}, configs=configs))
+        await admin.create_topic(NewTopic("t", assignments={0: [1]}, configs=COMPACTED))
     async with Producer(world.bootstrap, transactional_id="p") as producer:
         await producer.begin_transaction()
         await producer.send("t", b"aborted", key=b"aborted")
@@ -136,4 +135,43 @@ async def test_a_replica_that_is_copied_slowly_misses_an_abort(world, retention_
         await abort_delete_and_compact(world, producer)
     assert (partition(world).leader, await revived(world)) == (1, set())
     assert await moving == []
-    assert await revived(world) == ({b"aborted", b"deleted"} if retention_ms == 1000 else set())
+    assert await revived(world) == set()
+
+
+@shows("On a compacted topic", "and keep `delete.retention.ms` longer than a backup's age.")
+@simulated("1+3", SAFE | EAGER_CLEANER)
+async def test_a_backup_that_is_younger_than_the_tombstones_revives_nothing(world):
+    configs = COMPACTED | {"delete.retention.ms": "60000"}
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("t", assignments={0: [3, 1, 2]}, configs=configs))
+    async with Producer(world.bootstrap, transactional_id="p") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"aborted", key=b"aborted")
+        await write_keyed(world, b"deleted", b"deleted")
+        backup = world.nodes[3].copy_files()
+        await abort_delete_and_compact(world, producer)
+    await kill(world, 3)
+    world.nodes[3].replace_files(backup)
+    await start(world, 3)
+    await until_in_sync(world)
+    await run(world, "partitions elect t")
+    assert (partition(world).leader, await revived(world)) == (3, set())
+
+
+@simulated("1+3", QUICK | EAGER_CLEANER)
+async def test_compaction_continues_without_a_replica_and_tombstones_expire_on_its_return(world):
+    async def compacted():
+        for _ in range(8):
+            await write_keyed(world, b"other", b"filler")
+            await asyncio.sleep(1)
+        return set(await world.stored())
+
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("t", assignments={0: [1, 2]}, configs=COMPACTED))
+    await kill(world, 2)
+    for value in b"deleted", None:
+        await write_keyed(world, b"key", value)
+    assert await compacted() == {None, b"filler"}
+    await start(world, 2)
+    await until_in_sync(world)
+    assert await compacted() == {b"filler"}

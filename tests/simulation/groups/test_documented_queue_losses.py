@@ -7,6 +7,7 @@ import pytest
 from harness.promises import shows
 from harness.protocol.share_worker import SETTINGS
 from harness.tools.examinations import found
+from simulation.replication.test_documented_losses import restart_with
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import image, run
@@ -16,7 +17,9 @@ from minikafka_client import Admin, Consumer, Producer, ShareConsumer, ShareServ
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
+WINDOW = 100
 QUEUES = SETTINGS | {
+    "group.share.partition.max.record.locks": str(WINDOW),
     "group.share.record.lock.duration.ms": "2000",
     "auto.create.topics.enable": "false",
 }
@@ -31,13 +34,26 @@ STORE_CONFIGS = (
     "--set share.isolation.level=read_committed"
 )
 NAME_TOPIC = "configs alter group g --set errors.deadletterqueue.topic.name=dlq.t"
-CREATE_TOPIC = "topics create dlq.t -c errors.deadletterqueue.group.enable=true"
+ENABLE = "-c errors.deadletterqueue.group.enable=true"
+CREATE_TOPIC = f"topics create dlq.t {ENABLE}"
 
 
 async def fill(world, *jobs):
     await world.create([1])
     async with Producer(world.bootstrap) as producer:
         await producer.send_many("t", jobs)
+
+
+async def add_jobs(world, job_count):
+    async with Producer(world.bootstrap) as producer:
+        await producer.send_many("t", [b"later"] * job_count)
+
+
+async def correct_topic(world):
+    alter = "--set cleanup.policy=delete --set errors.deadletterqueue.group.enable=true"
+    exists = "dlq.t" in image(world).topics
+    assert await run(world, f"configs alter topic dlq.t {alter}" if exists else CREATE_TOPIC) == []
+    await asyncio.sleep(3)
 
 
 async def work(world, group="g", **options):
@@ -152,4 +168,46 @@ async def test_the_doctor_saves_the_dead_letters_of_an_unusable_topic(world, top
         assert await run(world, re.search("`minikafka (.*?)`", remedy)[1]) == []
     await use_up_deliveries(world)
     assert await work(world) == []
-    assert ("dlq.t" in image(world).topics and await count(world, "dlq.t")) == is_examined
+    await add_jobs(world, WINDOW + 20)
+    assert len(await work(world)) == WINDOW + 20
+    await correct_topic(world)
+    assert await count(world, "dlq.t") == is_examined
+
+
+@pytest.mark.parametrize(
+    ("options", "later_count", "emulates", "is_kept"),
+    [
+        (None, WINDOW - 1, False, True),
+        (None, WINDOW, False, False),
+        (None, 0, True, False),
+        ("", 0, False, True),
+        (f"-c cleanup.policy=compact {ENABLE}", 0, False, True),
+    ],
+)
+@on_one_broker
+async def test_a_dead_letter_waits_for_its_topic_while_it_holds_up_no_job(
+    world, options, later_count, emulates, is_kept
+):
+    await restart_with(world, {"minikafka.emulate.kafka": str(emulates).lower()})
+    await fill(world, b"job")
+    await run(world, NAME_TOPIC)
+    if options is not None:
+        assert await run(world, f"topics create dlq.t {options}") == []
+    await use_up_deliveries(world)
+    await add_jobs(world, later_count)
+    assert len(await work(world)) == later_count
+    await correct_topic(world)
+    assert await count(world, "dlq.t") == is_kept
+
+
+@on_one_broker
+async def test_an_overdue_dead_letter_takes_no_later_one_with_it(world):
+    await fill(world, b"poison", *[b"job"] * 50, b"poison")
+    await run(world, NAME_TOPIC)
+    async with ShareConsumer(world.bootstrap, "t", group="g", acknowledgement="explicit") as worker:
+        async for job in worker.records(8000):
+            (worker.reject if job.value == b"poison" else worker.accept)(job)
+    await add_jobs(world, WINDOW - 10)
+    assert len(await work(world)) == WINDOW - 10
+    await correct_topic(world)
+    assert await count(world, "dlq.t") == 1

@@ -79,7 +79,7 @@ async def test_consumers_stop_at_an_invalid_batch_that_was_not_checked(world, ca
 @pytest.mark.parametrize("is_in_advance", [False, True])
 @simulated("1+3")
 async def test_a_first_batch_is_refused_for_good_once_the_second_is_stored(world, is_in_advance):
-    """Send what Java's producer sends: two batches in flight, and then a retry of the first."""
+    """Send two batches and a retry of the first, each over a new connection."""
     leader = world.nodes[1]
     now_ms = leader.machine.wall_ms()
     first, second = (
@@ -212,15 +212,16 @@ async def test_compaction_deletes_the_records_without_a_key(world, is_copied):
     "remedy",
     [
         None,
+        "a short outage",
         f"broker --set producer.id.expiration.ms={72_000 * HOUR_S}",
         "topic t --set message.timestamp.type=LogAppendTime",
     ],
 )
-@simulated(1)
-async def test_a_retry_with_an_old_timestamp_is_stored_twice_after_a_restart(world, remedy):
+@simulated(1, {"producer.id.expiration.check.interval.ms": "20000"})
+async def test_a_retry_with_an_old_timestamp_is_stored_twice_after_two_checks(world, remedy):
     (node,) = world.nodes
     await world.create([1])
-    if remedy:
+    if remedy and "--set" in remedy:
         assert await run(world, f"configs alter {remedy}") == []
     old_ms = node.machine.wall_ms() - 48_000 * HOUR_S
     async with Producer(world.bootstrap) as producer:
@@ -231,8 +232,10 @@ async def test_a_retry_with_an_old_timestamp_is_stored_twice_after_a_restart(wor
         world.network.reset("b1", "app")
         node.stop()
         await node.down.wait()
-        world.network.heal("b1", "app", both=False)
+        world.network.cut("app", "b1", both=False)
         await world.start()
+        await asyncio.sleep(22 if remedy == "a short outage" else 45)
+        world.network.heal("app", "b1")
         await sending
     assert await world.stored() == [b"first"] + [b"retried"] * (1 if remedy else 2)
 

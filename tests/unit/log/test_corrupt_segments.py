@@ -77,7 +77,7 @@ def test_large_damaged_range_is_searched_in_small_steps(tmp_path, monkeypatch):
 
     monkeypatch.setattr(type(segment.open_file()), "pread", counted)
     for _ in rebuild_producers(
-        [segment], producers, log._snapshots, log_start_offset=0, end_offset=3, wall_ms=NOW_MS
+        [segment], producers, log._snapshots, log_start_offset=0, end_offset=3
     ):
         assert sum(sizes) < 2 * BLOCK_BYTES
         sizes.clear()

@@ -411,12 +411,12 @@ def test_the_checkpointed_log_start_is_kept(directory: Path) -> None:
     assert (beyond.log_start_offset, beyond.log_end_offset) == (1000, 1000)
 
 
-def test_expired_producers_are_not_loaded(directory: Path) -> None:
+def test_producers_with_old_timestamps_are_loaded(directory: Path) -> None:
     log = open_log(directory, **SMALL)
     fill(log, 3)
     log.close()
     later = open_log(directory, clean=True, wall_ms=NOW_MS + 86_400_000 * 2, **SMALL)
-    assert len(later.producers) == 0
+    assert len(later.producers) == 1
 
 
 def test_an_empty_log_closes_with_its_index_files(directory: Path) -> None:

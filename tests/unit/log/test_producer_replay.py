@@ -61,7 +61,7 @@ def test_replay_continues_after_a_missing_segment(tmp_path):
     log.segments.all[0].close()
     for path in (tmp_path / f"{0:020d}.log", *tmp_path.glob("*.snapshot")):
         path.unlink()
-    bounds = {"log_start_offset": 0, "end_offset": 3, "wall_ms": NOW_MS}
+    bounds = {"log_start_offset": 0, "end_offset": 3}
     run_to_completion(rebuild_producers(log.segments.all, producers, log._snapshots, **bounds))
     assert cached(producers) == {8: [2]}
 

@@ -185,10 +185,27 @@ def test_idle_producers_expire_unless_in_a_transaction() -> None:
     feed.send(header(0, producer=1, ts=1000))
     feed.send(header(0, producer=2, ts=1500))
     feed.send(header(0, producer=3, ts=1000, flags=TRANSACTIONAL_BIT))
-    run_to_completion(feed.states.expire(1999))
+    run_to_completion(feed.states.expire(1999, 0))
     assert len(feed.states) == 3
-    run_to_completion(feed.states.expire(2000))
+    run_to_completion(feed.states.expire(2000, 0))
     assert sorted(feed.states.entries) == [2, 3]
+
+
+@pytest.mark.parametrize("is_loaded", [False, True])
+def test_a_producer_with_old_timestamps_survives_one_check_after_each_write(is_loaded) -> None:
+    feed = Feed()
+    feed.send(header(0, ts=0))
+    if is_loaded:
+        run_to_completion(feed.states.expire(4900, 4800))
+        snapshot = encode_snapshot(feed.states.entries.values())
+        run_to_completion(feed.states.load(decode_snapshot(snapshot)))
+    run_to_completion(feed.states.expire(5000, 4900))
+    assert len(feed.states) == 1
+    feed.send(header(1, ts=0))
+    run_to_completion(feed.states.expire(5100, 5000))
+    assert len(feed.states) == 1
+    run_to_completion(feed.states.expire(5200, 5100))
+    assert not feed.states
 
 
 def test_a_snapshot_keeps_the_last_batch_and_the_open_transaction() -> None:
@@ -201,7 +218,7 @@ def test_a_snapshot_keeps_the_last_batch_and_the_open_transaction() -> None:
     data = encode_snapshot(feed.states.entries.values())
     assert len(data) == 10 + 2 * 46
     loaded = ProducerStates(1000)
-    run_to_completion(loaded.load(decode_snapshot(data), 500))
+    run_to_completion(loaded.load(decode_snapshot(data)))
     assert loaded.check(header(12, 3)) == DuplicateBatch(112, 12)
     with pytest.raises(KafkaError):
         loaded.check(header(9, 3))
@@ -209,7 +226,7 @@ def test_a_snapshot_keeps_the_last_batch_and_the_open_transaction() -> None:
     assert loaded.transactions.first_offset(117) == 115
     assert loaded.entries[4].batches[0].first_sequence == MAX
     late = ProducerStates(1000)
-    run_to_completion(late.load(decode_snapshot(data), 5000))
+    run_to_completion(late.load(decode_snapshot(data), only_open=True))
     assert sorted(late.entries) == [4]
 
 
@@ -288,9 +305,9 @@ def test_verification_ends_with_its_expiry_and_not_with_a_plain_batch() -> None:
     feed = Feed()
     guard = feed.verify(header(1, flags=TRANSACTIONAL_BIT))
     feed.send(header(0))
-    run_to_completion(feed.states.expire(999))
+    run_to_completion(feed.states.expire(999, 0))
     feed.states.check_guard(9, 0, guard)
-    run_to_completion(feed.states.expire(1000))
+    run_to_completion(feed.states.expire(1000, 0))
     assert error_of(feed.states.check_guard, 9, 0, guard) == ErrorCode.INVALID_TXN_STATE
 
 
@@ -344,7 +361,7 @@ def test_rebuilt_state_does_not_reuse_a_producer_that_differs(difference: str) -
     else:
         setattr(current, difference, 50)
     rebuilt = ProducerStates(1000, {9: current})
-    run_to_completion(rebuilt.load([stored], 0))
+    run_to_completion(rebuilt.load([stored]))
     assert rebuilt.entries[9] is stored
 
 
@@ -352,7 +369,7 @@ def test_replay_does_not_change_a_producer_that_it_shares_with_the_log() -> None
     feed = Feed()
     feed.send(header(0))
     rebuilt = ProducerStates(1000, feed.states.entries)
-    run_to_completion(rebuilt.load([feed.states.entries[9].copy()], 0))
+    run_to_completion(rebuilt.load([feed.states.entries[9].copy()]))
     assert rebuilt.entries[9] is feed.states.entries[9]
     rebuilt.replay(header(1), None)
     assert (feed.states.entries[9].last_sequence, rebuilt.entries[9].last_sequence) == (0, 1)

@@ -313,7 +313,7 @@ async def test_a_roll_with_many_producers_leaves_its_snapshot_to_the_flush(node)
 def test_producers_expire_in_steps_unless_they_write_in_between(node):
     for producer_id in range(COUNT):
         node.write(1, producer_id, step_ms=0)
-    steps = node.log.producers.expire(NOW_MS + EXPIRATION_MS)
+    steps = node.log.producers.expire(NOW_MS + EXPIRATION_MS, NOW_MS)
     next(steps)
     assert 0 < len(node.log.producers) < COUNT
     node.write(1, COUNT - 1)

@@ -59,7 +59,10 @@ class Retention:
                 f"{problem} than 7 days, the default of {key}. The configs of {self._topic} could "
                 "not be read, so make sure that it is compacted or has a longer retention"
             )
+        when = "within minutes"
+        if (key, limit) == ("retention.ms", _DEFAULT_RETENTION_MS):
+            when += ", or after a week if the topic inherits minikafka's default"
         return (
             f"{problem} than the {key} of {self._topic} ({limit}), so the brokers can delete "
-            "them within minutes; raise that limit, and check the copy before you delete its source"
+            f"them {when}; raise that limit, and check the copy before you delete its source"
         )

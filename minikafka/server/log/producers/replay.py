@@ -36,7 +36,6 @@ def rebuild_producers(
     *,
     log_start_offset: int,
     end_offset: int,
-    wall_ms: int,
 ) -> Steps[int]:
     """Restore `producers` to the state at `end_offset`, and return the number of replayed batches.
 
@@ -44,7 +43,7 @@ def rebuild_producers(
     are skipped with an error in the broker's log. A client that fetches them gets an error too.
     The segments must not change between the steps.
     """
-    found = yield from snapshots.restore(producers, end_offset, wall_ms)
+    found = yield from snapshots.restore(producers, end_offset)
     # Records below the log start offset can still end a transaction that is open in the snapshot.
     start = log_start_offset if found is None else found
     batch_count = 0

@@ -199,12 +199,14 @@ class ProducerSnapshots:
             return self._disk.read_bytes(self.path(self.offsets[-1])) if self.offsets else b""
         return b""
 
-    def restore(self, producers: ProducerStates, limit: int, wall_ms: int) -> Steps[int | None]:
+    def restore(
+        self, producers: ProducerStates, limit: int, *, only_open: bool = False
+    ) -> Steps[int | None]:
         """Load the newest valid producer state snapshot at or below the offset `limit` into
         `producers`, and return its offset.
 
         Corrupt snapshots are deleted and skipped. If there is no valid snapshot, clear `producers`
-        and return None.
+        and return None. `only_open` saves the memory of producers without an open transaction.
         """
         for offset in [offset for offset in reversed(self.offsets) if offset <= limit]:
             path = self.path(offset)
@@ -214,7 +216,7 @@ class ProducerSnapshots:
                 _LOG.warning("%s: removed a damaged producer snapshot: %s", path, damage)
                 self._remove(offset)
                 continue
-            yield from producers.load(entries, wall_ms)
+            yield from producers.load(entries, only_open=only_open)
             return offset
         producers.clear()
         return None

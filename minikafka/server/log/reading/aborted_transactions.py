@@ -29,8 +29,6 @@ from minikafka.server.log.segments.transaction_index import Trust
 
 _LOG = logging.getLogger("minikafka.log")
 
-_ALWAYS_EXPIRED_MS = -(2**64)
-"""With this expiration, only the producers with an open transaction are loaded and take memory."""
 _ENTRIES_PER_STEP = 256
 
 
@@ -120,8 +118,10 @@ class TransactionIndexRebuilder(NamedTuple):
         They are also replayed if the snapshot omits a transaction that the `stored` index names,
         because Kafka replaces deleted snapshots with empty ones.
         """
-        states = ProducerStates(_ALWAYS_EXPIRED_MS)
-        start = (yield from self.snapshots.restore(states, segment.base_offset, wall_ms=0)) or 0
+        states = ProducerStates(0)
+        start = (
+            yield from self.snapshots.restore(states, segment.base_offset, only_open=True)
+        ) or 0
         oldest = start
         for entry in stored.from_offset(segment.base_offset):
             named = entry.first_offset, entry.last_stable_offset
@@ -130,7 +130,7 @@ class TransactionIndexRebuilder(NamedTuple):
             oldest = min([oldest, *(at for at in named if at not in states.transactions.open)])
             yield
         if oldest < start:
-            start = (yield from self.snapshots.restore(states, oldest, wall_ms=0)) or 0
+            start = (yield from self.snapshots.restore(states, oldest, only_open=True)) or 0
         ongoing = {producer: first for first, producer in states.transactions.open.items()}
         for earlier in self.segments.from_offset(start):
             if earlier is segment:

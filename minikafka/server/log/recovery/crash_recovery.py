@@ -111,7 +111,7 @@ def _start_in(
     segment: Segment, loaded: LoadedLog, options: LoadOptions, recovery: SegmentRecovery
 ) -> Steps[int]:
     """Restore the log's state at the offset in `segment` where recovery starts, and return it."""
-    end = yield from recovery.resume(segment, options.recovery_point, options.wall_ms)
+    end = yield from recovery.resume(segment, options.recovery_point)
     # Later snapshots may describe batches that are about to be truncated.
     loaded.snapshots.delete_above(end)
     loaded.leader_epochs.truncate_from_end(end)
@@ -123,7 +123,6 @@ def _start_in(
             loaded.snapshots,
             log_start_offset=options.log_start_offset,
             end_offset=end,
-            wall_ms=options.wall_ms,
         )
     return end
 

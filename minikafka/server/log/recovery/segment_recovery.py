@@ -45,23 +45,23 @@ class SegmentRecovery:
         self._end_offset = 0
         self._epoch = NO_EPOCH
 
-    def resume(self, segment: Segment, recovery_point: int, wall_ms: int) -> Steps[int]:
+    def resume(self, segment: Segment, recovery_point: int) -> Steps[int]:
         """Restore the segment and the producer state to the newest snapshot that does not exceed
         `recovery_point`, and return its offset.
 
         Return the segment's base offset if the segment has to be recovered from its start.
         """
-        offset = yield from self._resume(segment, recovery_point, wall_ms)
+        offset = yield from self._resume(segment, recovery_point)
         if offset == segment.base_offset:
             yield from self.damage.save_aborts(segment)
         return offset
 
-    def _resume(self, segment: Segment, recovery_point: int, wall_ms: int) -> Steps[int]:
+    def _resume(self, segment: Segment, recovery_point: int) -> Steps[int]:
         snapshots, producers = self._loaded.snapshots, self._loaded.producers
         base_offset = segment.base_offset
         if not is_resumable(segment) or snapshots.newest(recovery_point) <= base_offset:
             return base_offset
-        offset = yield from snapshots.restore(producers, recovery_point, wall_ms)
+        offset = yield from snapshots.restore(producers, recovery_point)
         if offset is None or offset <= base_offset:
             return base_offset
         try:

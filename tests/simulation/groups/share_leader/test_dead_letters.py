@@ -64,6 +64,11 @@ async def until_finished(queue, count):
     await eventually(queue.finished, lambda finished: finished == count, timeout_s=100)
 
 
+async def fill_the_window(queue):
+    """Add enough records that those before them no longer wait for an unusable topic."""
+    await queue.put(2000)
+
+
 async def reject_all(queue, count):
     worker = await queue.worker()
     assert await worker.take() == [(0, count - 1, 1)]
@@ -136,6 +141,7 @@ async def test_a_compacted_topic_refuses_only_the_dead_letters_without_a_key(que
         for key in (b"a", None, None, b"d"):
             await producer.send(queue.name, b"job", key=key)
     await reject_all(queue, 4)
+    await fill_the_window(queue)
     await until_finished(queue, 4)
     assert [each[0] for each in await letters(queue)] == [0, 3]
     assert "offsets 1 to 2: archived without a dead letter" in caplog.text
@@ -151,6 +157,10 @@ async def test_an_unusable_topic_is_logged_and_blocks_nothing(queue, world, capl
     await name_topic(queue, topic)
     await queue.put(3)
     await reject_all(queue, 3)
+    await asyncio.sleep(5)
+    (delayed,) = (each for each in caplog.messages if "will be retried" in each)
+    assert advice in delayed
+    await fill_the_window(queue)
     await until_finished(queue, 3)
     (logged,) = (each for each in caplog.records if each.levelno == logging.ERROR)
     assert "offsets 0 to 2: archived without a dead letter" in logged.getMessage()
@@ -262,6 +272,7 @@ async def test_acls_apply_to_the_brokers_principal(stage, caplog, is_denied):
         )
         await queue.put(1)
         await reject_all(queue, 1)
+        await fill_the_window(queue)
         await until_finished(queue, 1)
         assert len(await letters(queue)) == (0 if is_denied else 1)
         assert ("TOPIC_AUTHORIZATION_FAILED" in caplog.text) == is_denied
