@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 
 import pytest
 from harness.protocol.scripted import TOPIC, ScriptedCluster, produced, records_of
@@ -10,7 +11,7 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.produce import ProduceRequest, ProduceResponse
 from minikafka.records.batch import read_header
-from minikafka_client import BrokerError, DeliveryTimeout, Producer
+from minikafka_client import BrokerError, DeliveryTimeout, Producer, RecordsLost
 
 VALUES = [b"%d" % number for number in range(60)]
 Produced = Callable[[ProduceRequest], ProduceResponse | None]
@@ -129,12 +130,13 @@ async def test_batch_after_an_expired_batch_is_not_duplicated(
         return None if silent else answer
 
     scripted.nodes[0].answers[ApiKey.PRODUCE] = store
-    async with producer(scripted, delivery_timeout_ms=1_500, on_failure=lambda *_: None) as sending:
+    async with producer(scripted, delivery_timeout_ms=1_500) as sending:
         first = sending.send(TOPIC, b"first")
         with pytest.raises(DeliveryTimeout):
             await asyncio.gather(first, _later(sending, scripted))
         silent = False
-        await sending.flush()
+        with suppress(RecordsLost):  # The second batch may expire too.
+            await sending.flush()
         await sending.send(TOPIC, b"last")
     assert scripted.stored.count(b"first") == 1
     assert scripted.stored.count(b"second") <= 1
