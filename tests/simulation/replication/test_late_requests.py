@@ -139,7 +139,10 @@ def test_abandoned_marker_does_not_end_the_next_v1_transaction() -> None:
             records = await consumer.poll(timeout_ms=2000)
         assert [record.value for record in records] == [b"committed", b"committed too"]
 
-    run("1+3", {"request.timeout.ms": "500", "transaction.state.log.min.isr": "1"}, scenario)
+    # A coordinator that flushes would await the marker for longer than this client waits.
+    unflushed = {"log.flush.interval.messages": str(2**63 - 1)}
+    settings = {"request.timeout.ms": "500", "transaction.state.log.min.isr": "1"}
+    run("1+3", settings | unflushed, scenario)
 
 
 def test_abandoned_isr_expansion_does_not_take_effect_after_its_retry_was_refused() -> None:
