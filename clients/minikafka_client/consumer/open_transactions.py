@@ -46,8 +46,9 @@ class TransactionWaits:
             if self._sampled_at < began + _WARN_AFTER_S <= now:
                 lasting.append(state)
         self._sampled_at = now
-        # The other partitions come first, so that a failed export is as complete as it can be.
-        if overdue and not any(map(self._is_advancing, states)):
+        # The other partitions come first, so that a failed export is as complete as it can be. A
+        # busy application would receive the error later, when the transaction may have ended.
+        if overdue and self._subscriptions.is_starved and not any(map(self._is_advancing, states)):
             self._fail(overdue)
         elif lasting:
             logger.warning("%s; %s", _describe_wait(lasting, _WARN_AFTER_S), _ADVICE)

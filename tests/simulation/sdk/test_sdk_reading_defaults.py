@@ -196,6 +196,34 @@ async def test_a_read_that_is_busy_with_other_partitions_outlasts_a_transaction(
     assert sorted(seen) == [b"before", b"behind", *[b"other"] * 30]
 
 
+@pytest.mark.parametrize("fill", [False, True])
+@on_three_brokers
+async def test_a_transaction_that_ends_during_a_slow_handler_fails_no_read(world, fill):
+    async with (
+        open_transaction(world) as producer,
+        Consumer(world.bootstrap, "t", until="end", api_timeout_ms=5000) as consumer,
+    ):
+        (record,) = await consumer.poll(timeout_ms=2000, fill=fill)
+        assert record.value == b"before"
+        await asyncio.sleep(20)
+        await producer.abort_transaction()
+        await asyncio.sleep(5)
+        assert await values(consumer) == [b"behind"]
+
+
+@on_three_brokers
+async def test_a_read_that_never_waits_long_still_gives_up(world):
+    async def poll_rarely():
+        for _ in range(5):
+            await consumer.poll(timeout_ms=0)
+            await asyncio.sleep(3)
+
+    options = {"until": "end", "api_timeout_ms": 5000}
+    async with open_transaction(world), Consumer(world.bootstrap, "t", **options) as consumer:
+        with pytest.raises(Timeout, match="transaction has blocked t-0 at offset 1"):
+            await poll_rarely()
+
+
 @on_three_brokers
 async def test_time_in_a_pause_does_not_count_as_blocked(world):
     async with (
