@@ -101,7 +101,12 @@ class Clients:
             self.groups += [] if group in self.groups else [group]
         options = self._session.connection(name) | _QUICK | more
         made: Consumer = Consumer(
-            self._session.options.bootstrap, self._topic, group=group, start="earliest", **options
+            self._session.options.bootstrap,
+            self._topic,
+            group=group,
+            start="earliest",
+            isolation_level="read_uncommitted",
+            **options,
         )
         return await self._open.enter_async_context(made)
 

@@ -161,6 +161,7 @@ class Group:
             *self._topics,
             group="workers",
             start="earliest",
+            isolation_level="read_uncommitted",
             auto_commit_ms=None,
             fetch_max_wait_ms=_FETCH_WAIT_MS,
             on_assigned=assigned,

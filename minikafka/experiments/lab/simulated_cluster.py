@@ -76,7 +76,9 @@ class SimulatedCluster:
         """Consume the experiment's topic from the beginning and return the values of its
         records.
         """
-        async with Consumer(self.bootstrap, TOPIC, start="earliest") as consumer:
+        async with Consumer(
+            self.bootstrap, TOPIC, start="earliest", isolation_level="read_uncommitted"
+        ) as consumer:
             return [record.value async for record in consumer.records(3_000)]
 
     def led_by(self, broker_id: int) -> list[Partition]:

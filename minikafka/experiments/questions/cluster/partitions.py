@@ -157,7 +157,11 @@ async def _consume_backlog(cluster: SimulatedCluster, count: int) -> Row:
     async def work() -> list[float]:
         finished_s = []
         async with Consumer(
-            cluster.bootstrap, TOPIC, group="workers", start="earliest"
+            cluster.bootstrap,
+            TOPIC,
+            group="workers",
+            start="earliest",
+            isolation_level="read_uncommitted",
         ) as consumer:
             async for _ in consumer.records(15_000):
                 await asyncio.sleep(0.01)

@@ -108,7 +108,11 @@ async def _count_bytes(cluster: SimulatedCluster, setup: _Setup) -> Row:
 
     async def consume() -> None:
         async with Consumer(
-            cluster.bootstrap, TOPIC, start="earliest", client_rack=setup.consumer_rack
+            cluster.bootstrap,
+            TOPIC,
+            start="earliest",
+            isolation_level="read_uncommitted",
+            client_rack=setup.consumer_rack,
         ) as consumer:
             async for record in consumer:
                 if record.offset == len(values) - 1:

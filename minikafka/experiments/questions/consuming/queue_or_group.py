@@ -143,7 +143,14 @@ async def _work(cluster: SimulatedCluster, load: str, kind: str, worker_count: i
         if kind == "queue":
             await ShareService(jobs.handle, cluster.bootstrap, TOPIC, **options).run()
         else:
-            await Service(jobs.handle, cluster.bootstrap, TOPIC, order="partition", **options).run()
+            await Service(
+                jobs.handle,
+                cluster.bootstrap,
+                TOPIC,
+                order="partition",
+                isolation_level="read_uncommitted",
+                **options,
+            ).run()
 
     for number in range(worker_count):
         cluster.loop.machine(f"worker-{number}").start(serve)
