@@ -92,17 +92,21 @@ def test_a_planted_producer_that_takes_a_leftover_tasks_records_is_found(monkeyp
 
 
 @pytest.mark.parametrize(
-    ("features", "found_by"),  # `make search` would replace an argument named `seed`.
-    [("isolated unused", 3), pytest.param("isolated", 8, marks=pytest.mark.slow)],
+    "features", ["isolated unused", pytest.param("isolated", marks=pytest.mark.slow)]
 )
-def test_a_consumer_that_stays_with_an_isolated_coordinator_is_found(
-    features, found_by, monkeypatch
-):
+def test_a_consumer_that_stays_with_an_isolated_coordinator_is_found(features, monkeypatch):
+    def run_until_broken():  # The broker's timing decides which seeds find the bug.
+        for seed in range(20):
+            tried.append(seed)
+            run_program("pipeline", seed, set(features.split()))
+
+    tried = []
     monkeypatch.setattr(FollowerFetches, "may_be_replaced", lambda *_: False)  # As in Kafka.
-    run_program("pipeline", found_by, set(features.split()))
-    monkeypatch.setattr(Coordinator, "follow", lambda *_: None)
-    with pytest.raises(BrokenPromise, match="copied twice"):
-        run_program("pipeline", found_by, set(features.split()))
+    with monkeypatch.context() as planted:
+        planted.setattr(Coordinator, "follow", lambda *_: None)
+        with pytest.raises(BrokenPromise, match="copied twice"):
+            run_until_broken()
+    run_program("pipeline", tried[-1], set(features.split()))
 
 
 def test_a_seed_repeats_its_program():
