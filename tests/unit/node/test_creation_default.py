@@ -6,8 +6,10 @@ import sys
 from pathlib import Path
 
 import pytest
+from harness.brokers.broker import free_port
 from unit.node.test_main_process import environment
 
+from minikafka.doctor.node_examination import NodeStart, examine_node
 from minikafka.server.node.command import _load
 from minikafka.server.node.command_line import parse_command_line
 
@@ -53,6 +55,14 @@ def test_only_a_file_with_a_lasting_or_unnamed_directory_forbids_it(
         monkeypatch.setenv(name, value)
     line = parse_command_line([str(file)] * (text is not None) + words.split())
     assert _load(line).settings().minikafka_cluster_creation_enable == may_create
+
+
+@pytest.mark.parametrize("cluster_id", [None, ID])
+async def test_the_doctor_knows_the_default(tmp_path, cluster_id):
+    listener = f"listeners=PLAINTEXT://127.0.0.1:{free_port()}"
+    (file := tmp_path / "server.properties").write_text(f"{listener}\nlog.dirs=/not-mounted/data\n")
+    report = await examine_node(NodeStart(str(file), cluster_id=cluster_id), None, {})
+    assert ("metadata-missing" in [each.code for each in report.findings]) == (cluster_id is None)
 
 
 BROKER = """
