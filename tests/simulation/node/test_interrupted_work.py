@@ -83,7 +83,7 @@ def test_producers_expire_although_another_partition_always_raises(monkeypatch):
         async with Admin(world.cluster.bootstrap) as admin:
             await admin.create_topic(NewTopic("later"))
         broken = world.log(broker).producers
-        inject(monkeypatch, ProducerStates, "expire", when=lambda self, _: self is broken)
+        inject(monkeypatch, ProducerStates, "expire", when=lambda self, *_: self is broken)
         async with Producer(world.cluster.bootstrap) as producer:
             await producer.send("later", b"value")
         producers = world.replicas(broker).partition("later", 0).log.producers
