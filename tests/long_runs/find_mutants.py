@@ -18,6 +18,7 @@ from mutants import (
     careless_mutants,
     cluster_mutants,
     combined_mutants,
+    expiry_mutants,
     queue_mutants,
     transaction_mutants,
 )
@@ -31,7 +32,10 @@ FAMILIES = {
     "cluster": cluster_mutants.MUTANTS,
     "transactions": transaction_mutants.MUTANTS,
     "queues": queue_mutants.MUTANTS,
-    "combined": combined_mutants.MUTANTS | address_mutants.MUTANTS | careless_mutants.MUTANTS,
+    "combined": combined_mutants.MUTANTS
+    | address_mutants.MUTANTS
+    | careless_mutants.MUTANTS
+    | expiry_mutants.MUTANTS,
 }
 MUTANTS = {
     f"{family}: {name}": each for family, found in FAMILIES.items() for name, each in found.items()

@@ -27,14 +27,12 @@ from minikafka.server.log.directories import offset_checkpoint
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.formats import checkpoints
-from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.recovery import log_loader
 from minikafka.server.log.recovery.losses import loss_detection
 from minikafka.server.log.recovery.losses.loss_marks import LossMarks
 from minikafka.server.log.recovery.losses.restored_files import RestoredFiles
-from minikafka.server.log.segments import retention
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import entries_at_position
 from minikafka.server.log.segments.log_segments import LogSegments
@@ -48,7 +46,6 @@ from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka.server.replication.repair.log_checker import LogChecker
 from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
-from minikafka.server.replication.storage import log_cleaner
 from minikafka.server.replication.storage.creation_queue import LogCreationQueue
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.server.security.node import NodeSecurity
@@ -98,20 +95,6 @@ def mutant(plant: Plant, names: str, *symptoms: str, topology: str = "1") -> Mut
 
 def take_a_shortage_for_a_failed_fsync(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(unflushed_files, "lacks_descriptors", lambda error: False)
-
-
-def expire_without_an_absent_replica(patch: pytest.MonkeyPatch) -> None:
-    def create_job(*arguments: Any, has_absent_replica: bool) -> CompactionJob:
-        return CompactionJob(*arguments)
-
-    patch.setattr(log_cleaner, "CompactionJob", create_job)
-
-
-def age_imports_by_their_timestamps(patch: pytest.MonkeyPatch) -> None:
-    def aged_from(disk: Any, settings: Any, wall_ms: int, segment: Any) -> int:
-        return retention.largest_timestamp(disk, segment)
-
-    patch.setattr(retention, "_aged_from", aged_from)
 
 
 def forget_the_epoch_if_a_log_has_failed(patch: pytest.MonkeyPatch) -> None:
@@ -621,16 +604,6 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "filler hides restored records": mutant(
         keep_filler, "put files back", SERVED_AGAIN, NO_FALSE_ALARM
-    ),
-    "tombstones expire without an absent replica": mutant(
-        expire_without_an_absent_replica,
-        "writer, transactor, many keys, compaction, tombstones expire, long outage",
-        LAST_VALUE,
-        ONLY_COMMITTED,
-        topology="3",
-    ),
-    "imports age by their timestamps": mutant(
-        age_imports_by_their_timestamps, "writer, old timestamps, fsync", NOT_DELETED
     ),
     "first batch waits for its log": mutant(
         leave_the_log_queued, "writer, second topic, recreate topic, slow log creation", FIRST_BATCH
