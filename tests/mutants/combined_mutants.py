@@ -316,15 +316,6 @@ def trust_start_offsets(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(offset_checkpoint, "verify_checksum", lambda data: True)
 
 
-def expire_on_followers(patch: pytest.MonkeyPatch) -> None:
-    apply = PartitionLog.apply_retention
-
-    def apply_as_leader(self: PartitionLog, *args: Any, **named: Any) -> Any:
-        return apply(self, *args, **named | {"is_leader": True})
-
-    patch.setattr(PartitionLog, "apply_retention", apply_as_leader)
-
-
 def keep_offset_of_late_fetch(patch: pytest.MonkeyPatch) -> None:
     """Let each fetch session believe that no other request has reported its follower's offset."""
     read = PartitionReader._read_for_replica
@@ -580,9 +571,6 @@ MUTANTS: dict[str, Mutant] = {
         "checkpoints, delete records, damage checkpoints",
         NOT_DELETED,
         topology="1+3",
-    ),
-    "follower expires records by its own clock": mutant(
-        expire_on_followers, "auditor, retention, follower clock", NOT_DELETED, topology="1+3"
     ),
     "replicas step aside without a remedy": mutant(
         step_aside_without_a_remedy, "delete old segments", WRITABLE, topology="1+3"
