@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
 from minikafka.sim.cluster.parameters import pick
+from minikafka.sim.cluster.watcher import replicas_of
 from minikafka.sim.combined import file_actions
 from minikafka.sim.combined.world import World
 from minikafka.sim.runner import Part
@@ -53,6 +54,10 @@ class LostJobs(Part):
         kept, lost_count = dict(self._jobs), pick(self._random, (2, 5))
         *_, (path, size) = node.segments(_LOG)
         await self._run(self._write_and_work, lost_count)
+        replicas = replicas_of(node.broker)
+        assert replicas is not None, "the broker must have served the worker"
+        if replicas.partition(_NAME, 0).log.recovery_point > max(kept) + 1:
+            return  # A snapshot has flushed the jobs, so a power failure could not cut them.
         world.log_event(f"{node.machine.name} crashes, and {_LOG} loses {lost_count} jobs")
         node.crash(power=False)
         file_actions.write_files(node, {path: node.disk.mount().read_bytes(path)[:size]})
