@@ -13,9 +13,15 @@ from minikafka_client.blocking import Admin, Producer
 
 PROGRAM = """
 import _thread, atexit, logging, sys, threading
+atexit.register(lambda: after_the_sdks_exit())
 from minikafka_client.blocking import Producer
-def upload(method="post", **options):
-    producer = Producer(sys.argv[1], client_id=sys.argv[2], **options)
+from minikafka_client.blocking.process import Process
+def after_the_sdks_exit():
+    pass
+def connect(**options):
+    return Producer(sys.argv[1], client_id=sys.argv[2], **options)
+def upload(method="post", producer=None, **options):
+    producer = producer or connect(**options)
     producer.send(sys.argv[2], bytes(26_000))  # The quota answers with a pause of 16 seconds.
     getattr(producer, method)(sys.argv[2], b"last")
     return producer
@@ -33,6 +39,9 @@ ENDINGS = {
     "p = upload()\ntry: 1 / 0\nfinally: p.close()": True,
     "p = upload()": True,
     "upload()": True,
+    # The exit begins before the loop thread has begun to close the dropped producer.
+    "p = upload(); Process.current().pause(); del p": True,
+    "(p := connect()).start(); after_the_sdks_exit = lambda: upload(producer=p).close()": True,
     "atexit.register(upload().close)": True,
     "when_extended(_thread.interrupt_main); upload().close()": False,
     "when_extended((extended := threading.Event()).set)\n"
