@@ -55,7 +55,9 @@ async def _open(
             close_timeout_ms=500,
         )
         consumers.append((await enter(consumer), pause_s))
-    return consumers, await enter(Producer(bootstrap, close_timeout_ms=500))
+    # The pictures stop brokers, so the last orders may never arrive.
+    orders = Producer(bootstrap, close_timeout_ms=500, on_failure=lambda *_: None)
+    return consumers, await enter(orders)
 
 
 _LONG = {"transaction_timeout_ms": 900_000, "close_timeout_ms": 500}

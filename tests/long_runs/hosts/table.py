@@ -5,6 +5,7 @@ must arrive. Without it, records must be lost, because the table should ask for 
 """
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -86,11 +87,15 @@ def uvicorn(options):
     web_server(f"uvicorn application:asgi --host 127.0.0.1 --port {{port}} {options}")
 
 
-def celery(options):
-    # A result contacts Redis when it is garbage collected, which would block a later test's thread.
-    client = f"""
+# A result contacts Redis when it is garbage collected, which would block a later test's thread.
+CELERY_CLIENT = """
 import celery, os
 client = celery.Celery(broker=os.environ["REDIS_URL"], backend=os.environ["REDIS_URL"])
+"""
+
+
+def celery(options):
+    client = f"""{CELERY_CLIENT}
 for number in {NUMBERS}:
     client.send_task("task", [number]).get({TIMEOUT_S})
 """
@@ -163,3 +168,19 @@ def test_the_step_is_needed(kafka, monkeypatch, host):
     run, variants = HOSTS[host]
     run(variants[0])
     assert len(stored(kafka)) < len(NUMBERS)
+
+
+def test_a_lost_record_fails_only_its_own_task_in_a_forked_celery_worker(kafka, monkeypatch):
+    monkeypatch.setenv("TAKES_STEP", "yes")
+    shutil.copy(Path(__file__).with_name("failing_tasks.py"), ".")
+    client = f"""{CELERY_CLIENT}
+for number in range(3):
+    result = client.send_task("write", [number, number == 1])
+    print(repr(result.get({TIMEOUT_S}, propagate=False)))
+"""
+    with running("celery --app failing_tasks.celery worker --concurrency 1") as parent:
+        output = subprocess.check_output([sys.executable, "-c", client], text=True)
+    first_pid, failure, last_pid = output.splitlines()
+    assert int(first_pid) == int(last_pid) != parent.pid
+    assert re.match(r"RecordsLost\(.1 record.*MESSAGE_TOO_LARGE", failure)
+    assert stored(kafka) == [0, 2]

@@ -18,14 +18,16 @@ import sys
 import tempfile
 import time
 from collections import deque
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import uvloop
 from harness.brokers.broker import RunningBroker
 
 from long_runs.sdk_endurance.load import Load, say
-from minikafka_client import Admin, Consumer, Producer
+from minikafka_client import Admin, Consumer, Producer, RecordsLost
 from minikafka_client.observability.metrics import LATENCY_WINDOW
 
 _ALLOWED_IDLE_CPU = 0.005
@@ -51,13 +53,22 @@ def usage() -> Usage:
     return Usage(rss_kib, sys.getallocatedblocks() - samples, len(asyncio.all_tasks()), descriptors)
 
 
+@asynccontextmanager
+async def losing_producer(bootstrap: str, **options: Any) -> AsyncIterator[Producer]:
+    """Open a producer without a hook, so that its count of lost records is checked for leaks."""
+    async with Producer(bootstrap, **options) as producer:
+        yield producer
+        with suppress(RecordsLost):
+            await producer.flush()
+
+
 async def visit(bootstrap: str, load: Load, resident: Producer) -> None:
     """Run a short-lived client of each kind, and exercise the error paths of a
     long-lived producer.
     """
     service = load.service()
     running = asyncio.create_task(service.run())
-    async with Admin(bootstrap) as admin, Producer(bootstrap, compression="gzip") as visitor:
+    async with Admin(bootstrap) as admin, losing_producer(bootstrap, compression="gzip") as visitor:
         await admin.describe_topic("plain")
         for producer in (visitor, resident):
             producer.post("not a topic", b"fails")
@@ -92,7 +103,7 @@ async def run(bootstrap: str, minutes: float, max_growth: float) -> bool:
     await asyncio.sleep(0.1)
     before, began = usage(), time.monotonic()
     samples: list[Usage] = []
-    async with Producer(bootstrap) as resident:
+    async with losing_producer(bootstrap) as resident:
         async with Load(bootstrap, width=2, interval_s=0.05) as load:
             while time.monotonic() - began < 60 * minutes or len(samples) < 2:
                 await visit(bootstrap, load, resident)
