@@ -203,3 +203,16 @@ async def test_a_handle_from_before_a_restart_does_not_hide_a_later_loss(world):
     assert old.failure is not None
     with pytest.raises(RecordsLost, match=r"^1 record"):
         await producer.close()
+
+
+@simulated(1)
+async def test_a_record_that_is_posted_through_a_subclasss_send_fails_the_flush(world):
+    class Padding(Producer):
+        def send(self, topic, value, **options):
+            return super().send(topic, value + TOO_LARGE, **options)
+
+    await (await started(world)).close()
+    async with Padding(world.bootstrap) as producer:
+        producer.post("t", b"small")
+        with pytest.raises(RecordsLost, match=r"^1 record"):
+            await producer.flush()
