@@ -200,13 +200,18 @@ async def test_a_dead_letter_waits_for_its_topic_while_it_holds_up_no_job(
     assert await count(world, "dlq.t") == is_kept
 
 
+@pytest.mark.parametrize("failures", [(0, 51), (51, 0)], ids=["in order", "newest first"])
 @on_one_broker
-async def test_an_overdue_dead_letter_takes_no_later_one_with_it(world):
+async def test_an_overdue_dead_letter_takes_no_later_one_with_it(world, failures):
     await fill(world, b"poison", *[b"job"] * 50, b"poison")
     await run(world, NAME_TOPIC)
     async with ShareConsumer(world.bootstrap, "t", group="g", acknowledgement="explicit") as worker:
-        async for job in worker.records(8000):
-            (worker.reject if job.value == b"poison" else worker.accept)(job)
+        jobs = await worker.next_batch(8000)
+        for job in jobs[1:51]:
+            worker.accept(job)
+        for offset in failures:
+            worker.reject(jobs[offset])
+            await worker.commit()
     await add_jobs(world, WINDOW - 10)
     assert len(await work(world)) == WINDOW - 10
     await correct_topic(world)
