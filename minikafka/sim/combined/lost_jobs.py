@@ -54,7 +54,7 @@ class LostJobs(Part):
         kept, lost_count = dict(self._jobs), pick(self._random, (2, 5))
         *_, (path, size) = node.segments(_LOG)
         await self._run(self._write_and_work, lost_count)
-        replicas = replicas_of(node.broker)
+        replicas = None if node.broker is None else replicas_of(node.broker)
         assert replicas is not None, "the broker must have served the worker"
         if replicas.partition(_NAME, 0).log.recovery_point > max(kept) + 1:
             return  # A snapshot has flushed the jobs, so a power failure could not cut them.
