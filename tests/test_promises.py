@@ -26,11 +26,6 @@ UNTESTABLE_LOSSES: list[tuple[str, str, str]] = [
 # The same for SECURITY.md.
 UNTESTABLE_EXPOSURES: list[tuple[str, str, str]] = [
     (
-        "Unlike Kafka's, a config provider",
-        "Let only trusted users write to those directories.",
-        "The operating system enforces this. A test shows the exposure.",
-    ),
-    (
         "On Windows, a private key",
         "Keep the user's temporary directory private.",
         "Linux has no such file, and the operating system enforces the remedy.",

@@ -5,7 +5,6 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from harness.promises import shows
 from harness.security.certificates import Identity, client_context
 from harness.third_party import apache
 from unit.security.tls.listeners import BROKER, ROOT, listening
@@ -51,12 +50,6 @@ async def admitted_authorities():
     return found
 
 
-@shows(
-    "A PKCS12 trust store with private keys",
-    "A certificate that was named with OpenSSL's `-caname`.",
-    "The node then admits the clients of that authority.",
-    "To rule this out, use a separate trust store without private keys.",
-)
 async def test_certificate_with_a_caname_is_trusted_beside_a_key():
     export("-in broker.pem -certfile both.pem -caname root -caname other")
     assert "trustedCertEntry" not in listed_by_java()
@@ -65,11 +58,6 @@ async def test_certificate_with_a_caname_is_trusted_beside_a_key():
     assert await admitted_authorities() == [ROOT]
 
 
-@shows(
-    "A PKCS12 trust store from OpenSSL",
-    "Before you move from Kafka, list it with `openssl pkcs12 -nokeys -in FILE`, because keytool "
-    "shows it as empty. Remove the certificates that you do not trust.",
-)
 async def test_only_openssl_lists_what_its_store_makes_trusted(tmp_path):
     export("-nokeys -in both.pem")
     assert "contains 0 entries" in listed_by_java()

@@ -9,7 +9,7 @@ HELP: Final = """\
 usage: minikafka-broker [server.properties] [options]
 
 Run a Kafka broker and controller. The file uses the same settings as Apache Kafka's. Without a
-file, the broker runs as a single-node cluster on port 9092 and stores its data in ./data.
+file, the broker runs as a single-node cluster on 127.0.0.1:9092 and stores its data in ./data.
 For a cluster, give each node its own node.id, listeners and log.dirs, and give all nodes the same
 controller.quorum.voters. See docs/getting-started/README.md#starting-three-brokers-by-hand.
 

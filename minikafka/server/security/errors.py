@@ -18,6 +18,13 @@ class SecurityConfigError(Exception):
     """
 
 
+class UnsafeSettingsError(SecurityConfigError):
+    """Raised when a listener would admit more clients than its settings suggest.
+
+    No missing file causes it, so the doctor can report it for a node whose files it cannot read.
+    """
+
+
 class HandshakeRefused(Exception):
     """Raised when a client is rejected during the TLS handshake. The message is for the log."""
 

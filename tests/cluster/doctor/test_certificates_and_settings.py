@@ -9,16 +9,12 @@ from urllib.request import ProxyHandler, build_opener
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from harness.brokers import processes
 from harness.brokers.broker import RunningBroker, free_port
-from harness.promises import shows
 from harness.security.certificates import Identity
 from harness.tools.advice import follow_advice
 from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
 from harness.waiting import wait_until
-from unit.security.test_oauth_tokens import key_set
 
-from minikafka.server.settings.keys.sasl import JAVA_PACKAGE, JWT_VALIDATOR
 from minikafka_client import Admin, ResourceType
 
 pytestmark = pytest.mark.own_broker
@@ -229,40 +225,3 @@ async def test_voters_that_deny_each_other_are_reported(tmp_path: Path) -> None:
         assert "super.users" in report.findings[0].remedy
         spawn("User:admin;User:ANONYMOUS")
         await until_found(examine_first)
-
-
-@shows(
-    "OAuth without an expected issuer",
-    "`minikafka doctor` names the affected listeners.",
-    "`sasl.oauthbearer.allow.unverified.issuer=true` silences the doctor.",
-)
-async def test_oauth_listener_without_an_issuer_starts_and_is_reported(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    node, keys, own = RunningBroker(tmp_path), tmp_path / "keys", "listener.name.in.oauthbearer."
-    keys.write_bytes(key_set("ec"))
-    allowed = f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={keys.as_uri()}"
-    environment = processes._environment() | {"KAFKA_OPTS": allowed}
-    monkeypatch.setattr(processes, "_environment", lambda: environment)
-    listeners = f"PLAINTEXT://{node.bootstrap},IN://127.0.0.1:{free_port()}"
-    settings = {
-        "listeners": f"{listeners},CONTROLLER://127.0.0.1:{node.controller_port}",
-        "advertised.listeners": listeners,
-        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT,"
-        "CONTROLLER:PLAINTEXT",
-        "sasl.enabled.mechanisms": "OAUTHBEARER",
-        f"{own}sasl.jaas.config": f"{JAVA_PACKAGE}oauthbearer.OAuthBearerLoginModule required;",
-        f"{own}sasl.server.callback.handler.class": JWT_VALIDATOR,
-        "sasl.oauthbearer.jwks.endpoint.url": keys.as_uri(),
-        "sasl.oauthbearer.expected.audience": "kafka",
-    }
-    node.configure(settings)
-    assert "oauth-unverified" in codes(await examine_at_home(node))
-    with node:
-        for report in (await examine_at_home(node), await examine(node.bootstrap)):
-            assert codes(report) == ["oauth-unverified"]
-            assert "listener IN does not verify the issuer" in report.summary
-        node.stop()
-        node.configure(settings | {f"{own}sasl.oauthbearer.allow.unverified.issuer": "true"})
-        node.start()
-        assert not (await examine_at_home(node)).findings

@@ -5,9 +5,8 @@ from pathlib import Path
 import pytest
 from harness.brokers.broker import RunningBroker, free_port
 from harness.brokers.metrics import Samples
-from harness.promises import shows
 from harness.security.certificates import Identity
-from harness.tools.examinations import codes, examine, examine_at_home, found, until_found
+from harness.tools.examinations import codes, examine, examine_at_home, found
 from harness.waiting import wait_until
 
 from minikafka_client import Admin, ResourceType
@@ -73,46 +72,7 @@ async def test_dropped_suspended_and_failed_configs_are_reported(tmp_path: Path)
         assert not (await examine_at_home(node)).findings
 
 
-async def test_closed_listener_is_named_and_the_advice_opens_it(tmp_path: Path) -> None:
-    node, key = RunningBroker(tmp_path), "listener.security.protocol.map"
-    inner, outside = f"PLAINTEXT://{node.bootstrap}", f"127.0.0.1:{free_port()}"
-    controller = f"CONTROLLER://127.0.0.1:{node.controller_port}"
-    protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OUT:"
-    node.configure({"listeners": f"{inner},{controller}", "advertised.listeners": inner})
-
-    async def alter(configs: dict[str, str | None]) -> None:
-        async with Admin(node.bootstrap) as admin:
-            await admin.alter_configs(ResourceType.BROKER, node.node_id, configs)
-
-    with node:
-        await alter({"listeners": f"{inner},{controller}", key: f"{protocols}PLAINTEXT"})
-        node.stop()
-        node.configure(
-            {
-                "listeners": f"OUT://{outside},{inner},{controller}",
-                "advertised.listeners": f"OUT://{outside},{inner}",
-                key: f"{protocols}SASL_PLAINTEXT",
-                "sasl.enabled.mechanisms": "SCRAM-SHA-256",
-                "listener.name.out.scram-sha-256.sasl.jaas.config": SCRAM_MODULE,
-            }
-        )
-        node.start()
-        assert codes(await examine(outside)) == ["refused"]
-        (finding,) = (await examine_at_home(node)).findings
-        assert "stay closed: OUT would use PLAINTEXT" in finding.problem
-        assert key in finding.remedy
-        await alter({key: f"{protocols}SASL_PLAINTEXT"})
-        await until_found(lambda: examine(outside), "wants-login")
-        await alter({"listeners": None})
-        await until_found(lambda: examine_at_home(node))
-
-
-@shows(
-    "Listeners whose stored configs",
-    "A stored protocol still applies after you add SASL or TLS to the file.",
-    "which reports `listener-weakened`",
-)
-async def test_weaker_stored_protocol_is_a_note_and_the_advice_ends_it(tmp_path: Path) -> None:
+async def test_weaker_stored_protocol_is_reported_before_the_restart(tmp_path: Path) -> None:
     node, key = RunningBroker(tmp_path), "listener.security.protocol.map"
     outside = f"127.0.0.1:{free_port()}"
     listeners = f"PLAINTEXT://{node.bootstrap},OUT://{outside}"
@@ -125,21 +85,22 @@ async def test_weaker_stored_protocol_is_a_note_and_the_advice_ends_it(tmp_path:
     }
     secured = static | {key: f"{protocols}SASL_PLAINTEXT"}
 
-    async def store_and_restart(value: str | None) -> None:
+    async def store(value: str | None) -> None:
         async with Admin(node.bootstrap) as admin:
             await admin.alter_configs(ResourceType.BROKER, node.node_id, {key: value})
-        node.stop()
-        node.configure(secured)
-        node.start()
 
     node.configure(static | {key: f"{protocols}PLAINTEXT"})
     with node:
-        await store_and_restart(f"{protocols}PLAINTEXT")
-        report = await examine_at_home(node)
-        assert (codes(report), found(report, "listener-weakened").subjects) == ([], ("OUT",))
-        assert codes(await examine(outside)) == []
+        await store(f"{protocols}PLAINTEXT")
+        node.configure(secured)
+        finding = found(await examine_at_home(node), CODE)
+        assert f"cannot start, because the dynamic config {key} gives OUT" in finding.problem
+        assert (finding.is_note, f"{IGNORE}=true" in finding.remedy) == (False, True)
         node.stop()
         node.configure(secured | {IGNORE: "true"})
         node.start()
-        await store_and_restart(None)
+        await store(None)
+        node.stop()
+        node.configure(secured)
+        node.start()
         assert codes(await examine(outside)) == ["wants-login"]

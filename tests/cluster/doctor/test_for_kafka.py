@@ -351,39 +351,6 @@ def test_deleted_scram_user_waits_for_a_snapshot(node: Node) -> None:
     assert not node.problems()
 
 
-def test_oauth_listener_gets_an_audience(node: Node) -> None:
-    handler = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
-    protocols = "PLAINTEXT:PLAINTEXT,SSL:SASL_SSL,CONTROLLER:PLAINTEXT"
-    node.edit(
-        {
-            "listener.security.protocol.map": protocols,
-            "sasl.enabled.mechanisms": "OAUTHBEARER",
-            "listener.name.ssl.oauthbearer.sasl.server.callback.handler.class": handler,
-            "sasl.oauthbearer.jwks.endpoint.url": (node.directory / "keys").as_uri(),
-            "sasl.oauthbearer.expected.issuer": "shop",
-        }
-    )
-    assert node.problems() == {"oauth-unverified": ["SSL"]}
-    node.edit({"sasl.oauthbearer.expected.audience": "kafka"})
-    assert not node.problems()
-
-
-def test_target_of_a_providers_link_is_allowed(node: Node) -> None:
-    provider = "org.apache.kafka.common.config.provider.FileConfigProvider"
-    (link := node.log_dir / "link").symlink_to(node.write("values", "hours=5"))
-    node.edit(
-        {
-            "config.providers": "f",
-            "config.providers.f.class": provider,
-            "config.providers.f.param.allowed.paths": node.log_dir,
-            "log.retention.hours": f"${{f:{link}:hours}}",
-        }
-    )
-    assert node.problems() == {"provider-link": [str(link)]}
-    node.edit({"config.providers.f.param.allowed.paths": f"{node.log_dir},{node.directory}"})
-    assert not node.problems()
-
-
 @pytest.mark.parametrize(
     ("key", "values", "later"),
     [

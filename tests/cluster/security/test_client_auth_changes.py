@@ -96,5 +96,7 @@ async def test_brokers_and_controllers_refuse_the_change(tmp_path: Path) -> None
                 with pytest.raises(BrokerError, match=r"INVALID_REQUEST.*listener CONTROLLER"):
                     await client.alter_configs(ResourceType.BROKER, 0, {KEY: "none"})
             assert "listener CONTROLLER" in refusal_for_another_node()
-            await admin.alter_configs(ResourceType.BROKER, 0, {CLIENT: "none"})
+            with pytest.raises(BrokerError, match=f"{KEY}=required away from CLIENT"):
+                await admin.alter_configs(ResourceType.BROKER, 0, {CLIENT: "none"})
+            await admin.alter_configs(ResourceType.BROKER, 0, {CLIENT: "required"})
             await direct.alter_configs(ResourceType.BROKER, 0, {CONTROLLER: "required"})

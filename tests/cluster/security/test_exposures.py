@@ -11,22 +11,18 @@ from base64 import b64decode, b64encode
 from contextlib import closing, contextmanager, suppress
 
 import pytest
-from harness.brokers import processes
-from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
+from harness.brokers.broker import RunningBroker
 from harness.promises import shows
 from harness.protocol.peer import Peer, Topic
-from harness.security.logins import OAUTHBEARER, PLAIN, SHA_256, Client
-from harness.tools.commands import Commands, captured
+from harness.security.logins import SHA_256, Client
+from harness.tools.commands import Commands
 from harness.tools.console import ConsoleClient
 from harness.waiting import wait_until
 from unit.records.raw import batch, gzip, record
-from unit.security.test_oauth_tokens import key_set, token
 
-from minikafka.cli.main import main
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.scram import SCRAM_BY_NAME
 from minikafka.records.compression import Codec
-from minikafka.server.settings.keys.sasl import JWT_VALIDATOR
 from minikafka.testing import Cluster
 from minikafka_client import CorruptData, TopicPartition, blocking
 
@@ -42,100 +38,6 @@ def kafka():
         topics=["orders"],
     ) as cluster:
         yield cluster
-
-
-@shows(
-    "OAuth without an expected issuer",
-    "A user of another tenant can then authenticate under the name in their token",
-    "Set `sasl.oauthbearer.expected.issuer` to the `iss` claim of your tokens, and restart "
-    "each node.",
-    "Also set `sasl.oauthbearer.expected.audience`, without which a listener accepts tokens that "
-    "name no audience.",
-)
-async def test_oauth_admits_other_tenants_until_the_issuer_is_set(tmp_path, monkeypatch):
-    node, port, keys = RunningBroker(tmp_path), free_port(), tmp_path / "keys"
-    keys.write_bytes(key_set("ec"))
-    allowed = f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={keys.as_uri()}"
-    environment = processes._environment() | {"KAFKA_OPTS": allowed}
-    monkeypatch.setattr(processes, "_environment", lambda: environment)
-    settings = listener_settings(node, Listener("IN", port, "SASL_PLAINTEXT")) | {
-        "sasl.enabled.mechanisms": "OAUTHBEARER",
-        "listener.name.in.oauthbearer.sasl.jaas.config": f"{OAUTHBEARER};",
-        "listener.name.in.oauthbearer.sasl.server.callback.handler.class": JWT_VALIDATOR,
-        "sasl.oauthbearer.jwks.endpoint.url": keys.as_uri(),
-    }
-
-    async def admits(issuer, audience):
-        client, now_s = await Client.connect(port, node.host), int(time.time())
-        code = await client.show(token(iss=issuer, aud=audience, iat=now_s, exp=now_s + 3600))
-        client.transport.close()
-        await client.ends()
-        return code == ErrorCode.NONE
-
-    node.configure(settings)
-    with node:
-        assert await admits("other tenant", None)
-        node.stop()
-        node.configure(settings := settings | {"sasl.oauthbearer.expected.issuer": "shop"})
-        node.start()
-        assert not await admits("other tenant", None)
-        assert await admits("shop", None)
-        node.stop()
-        node.configure(settings | {"sasl.oauthbearer.expected.audience": "kafka"})
-        node.start()
-        assert not await admits("shop", None)
-        assert await admits("shop", "kafka")
-
-
-@shows(
-    "Listeners whose stored configs",
-    "the inter-broker listener can open without SASL or TLS.",
-    "The file can also reopen a listener that you had removed or moved.",
-    "Keep the file and the stored configs alike.",
-    "After a change, run `minikafka doctor server.properties`, which reports `listener-weakened` "
-    "or `configs-unapplied`.",
-)
-def test_file_reopens_listeners_unless_it_matches_the_stored_configs(tmp_path):
-    node, key = RunningBroker(tmp_path), "listener.security.protocol.map"
-    commands, inner, old, more = Commands(node.bootstrap), free_port(), free_port(), free_port()
-    login = {
-        "sasl.enabled.mechanisms": "PLAIN",
-        "sasl.mechanism.inter.broker.protocol": "PLAIN",
-        "listener.name.inner.plain.sasl.jaas.config": f'{PLAIN} username="a" password="b" '
-        'user_a="b";',
-    }
-    secured = Listener("INNER", inner, "SASL_PLAINTEXT")
-    unsecured = [Listener(*each, "PLAINTEXT") for each in (("INNER", inner), ("OLD", old))]
-
-    def restart_with(*listeners):
-        node.stop()
-        node.configure(
-            listener_settings(node, *listeners) | login | {"inter.broker.listener.name": "INNER"}
-        )
-        node.start()
-
-    def doctor(*words):
-        report = json.loads(captured(lambda: main(["doctor", *words, "--json"])).out)
-        return {each["code"] for each in report["findings"] + report["notes"]}
-
-    advertised = {"advertised.listeners": f"PLAINTEXT://{node.bootstrap}"}
-    node.configure(listener_settings(node, unsecured[1]) | login | advertised)
-    with node:
-        stored = listener_settings(node, secured)
-        changes = [f"--set={name}={stored[name]}" for name in ("listeners", key)]
-        commands.run("configs", "alter", "broker", node.node_id, *changes, "--yes")
-        wait_until(lambda: "refused" in doctor("-b", f"{node.host}:{old}"))
-
-        # The stored map lacks the listeners that the file names, so the node drops it.
-        restart_with(*unsecured, Listener("MORE", more, "PLAINTEXT"))
-        for port in (inner, old):
-            assert Commands(f"{node.host}:{port}").json("cluster", "describe")["clusterId"]
-        assert "configs-unapplied" in doctor(str(node.properties_file))
-
-        restart_with(secured)
-        assert "wants-login" in doctor("-b", f"{node.host}:{inner}")
-        assert "refused" in doctor("-b", f"{node.host}:{old}")
-        assert not doctor(str(node.properties_file)) & {"configs-unapplied", "listener-weakened"}
 
 
 @shows("Unlike Kafka, SCRAM accepts", "Use SCRAM over TLS.")

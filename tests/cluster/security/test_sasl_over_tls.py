@@ -7,7 +7,6 @@ from contextlib import contextmanager
 
 import pytest
 from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
-from harness.promises import shows
 from harness.security.certificates import Identity
 from harness.security.logins import PLAIN
 
@@ -16,7 +15,6 @@ pytestmark = pytest.mark.own_broker
 ROOT = Identity("CN=root")
 AES_128, AES_256 = "TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384"
 CHACHA, CCM = "TLS_CHACHA20_POLY1305_SHA256", "TLS_AES_128_CCM_SHA256"
-WARNING = "although ssl.cipher.suites omits it"
 API_VERSIONS = bytes.fromhex("0000000a 0012 0000 00000001 ffff")
 CLIENT = f"""
 import socket, ssl, sys
@@ -40,7 +38,10 @@ def openssl_config(path, suites):
 
 @contextmanager
 def node_on_host(tmp_path, monkeypatch, ranked, listed, protocol="SASL_SSL"):
-    """Run a node whose host has the suites `ranked`. Yield it with a function that connects."""
+    """Run a node whose host has the suites `ranked`. Yield it with a function that connects.
+
+    The node has exited if its host prefers a suite that is not `listed`.
+    """
     tmp_path.mkdir(exist_ok=True)
     node, port = RunningBroker(tmp_path), free_port()
     settings = listener_settings(node, Listener("IN", port, protocol)) | {
@@ -57,35 +58,31 @@ def node_on_host(tmp_path, monkeypatch, ranked, listed, protocol="SASL_SSL"):
         return subprocess.check_output(command, input=ROOT.pem, env=variables, text=True).strip()
 
     node.configure(settings)
-    with node:
-        yield node, agreed
+    if ranked[0] in listed:
+        with node:
+            yield node, agreed
+    else:
+        command = [sys.executable, "-m", "minikafka.broker", str(node.properties_file)]
+        yield subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
 
 
-@shows(
-    "A `SASL_SSL` listener admits a TLS 1.3 suite",
-    "Put the listed suites first in `Ciphersuites` in the host's `openssl.cnf`.",
-)
-def test_preferred_suite_is_admitted_until_the_host_ranks_it_last(tmp_path, monkeypatch):
-    listed = (AES_256, CHACHA)
-    ranked = (AES_256, AES_128, CHACHA, CCM)
-    with node_on_host(tmp_path / "before", monkeypatch, ranked, listed) as (node, agreed):
-        assert f"the listener IN admits {AES_128} {WARNING}" in node.output_tail(200)
-        assert [agreed(CHACHA, AES_128), agreed(CCM)] == [AES_128, "refused"]
-    ranked = (*listed, AES_128)
-    with node_on_host(tmp_path / "after", monkeypatch, ranked, listed) as (node, agreed):
-        assert WARNING not in node.output_tail(200)
-        assert [agreed(AES_128, CHACHA), agreed(AES_128)] == [CHACHA, "refused"]
+@pytest.mark.parametrize("protocol", ["SASL_SSL", "SSL"])
+def test_unlisted_suites_close_the_connection(tmp_path, monkeypatch, protocol):
+    listed, ranked = (AES_256, CHACHA), (AES_256, AES_128, CHACHA, CCM)
+    with node_on_host(tmp_path, monkeypatch, ranked, listed, protocol) as (node, agreed):
+        assert [agreed(*ranked), agreed(CHACHA)] == [AES_256, CHACHA]
+        assert [agreed(CHACHA, AES_128), agreed(CCM)] == ["refused", "refused"]
         assert f"{AES_128} is not in ssl.cipher.suites" in node.output_tail()
 
 
-def test_host_without_any_listed_suite_keeps_its_clients(tmp_path, monkeypatch):
-    with node_on_host(tmp_path, monkeypatch, [AES_128], [AES_256]) as (node, agreed):
-        assert WARNING in node.output_tail(200)
-        assert agreed(AES_256, AES_128) == AES_128
-
-
-def test_ssl_listener_keeps_its_clients_on_a_host_that_prefers_ccm(tmp_path, monkeypatch):
-    ranked = (CCM, AES_128, AES_256)
-    with node_on_host(tmp_path, monkeypatch, ranked, [AES_256], "SSL") as (node, agreed):
-        assert f"the listener IN admits {CCM} {WARNING}" in node.output_tail(200)
-        assert [agreed(*ranked), agreed(AES_128)] == [CCM, "refused"]
+@pytest.mark.parametrize(
+    ("first", "ranked", "listed"),
+    [(AES_128, (AES_128, AES_256), (AES_256, AES_128)), (CCM, (AES_256, CCM), (AES_256,))],
+    ids=["list it", "rank it last"],
+)
+def test_hosts_first_suite_must_be_listed(tmp_path, monkeypatch, first, ranked, listed):
+    with node_on_host(tmp_path / "before", monkeypatch, (first, AES_256), [AES_256]) as done:
+        assert done.returncode == 1
+        assert f"ssl.cipher.suites: Python cannot disable {first}" in done.stderr
+    with node_on_host(tmp_path / "after", monkeypatch, ranked, listed) as (_, agreed):
+        assert agreed(first, AES_256) == ranked[0]

@@ -1,12 +1,10 @@
 """Locks out users whose passwords are in the settings, and refuses references as passwords."""
 
 import asyncio
-import hmac
 import json
 import re
 import shlex
 import shutil
-from base64 import b64encode
 
 import pytest
 from cluster.node.test_image_variables import node as started
@@ -20,10 +18,8 @@ from harness.tools.commands import PATIENT, Commands
 from harness.tools.examinations import codes, examine_at_home, found
 from harness.waiting import wait_until
 
-from minikafka.channel.sasl_mechanisms import Scram
 from minikafka.cli.commands.users import other_passwords
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from minikafka.testing import Cluster
 
 pytestmark = pytest.mark.own_broker
@@ -216,46 +212,6 @@ def test_unresolved_reference_in_the_file_is_not_a_password(tmp_path):
         node.start()
         wait_until(lambda: accepting(port, "alice", "found") == EVERY)
         assert "configs-unapplied" not in codes(asyncio.run(examine_at_home(node)))
-
-
-@shows(
-    "As in Kafka, a reference that no provider resolves",
-    "Give the provider the value, and restart the nodes. That changes the HMAC of every token.",
-)
-async def test_unresolved_token_key_signs_tokens_until_it_is_resolved(tmp_path):
-    node, port, secrets = RunningBroker(tmp_path / "node"), free_port(), tmp_path / "secrets"
-    secrets.write_text("")
-    reference = f"${{file:{secrets}:tokens}}"
-    settings = {
-        "config.providers": "file",
-        "config.providers.file.class": f"{PACKAGE}.FileConfigProvider",
-        "delegation.token.secret.key": reference,
-    }
-    node.configure(on_ports(node, port) | settings)
-
-    async def is_signed_with(key):
-        password = b64encode(hmac.digest(key.encode(), token.token_id.encode(), "sha512")).decode()
-        client = await Client.connect(port, "127.0.0.1")
-        exchange = Scram(SHA_256, token.token_id, password).exchange("nonce", is_token=True)
-        code = await client.exchange(SHA_256, exchange)
-        client.transport.close()
-        await client.ends()
-        return not code
-
-    with node:
-        assert "delegation.token.secret.key: no config provider resolves" in node.output_tail(200)
-        alice = await Client.connect(port, "127.0.0.1")
-        assert not await alice.log_in("alice")
-        token = await alice.call(CreateDelegationTokenRequest())
-        alice.transport.close()
-        await alice.ends()
-        node.stop()
-        node.start()
-        assert await is_signed_with(reference)
-        node.stop()
-        secrets.write_text("tokens=real\n")
-        node.start()
-        assert [await is_signed_with(key) for key in (reference, "real")] == [False, True]
 
 
 async def test_doctor_allows_for_variables_that_only_the_node_has(tmp_path, monkeypatch):

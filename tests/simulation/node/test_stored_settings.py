@@ -8,7 +8,6 @@ import asyncio
 from contextlib import suppress
 
 import pytest
-from harness.promises import shows
 from harness.security.logins import PLAIN, SCRAM, Client, until_serving
 from harness.waiting import eventually
 
@@ -274,29 +273,56 @@ def occupy(node, port):
     return node.loop.network.listen(program, asyncio.Protocol, node.host, port)
 
 
-def test_listener_needs_either_its_stored_or_its_static_port():
+async def refusal(node):
+    """Start a node that must not serve, and return the reason."""
+    node.start()
+    await eventually(lambda: node.is_serving or node.down.is_set())
+    assert not node.is_serving
+    return str(node.failure or node.refusals)
+
+
+async def delete_stored(node, *keys):
+    """Take the way forward that a refusal names."""
+    node.configure({IGNORE: "true"})
+    await start(node)
+    await alter(node, dict.fromkeys(keys))
+    kill(node, settings={IGNORE: "false"})
+    await start(node)
+    assert not unapplied(node)
+
+
+def test_moved_listener_needs_its_stored_port_and_not_its_static_one():
     async def scenario(nodes):
         (node,) = nodes
-
-        async def restart_without(*ports):
-            kill(node)
-            taken = [occupy(node, port) for port in ports]
-            node.start()
-            await asyncio.sleep(5)
-            for each in taken:
-                each.close()
-            image = node.is_serving and node.broker.quorum.image
-            return image and {each.port for each in image.brokers[1].endpoints} - {PORT}
-
         await alter(node, listeners(7000, "NEW://b1:7001") | only_user("bert"))
-        assert await restart_without(SASL_PORT) == {7000, 7001}
-        assert not unapplied(node)
+        kill(node)
+        taken = [occupy(node, port) for port in (SASL_PORT, 7001)]
+        await start(node)
         assert await users_of(node, 7000) == {"bert"}
-        assert await restart_without(7000, 7001) == {SASL_PORT}
-        assert unapplied(node) == ["failed"]
+        assert (unapplied(node), "NEW" in registered(node)) == (["failed"], False)
+        kill(node)
+        for each in taken:
+            each.close()
+        occupy(node, 7000)
+        reason = await refusal(node)
+        assert "cannot listen on LOGIN://b1:7000" in reason
+        assert IGNORE in reason
+        await delete_stored(node, "listeners")
         assert await users_of(node) == {"bert"}
-        assert not await restart_without(7000, SASL_PORT)
-        assert f"cannot listen on LOGIN://b1:{SASL_PORT}" in str(node.failure)
+
+    run(scenario, "1")
+
+
+def test_move_to_an_address_that_cannot_be_bound_is_refused():
+    async def scenario(nodes):
+        (node,) = nodes
+        occupy(node, 7000)
+        elsewhere = {"listeners": listeners(7001)["listeners"].replace("b1:7001", "b9:7001")}
+        for moved in (listeners(7000), elsewhere):
+            with pytest.raises(ClientError, match=r"cannot move LOGIN.*Choose a free port"):
+                await alter(node, moved)
+        await alter(node, listeners(7001))
+        assert await users_of(node, 7001) == {"anna"}
 
     run(scenario, "1")
 
@@ -335,7 +361,6 @@ def test_tuning_change_that_contradicts_one_file_does_not_bring_the_old_password
 
     run(scenario)
     assert "ignores them: log.cleaner.threads (log.cleaner.dedupe.buffer.size: must" in caplog.text
-    assert "less protected" not in caplog.text
 
 
 MAP = "listener.security.protocol.map"
@@ -351,13 +376,6 @@ def registered(node):
     return {each.name for each in node.broker.quorum.image.brokers[node.settings.node_id].endpoints}
 
 
-async def assert_new_is_closed(node):
-    assert not await answers(node, 7001)
-    assert "NEW" not in registered(node)
-    assert unapplied(node) == ["dropped"]
-    assert await users_of(node) == {"anna"}
-
-
 async def assert_new_is_secured(node):
     assert await users_of(node, 7001) == {"bert"}
     assert node.broker.quorum.image.brokers[1].endpoint("NEW").security_protocol == 2  # SASL
@@ -365,152 +383,76 @@ async def assert_new_is_secured(node):
 
 
 @pytest.mark.parametrize("remedy", ["file", "configs"])
-def test_listener_that_only_dropped_configs_secure_stays_closed(remedy, caplog):
+@pytest.mark.parametrize("key", ["listeners", MAP])
+def test_node_that_would_drop_its_stored_listeners_exits(key, remedy):
     async def scenario(nodes):
         (node,) = nodes
-        await alter(node, WITH_NEW | SECURED)
-        edited = listeners(SASL_PORT, "NEW://b1:7001", "MORE://b1:7002")
+        before = {"inter.broker.listener.name": "PLAINTEXT", MAP: PROTOCOLS} | listeners(SASL_PORT)
+        await alter(node, {key: before[key]} | only_user("bert"))
+        edited = listeners(SASL_PORT, "MORE://b1:7002")
         edited |= {MAP: f"{PROTOCOLS},MORE:PLAINTEXT", "inter.broker.listener.name": "MORE"}
         kill(node, settings=edited | {"advertised.listeners": edited["listeners"]})
-        await start(node)
-        await assert_new_is_closed(node)
-        await alter(node, {"log.retention.ms": "77000"})
-        await assert_new_is_closed(node)
-        corrected = {MAP: f"{SECURED[MAP]},MORE:PLAINTEXT"}
+        reason = await refusal(node)
+        assert f"the dynamic config {key} contradicts the static settings" in reason
+        assert IGNORE in reason
         if remedy == "file":
-            kill(node, settings=SECURED | corrected)
+            node.configure(before | {"advertised.listeners": before["listeners"]})
             await start(node)
         else:
-            await alter(node, corrected)
-        await assert_new_is_secured(node)
+            await delete_stored(node, key)
+        assert await users_of(node) == {"bert"}
 
     run(scenario, "1")
-    assert "closed: NEW would use PLAINTEXT, but the dynamic configs specify SASL_PL" in caplog.text
 
 
-def test_listener_that_only_the_file_secures_stays_closed_until_the_stored_map_agrees(caplog):
+@pytest.mark.parametrize("disk", ["kept", "new"])
+def test_node_exits_if_the_stored_map_takes_away_the_files_sasl(disk):
+    """With a new disk, the node learns of the map only after it has joined."""
+
     async def scenario(nodes):
-        (node,) = nodes
-        await alter(node, listeners(SASL_PORT) | {MAP: PROTOCOLS})
-        kill(node, settings=WITH_NEW | SECURED | {"advertised.listeners": WITH_NEW["listeners"]})
-        await start(node)
-        await assert_new_is_closed(node)
-        with pytest.raises(ClientError, match=f"delete the dynamic config {MAP} first"):
-            await alter(node, {"listeners": None})
-        await alter(node, {MAP: SECURED[MAP]})
-        await assert_new_is_secured(node)
-        await alter(node, {"listeners": None})
-        await assert_new_is_secured(node)
-        assert not unapplied(node)
-
-    run(scenario, "1")
-    assert "closed: NEW would use PLAINTEXT, but the static settings specify SASL_PL" in caplog.text
-
-
-@pytest.mark.parametrize("inter_broker", ["PLAINTEXT", "NEW"])
-@shows("Listeners whose stored configs", "cannot bind a stored address")
-def test_client_listener_does_not_fall_back_with_less_protection(inter_broker, caplog):
-    async def scenario(nodes):
-        (node,) = nodes
-        await alter(node, listeners(SASL_PORT, "NEW://b1:7002") | {MAP: PROTOCOLS})
-        assert "weaker protocol" not in caplog.text
-        edited = {
-            "advertised.listeners": WITH_NEW["listeners"],
-            "inter.broker.listener.name": inter_broker,
-            "sasl.mechanism.inter.broker.protocol": "PLAIN",
-        }
-        login = sasl_plain_settings("NEW", (), ("bert", "bert"))
-        kill(node, settings=WITH_NEW | SECURED | edited | login)
-        taken = occupy(node, 7002)
-        await start(node)
-        await alter(node, {"log.retention.ms": "77000"})
-        assert await answers(node, 7001) == ("NEW" in registered(node)) == (inter_broker == "NEW")
-        assert unapplied(node) == ["failed"]
-        assert await users_of(node) == {"anna"}
-        kill(node)
-        taken.close()
-        await start(node)
-        assert await answers(node, 7002)
-
-    run(scenario, "1")
-    assert "NEW has PLAINTEXT instead of SASL_PLAINTEXT" in caplog.text
-    assert ("NEW://b1:7001 stays closed" in caplog.text) == (inter_broker != "NEW")
-
-
-def test_taken_port_of_the_file_prevents_the_start_despite_a_weaker_stored_protocol():
-    async def scenario(nodes):
-        (node,) = nodes
+        node = nodes[-1]
         await alter(node, {MAP: PROTOCOLS})
-        kill(node, settings=WITH_NEW | SECURED | sasl_plain_settings("NEW", (), ("bert", "bert")))
-        occupy(node, 7001)
-        node.start()
-        await eventually(lambda: node.is_serving or node.down.is_set())
-        assert not node.is_serving
-        assert "7001" in str(node.refusals or node.failure)
-
-    run(scenario, "1")
-
-
-def test_change_that_would_revive_a_weaker_dropped_map_is_refused():
-    async def scenario(nodes):
-        (node,) = nodes
-        await alter(node, {MAP: PROTOCOLS})
-        edited = SECURED | listeners(SASL_PORT, "NEW://b1:7001", "MORE://b1:7002")
-        kill(node, settings=edited | {MAP: f"{SECURED[MAP]},MORE:PLAINTEXT"})
-        await start(node)
-        assert unapplied(node) == ["dropped"]  # The stored map lacks MORE.
-        with pytest.raises(ClientError, match=f"NEW would use PLAINTEXT.*{MAP} first"):
-            await alter(node, WITH_NEW)
-        await alter(node, {"log.retention.ms": "77000"})
-        await alter(node, {"log.retention.ms": "88000"}, cluster_wide=True)
-        await alter(node, {MAP: None})
-        await alter(node, WITH_NEW)
+        listed = f"{node.settings.originals['listeners']},NEW://{node.host}:7001"
+        kill(node, settings=SECURED | {"listeners": listed})
+        if disk == "new":
+            node.replace_files({})
+        assert f"{MAP} gives NEW PLAINTEXT instead of SASL_PLAINTEXT" in await refusal(node)
+        await delete_stored(node, MAP)
         assert await users_of(node, 7001) == {"bert"}
-        assert not unapplied(node)
+
+    run(scenario, "1+3")
+
+
+def test_running_broker_refuses_to_open_a_listener_without_the_files_sasl():
+    async def scenario(nodes):
+        (node,) = nodes
+        kill(node, settings=SECURED)
+        await start(node)
+        with pytest.raises(ClientError, match=f"{MAP} gives NEW PLAINTEXT.*static settings"):
+            await alter(node, WITH_NEW | {MAP: PROTOCOLS})
+        await alter(node, WITH_NEW)
+        await assert_new_is_secured(node)
 
     run(scenario, "1")
 
 
-def test_conflict_that_arrives_while_the_broker_runs_closes_the_listener(monkeypatch):
+def test_conflict_that_arrives_while_the_broker_runs_changes_no_listener(monkeypatch, caplog):
     async def scenario(nodes):
         (node,) = nodes
         await alter(node, WITH_NEW | SECURED)
         await assert_new_is_secured(node)
         # A controller stores a map that this broker's validation would have refused.
-        unusable = SECURED[MAP].replace("LOGIN:", "OTHER:")
-        monkeypatch.setattr(alter_configs, "validate_broker_config_change", lambda *_, **__: None)
-        await alter(node, {MAP: unusable})
-        await assert_new_is_closed(node)
+        monkeypatch.setattr(alter_configs, "validate_broker_config_change", lambda *_, **__: [])
+        for unusable in ("OTHER:SASL_", "LOGIN:"):
+            protocols = SECURED[MAP].replace("LOGIN:SASL_", unusable)
+            await alter(node, {MAP: protocols} | only_user("carl"))
+            await assert_new_is_secured(node)
+            assert (await users_of(node), unapplied(node)) == ({"carl"}, ["dropped"])
+        await alter(node, {MAP: SECURED[MAP]})
+        assert not unapplied(node)
 
     run(scenario, "1")
-
-
-def test_inter_broker_listener_opens_with_a_warning(caplog):
-    async def scenario(nodes):
-        (node,) = nodes
-        await alter(node, WITH_NEW | SECURED)
-        edited = listeners(SASL_PORT, "NEW://b1:7001", "MORE://b1:7002")
-        edited |= {MAP: f"{PROTOCOLS},MORE:PLAINTEXT", "inter.broker.listener.name": "NEW"}
-        kill(node, settings=edited | {"advertised.listeners": edited["listeners"]})
-        await start(node)
-        assert await answers(node, 7001)
-        assert unapplied(node) == ["dropped"]
-
-    run(scenario, "1")
-    assert "specify: NEW uses PLAINTEXT instead of SASL_PLAINTEXT" in caplog.text
-
-
-def test_stored_listeners_that_contradict_the_file_leave_the_other_configs_in_effect():
-    async def scenario(nodes):
-        (node,) = nodes
-        await alter(node, listeners(7000))
-        await alter(node, only_user("bert"))
-        edited = listeners(SASL_PORT, "NEW://b1:7001") | {"inter.broker.listener.name": "NEW"}
-        kill(node, settings=edited)
-        await start(node)
-        assert await users_of(node) == {"bert"}
-
-    run(scenario, "1")
+    assert "so the listeners stay as they are" in caplog.text
 
 
 @pytest.mark.parametrize("topology", ["3", "3+3"])

@@ -122,7 +122,7 @@ def test_broker_starts_responds_and_stops(loop: str) -> None:
     assert not Path(directory[1]).exists()
 
 
-def test_link_out_of_the_allowed_paths_gets_a_warning(tmp_path: Path) -> None:
+def test_link_out_of_the_allowed_paths_exits_with_status_2(tmp_path: Path) -> None:
     allowed = tmp_path / "allowed"
     allowed.mkdir()
     (tmp_path / "secret").write_text("hunter2")
@@ -133,13 +133,14 @@ def test_link_out_of_the_allowed_paths_gets_a_warning(tmp_path: Path) -> None:
         f"config.providers.dir.param.allowed.paths={allowed}",
         f"broker.rack=${{dir:{allowed}:rack}}",
     )
-    with broker(*(f"--override={setting}" for setting in settings)) as (process, _):
+    words = [f"--override={setting}" for setting in settings]
+    done = run("--dev", "--port", "0", *words)
+    assert done.returncode == 2
+    assert f"add {tmp_path}/secret, to which {allowed}/rack links" in done.stderr
+    assert "hunter2" not in done.stderr
+    with broker(*words, f"--override={settings[2]},{tmp_path}/secret") as (process, _):
         process.send_signal(signal.SIGTERM)
-        _, errors = ended(process)
-    (warning,) = (line for line in errors.splitlines() if "symbolic link" in line)
-    assert f"{allowed}/rack" in warning
-    assert "config.providers.dir.param.allowed.paths" in warning
-    assert "hunter2" not in warning
+        assert ended(process)[0] == 0
 
 
 def test_sigint_shuts_down_gracefully() -> None:

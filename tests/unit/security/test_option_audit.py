@@ -219,7 +219,6 @@ def test_other_options_that_cannot_take_effect_fail(values, options, expected) -
         (OWN + "scram-sha-256.sasl.jaas.config", "hush", ""),
         ("sasl.jaas.config", "hush", ""),
         ("super.users", "User:a", ""),
-        ("sasl.oauthbearer.expected.issuer", "shop", ""),  # The tokens are unsigned.
         (OWN + "plain.sasl.jaas.config", f"{PLAIN} users_a=hush;", "users_a"),
     ],
 )
@@ -232,9 +231,12 @@ def test_option_that_kafka_ignores_too_is_reported_once(key, value, named, caplo
     assert warnings_about(named or key, caplog) == 2
 
 
-def test_checking_clients_against_the_systems_authorities_is_reported(caplog) -> None:
-    start(SERVER_TLS)
-    start(MUTUAL_TLS | {"ssl.truststore.certificates": ROOT.pem})
+@pytest.mark.parametrize("client_auth", ["required", "requested"])
+def test_checking_clients_needs_a_trust_store(client_auth, caplog) -> None:
+    asking = SERVER_TLS | {"ssl.client.auth": client_auth}
+    with pytest.raises(SecurityConfigError, match=r"CLIENT.*Set ssl\.truststore\.location"):
+        start(asking)
+    with pytest.raises(SecurityConfigError, match=r"CLIENT.*Set ssl\.truststore\.location"):
+        start(SERVER_TLS).validate(BrokerSettings.parse(asking))
+    start(asking | {"ssl.truststore.certificates": ROOT.pem})
     assert caplog.text == ""
-    start(MUTUAL_TLS)
-    assert warnings_about("system's certificate authorities", caplog) == 1

@@ -102,6 +102,26 @@ async def test_a_jaas_file_is_read_only_when_it_is_needed(tmp_path: Path) -> Non
         mechanisms({OF_PLAIN + JAAS: ""}, options)
 
 
+async def test_another_mechanisms_entry_enables_no_unsigned_tokens(tmp_path: Path, caplog) -> None:
+    values = {"sasl.enabled.mechanisms": "PLAIN,OAUTHBEARER", OF_OAUTH + JAAS: ""}
+    options = f"-Djava.security.auth.login.config={tmp_path}/jaas"
+    (tmp_path / "jaas").write_text(f"KafkaServer {{ {PLAIN} user_a=x; }};")
+    assert list(mechanisms(values, options)) == ["PLAIN"]
+    assert "the listener CLIENT does not offer OAUTHBEARER" in caplog.text
+    (tmp_path / "jaas").write_text(f"KafkaServer {{ {PLAIN} user_a=x; {OAUTHBEARER}; }};")
+    assert list(mechanisms(values, options)) == ["PLAIN", "OAUTHBEARER"]
+
+
+@pytest.mark.parametrize("claim", ["issuer", "audience"])
+async def test_expected_claim_needs_a_validator_or_an_unsecured_option(claim: str, caplog) -> None:
+    key = f"sasl.oauthbearer.expected.{claim}"
+    with pytest.raises(SecurityConfigError, match=f"despite {key}.*Set {OF_OAUTH}{HANDLER}"):
+        mechanisms({key: "shop", OF_OAUTH + JAAS: f"{OAUTHBEARER};"})
+    deliberate = {OF_OAUTH + JAAS: f"{OAUTHBEARER} unsecuredLoginStringClaim_sub=a;"}
+    assert "OAUTHBEARER" in mechanisms({key: "shop"} | deliberate)
+    assert f"does not use these options: {key}" in caplog.text
+
+
 async def test_enabling_unsigned_tokens_dynamically_warns_once(caplog) -> None:
     settings = BrokerSettings.parse(SETTINGS | {"sasl.enabled.mechanisms": "PLAIN"})
     security = NodeSecurity(settings, WallClock(), Scope("test", print))

@@ -9,14 +9,8 @@ import pytest
 
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
-from minikafka.server.settings.dynamic import (
-    is_dynamic,
-    is_per_broker,
-    settings_as_stored,
-    settings_in_effect,
-)
+from minikafka.server.settings.dynamic import is_dynamic, is_per_broker, settings_in_effect
 from minikafka.server.settings.group_configs import GroupConfigs
-from minikafka.server.settings.listener_protection import describe_less_protected
 
 MAP = "listener.security.protocol.map"
 JAAS = "listener.name.a.plain.sasl.jaas.config"
@@ -99,25 +93,8 @@ def test_cluster_wide_value_replaces_a_dropped_per_broker_value():
     assert (found.settings.max_connections, found.ignored) == (5, (key,))
 
 
-@pytest.mark.parametrize(
-    ("stored", "expected"),
-    [
-        ({}, []),
-        ({"listeners": "?", MAP: "?"}, []),
-        ({"listeners": f"{PORTS},A://0.0.0.0:9", MAP: "A:PLAINTEXT"}, []),
-        ({"listeners": PORTS}, ["A is open with SSL, although the stored listeners omit it"]),
-        ({"listeners": f"{PORTS},A://h:3"}, ["A listens on all interfaces instead of h"]),
-        ({MAP: "a:sasl_plaintext"}, ["A uses SSL instead of SASL_PLAINTEXT"]),
-        ({MAP: "PLAINTEXT:SSL"}, ["PLAINTEXT uses PLAINTEXT instead of SSL"]),
-    ],
-)
-def test_less_protected_listeners_are_named(stored, expected):
-    own = BrokerSettings.parse({"listeners": f"{PORTS},A://:3", MAP: f"{PROTOCOLS},A:SSL"})
-    assert list(describe_less_protected(own, stored)) == expected
-
-
+AUTH, OWN_AUTH = "ssl.client.auth", "listener.name.a.ssl.client.auth"
 LAYERS = {
-    None: set(),
     "PLAINTEXT": set(),
     "SSL": {"TLS"},
     "SASL_PLAINTEXT": {"SASL"},
@@ -125,80 +102,48 @@ LAYERS = {
 }
 
 
-def protocol_map(protocols, *more):
-    return ",".join([*more, *(f"{name}:{each}" for name, each in protocols.items() if each)])
-
-
-@pytest.mark.parametrize("dropped", [[], ["listeners"], [MAP], [MAP, "listeners"]], ids=str)
-@pytest.mark.parametrize("inter_broker", ["PLAINTEXT", "A"])
-def test_conflict_opens_no_weaker_client_listener(dropped, inter_broker):
-    """Try all protocols of two listeners in both sources. The file may also lack the listener B."""
-    listeners = f"{PORTS},A://:3,B://:4"
-    for static_a, static_b, stored_a, stored_b in product([*LAYERS][1:], *[LAYERS] * 3):
-        static, stored = {"A": static_a, "B": static_b}, {"A": stored_a, "B": stored_b}
-        values = {
-            "listeners": listeners if static_b else f"{PORTS},A://:3",
-            MAP: protocol_map(static, PROTOCOLS),
-            "inter.broker.listener.name": inter_broker,
-        }
-        # Each key contradicts the file if it lacks the controller listener.
-        configs = {
-            "listeners": "A://:5,B://:6" if "listeners" in dropped else listeners,
-            MAP: protocol_map(stored, "PLAINTEXT:PLAINTEXT" if MAP in dropped else PROTOCOLS),
-            "max.connections": "0",  # An unrelated conflict closes nothing.
-        }
-        own = BrokerSettings.parse(values)
-        mixed, found = settings_as_stored(own, {}, configs), settings_in_effect(own, {}, configs)
-        assert found.ignored == mixed.ignored
-        assert set(found.ignored) >= {*dropped, "max.connections"}
-        safe = [
-            each
-            for each in mixed.settings.broker_listeners()
-            if each.name in ("PLAINTEXT", inter_broker)
-            or found.ignored == ("max.connections",)
-            or LAYERS[each.security_protocol]
-            >= LAYERS[static[each.name]] | LAYERS[stored[each.name]]
-        ]
-        assert list(found.settings.broker_listeners()) == safe
-        assert set(found.closed) == {
-            e.name for e in mixed.settings.broker_listeners() if e not in safe
-        }
-
-
-def test_stored_public_address_does_not_get_the_protocol_of_the_local_one():
-    own = BrokerSettings.parse(
-        {
-            "process.roles": "broker",
-            "node.id": "1",
-            "controller.quorum.voters": "2@h:2",
-            "controller.listener.names": "RENAMED",
-            "listeners": "PLAINTEXT://:1,A://localhost:3",
-            MAP: "PLAINTEXT:PLAINTEXT,RENAMED:PLAINTEXT,A:PLAINTEXT",
-        }
+def conflicts(protocol, static, stored, cluster=None):
+    values = {"listeners": f"{PORTS},A://:3", MAP: f"{PROTOCOLS},A:{protocol}"} | static
+    return "; ".join(
+        settings_in_effect(BrokerSettings.parse(values), cluster or {}, stored).conflicts
     )
-    stored = {"listeners": "PLAINTEXT://:1,A://public:3", MAP: f"{PROTOCOLS},A:SASL_PLAINTEXT"}
-    found = settings_in_effect(own, {}, stored)
-    assert found.ignored == (MAP,)
-    assert [each.name for each in found.settings.listeners] == ["PLAINTEXT"]
 
 
-def test_ignored_cluster_wide_listeners_are_no_conflict():
-    own = BrokerSettings.parse({"listeners": f"{PORTS},A://:3", MAP: f"{PROTOCOLS},A:SSL"})
-    stored = {MAP: f"{PROTOCOLS},A:PLAINTEXT"}
-    found = settings_in_effect(own, stored, stored)
-    assert (found.ignored, found.closed) == ((MAP,), {})
+@pytest.mark.parametrize("inter_broker", ["PLAINTEXT", "A"])
+def test_stored_map_must_keep_the_files_sasl_and_tls(inter_broker):
+    for static, stored in product(LAYERS, LAYERS):
+        between = {"inter.broker.listener.name": inter_broker}
+        found = conflicts(static, between, {MAP: f"{PROTOCOLS},A:{stored}"})
+        assert (f"A {stored} instead of {static}" in found) == bool(LAYERS[static] - LAYERS[stored])
 
 
-def test_unreadable_entry_hides_no_stored_protection_unless_the_configs_are_suspended():
-    values = {"listeners": f"{PORTS},A://:3", MAP: f"{PROTOCOLS},A:PLAINTEXT"}
-    stored = {MAP: f"{PROTOCOLS},a:sasl_ssl,B:NEWER"}
-    own = BrokerSettings.parse(values)
-    assert settings_in_effect(own, {}, stored).closed == {
-        "A": "A would use PLAINTEXT, but the dynamic configs specify SASL_SSL"
-    }
-    assert len(own.broker_listeners()) == 2
-    own = BrokerSettings.parse(values | {"minikafka.ignore.dynamic.network.configs": "true"})
-    assert settings_in_effect(own, {}, stored).settings is own
+@pytest.mark.parametrize(
+    ("protocol", "static", "stored", "is_conflict"),
+    [
+        ("SSL", {AUTH: "required"}, {AUTH: "none"}, True),
+        ("SSL", {AUTH: "required"}, {OWN_AUTH: "requested"}, True),
+        ("SSL", {AUTH: "required"}, {MAP: f"{PROTOCOLS},A:SASL_SSL"}, True),
+        ("SASL_SSL", {OWN_AUTH: "required"}, {OWN_AUTH: "none"}, True),
+        ("SASL_SSL", {AUTH: "required"}, {AUTH: "none"}, False),
+        ("SSL", {OWN_AUTH: "required"}, {AUTH: "none"}, False),
+        ("SSL", {AUTH: "requested"}, {AUTH: "none"}, False),
+        ("SSL", {}, {AUTH: "required"}, False),
+    ],
+)
+def test_stored_configs_must_keep_required_certificates(protocol, static, stored, is_conflict):
+    assert (f"{AUTH}=required away from A" in conflicts(protocol, static, stored)) == is_conflict
+
+
+@pytest.mark.parametrize("stored", [{"listeners": "A://:5"}, {MAP: f"{PROTOCOLS},A:NEWER"}])
+def test_dropped_listeners_are_a_conflict_unless_the_configs_are_suspended(stored):
+    (key,) = stored
+    assert f"the dynamic config {key} contradicts" in conflicts("SSL", {}, stored)
+    assert not conflicts("SSL", {"minikafka.ignore.dynamic.network.configs": "true"}, stored)
+
+
+def test_other_ignored_configs_are_no_conflict():
+    cluster_wide = {MAP: f"{PROTOCOLS},A:PLAINTEXT"}
+    assert not conflicts("SSL", {}, {"max.connections": "0"}, cluster_wide)
 
 
 def test_groups_do_not_use_a_dropped_default():

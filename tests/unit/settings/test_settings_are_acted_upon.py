@@ -54,7 +54,6 @@ RECONFIGURED = {
 #: The modules that may read the startup value of a dynamic key, because changes do not matter.
 STARTED_WITH = {
     ("doctor/for_kafka/security.py", "listeners"),  # it receives the effective settings
-    ("doctor/judging/oauth.py", "listeners"),  # it receives the effective settings
     ("doctor/observing/certificates.py", "listeners"),  # it applies the stored configs first
     ("doctor/observing/metrics.py", "listeners"),  # to find the metrics port
     ("server/api/discovery/endpoints.py", "listeners"),  # the ports of the controllers

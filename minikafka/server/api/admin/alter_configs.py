@@ -18,6 +18,7 @@ from minikafka.protocol.messages import alter_configs as replacing
 from minikafka.protocol.messages import incremental_alter_configs as incremental
 from minikafka.runtime.slices import in_slices
 from minikafka.server.api.admin.dynamic_broker_config import (
+    address_error,
     check_node,
     validate_broker_config_change,
 )
@@ -33,6 +34,7 @@ from minikafka.server.metadata.image import (
 )
 from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, Permission
 from minikafka.server.settings.alter import Alteration, Operation
+from minikafka.server.settings.keys.listeners import Listener
 
 Outcome = tuple[int, str | None]
 """The error code and error message that result from changing the configs of one resource."""
@@ -115,12 +117,13 @@ async def _alter(
     """
     repeated = _repeated(request.resources)
 
-    def check(resource: Resource) -> None:
-        _check(context, resource, operations(resource), repeated, with_loggers=with_loggers)
+    def check(resource: Resource) -> list[Listener]:
+        return _check(context, resource, operations(resource), repeated, with_loggers=with_loggers)
 
-    refused: list[KafkaError | None] = await in_slices(
+    checked: list[KafkaError | list[Listener]] = await in_slices(
         per_item_in_steps(request.resources, check, lambda _, error: error)
     )
+    refused = [e if isinstance(e, KafkaError) else await address_error(e) for e in checked]
     forwarded = [
         resource
         for resource, error in zip(request.resources, refused, strict=True)
@@ -146,8 +149,10 @@ def _check(
     repeated: set[tuple[int, str]],
     *,
     with_loggers: bool,
-) -> None:
-    """Validate the config changes for one resource. Raises `KafkaError` if they are invalid."""
+) -> list[Listener]:
+    """Validate the config changes for one resource, and return the listeners that they move.
+    Raises `KafkaError` if they are invalid.
+    """
     if _key(resource) in repeated:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
     nulls = [
@@ -170,9 +175,10 @@ def _check(
         check_node(context, name)
         check_changes(operations)
     elif kind == BROKER_RESOURCE:
-        validate_broker_config_change(context, name, operations, is_incremental=with_loggers)
+        return validate_broker_config_change(context, name, operations, is_incremental=with_loggers)
     elif kind not in _FORWARDED_RESOURCES:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"Unknown resource type {kind}")
+    return []
 
 
 def _repeated(resources: Iterable[Resource]) -> set[tuple[int, str]]:

@@ -14,6 +14,7 @@ from minikafka.protocol.apis import ApiKey, response_class
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.types import Message
 from minikafka.server.api.admin.dynamic_broker_config import (
+    address_error,
     validate_broker_config_change,
     validate_client_auth_of_other_node,
 )
@@ -43,7 +44,7 @@ async def alter_configs(context: ControllerContext, request: Any) -> Message:
     Changes to broker configs are checked here first. An invalid change gets an error, and only the
     other changes are passed on.
     """
-    errors = _errors(context, request.resources)
+    errors = await _errors(context, request.resources)
     if not errors:
         return await ask_controller(context, request)
     others = [each for position, each in enumerate(request.resources) if position not in errors]
@@ -58,7 +59,7 @@ async def alter_configs(context: ControllerContext, request: Any) -> Message:
     return response  # type: ignore[no-any-return]  # The class depends on the API key.
 
 
-def _errors(context: ControllerContext, resources: list[Any]) -> dict[int, KafkaError]:
+async def _errors(context: ControllerContext, resources: list[Any]) -> dict[int, KafkaError]:
     """Return the error of each invalid broker resource by its position in the request."""
     counts = Counter((each.resource_type, each.resource_name) for each in resources)
     errors = {}
@@ -69,13 +70,13 @@ def _errors(context: ControllerContext, resources: list[Any]) -> dict[int, Kafka
             and counts[BROKER_RESOURCE, each.resource_name] == 1
         ):
             try:
-                _validate(context, each)
+                await _validate(context, each)
             except KafkaError as error:
                 errors[position] = error.detached()
     return errors
 
 
-def _validate(context: ControllerContext, resource: Any) -> None:
+async def _validate(context: ControllerContext, resource: Any) -> None:
     name = resource.resource_name
     is_incremental = context.api_key is ApiKey.INCREMENTAL_ALTER_CONFIGS
     changes = [
@@ -103,7 +104,9 @@ def _validate(context: ControllerContext, resource: Any) -> None:
             "the request to its broker, which can check the path.",
         )
     if is_own:
-        validate_broker_config_change(context, name, changes, is_incremental=is_incremental)
+        moved = validate_broker_config_change(context, name, changes, is_incremental=is_incremental)
+        if error := await address_error(moved):
+            raise error
     else:
         validate_client_auth_of_other_node(context, client_auth)
 

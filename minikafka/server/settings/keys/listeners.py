@@ -137,7 +137,8 @@ class ListenerSettings(Declared):
         "name of a security protocol needs an entry in listener.security.protocol.map. On a "
         "running broker, changes to client listeners take effect and are advertised "
         "immediately. Controller listeners always use the addresses in the node's static "
-        "settings.",
+        "settings. Outside the container image, the default host is 127.0.0.1 unless "
+        "process.roles or advertised.listeners is set.",
     )
     advertised_listeners = filled(
         "advertised.listeners",

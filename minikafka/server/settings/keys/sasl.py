@@ -200,18 +200,15 @@ class SaslSettings(Declared):
         "sasl.oauthbearer.allow.unverified.audience",
         False,
         kind=BOOLEAN,
-        doc="What a listener that validates signed tokens does if no expected audience is "
-        "configured. With true, it accepts every audience. With an explicit false, the node fails "
-        "at startup. If this setting is absent, the node logs a warning and accepts only tokens "
-        "without an audience.",
+        doc="Whether a listener that validates signed tokens accepts every audience if none is "
+        "expected. Otherwise, the node fails at startup without an expected audience.",
     )
     sasl_oauthbearer_allow_unverified_issuer = setting(
         "sasl.oauthbearer.allow.unverified.issuer",
         False,
         kind=BOOLEAN,
-        doc="What a listener that validates signed tokens does if no expected issuer is "
-        "configured. With an explicit false, the node fails at startup. Otherwise, it logs a "
-        "warning and accepts every issuer.",
+        doc="Whether a listener that validates signed tokens accepts every issuer if none is "
+        "expected. Otherwise, the node fails at startup without an expected issuer.",
     )
     sasl_oauthbearer_clock_skew_seconds = setting(
         "sasl.oauthbearer.clock.skew.seconds",

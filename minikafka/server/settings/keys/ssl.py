@@ -41,7 +41,8 @@ class SslSettings(Declared):
         kind=STRING,
         dynamic="per-broker",
         doc="The JKS, PKCS12 or PEM file with the trusted certificates. The default is the JVM "
-        "option javax.net.ssl.trustStore, and otherwise the system's certificate authorities.",
+        "option javax.net.ssl.trustStore, and otherwise the system's certificate authorities. "
+        "A listener that asks for client certificates needs a trust store.",
     )
     ssl_truststore_password = _secret(
         "ssl.truststore.password",

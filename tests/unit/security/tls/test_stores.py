@@ -10,7 +10,6 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import NoEncryption, PrivateFormat, pkcs12
 from cryptography.x509.name import _ASN1Type
-from harness.promises import shows
 from harness.security.certificates import Identity, client_context, jks, pkcs12_trust_store
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, settings_of
 
@@ -103,6 +102,7 @@ ALIASES = {
     "another key's chain": ([(UNRELATED, b"CN=stranger")], [], [UNRELATED]),
     "Java 17's T61String": ([(UNRELATED, "CN=str\ufffdnger".encode())], [], [UNRELATED]),
     "Java 17's BMPString": ([(UNRELATED, rb"CN=\00s\00t")], [], [UNRELATED]),
+    "an alias like a subject": ([(UNRELATED, b"CN=clients")], [], [UNRELATED]),
     "links and an entry": ([(MIDDLE, b"CN=middle")] * 2 + [(MIDDLE, b"ca")], [MIDDLE], []),
     "links with -caname": ([(MIDDLE, b"middle"), (ROOT, b"root")], [], []),
     "-caname and an entry": ([(MIDDLE, b"middle"), (MIDDLE, b"ca")], [MIDDLE], []),
@@ -127,14 +127,7 @@ def test_certificate_beside_a_pkcs12_key_needs_its_own_alias(
         assert f"truststore.jks: the certificate {each.name.rfc4514_string()} is not" in message
 
 
-@shows(
-    "A PKCS12 trust store with private keys",
-    "if its subject is a BMPString without Latin letters",
-    "use a separate trust store without private keys.",
-)
-async def test_only_a_store_without_keys_keeps_out_an_issuer_with_a_bmp_subject(
-    tmp_path: Path,
-) -> None:
+async def test_issuer_of_a_second_key_with_a_bmp_subject_is_not_trusted(tmp_path: Path) -> None:
     """The alias is the one that Java 17's keytool gives to this issuer of a second key."""
     name = x509.NameAttribute(x509.NameOID.COMMON_NAME, "Центр", _ASN1Type.BMPString)
     issuer = Identity(x509.Name([name]))
@@ -143,7 +136,8 @@ async def test_only_a_store_without_keys_keeps_out_an_issuer_with_a_bmp_subject(
     values = BROKER.inline() | {"ssl.client.auth": "required", "ssl.truststore.password": "hush"}
     with_keys = stored(tmp_path, BROKER.pkcs12("hush", **entries), "truststore")
     async with listening(values | with_keys) as listener:
-        assert await listener.principal(stranger) == "User:CN=stranger"
+        with pytest.raises((ssl.SSLError, ConnectionError)):
+            await listener.principal(stranger)
 
     separate = stored(tmp_path, pkcs12_trust_store("hush", ROOT), "truststore")
     async with listening(values | separate) as listener:
@@ -151,6 +145,13 @@ async def test_only_a_store_without_keys_keeps_out_an_issuer_with_a_bmp_subject(
         assert await listener.principal(member) == "User:CN=broker"
         with pytest.raises((ssl.SSLError, ConnectionError)):
             await listener.principal(stranger)
+
+
+def test_authorities_with_one_subject_get_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    NodeSecurity(settings_of(MUTUAL | {"ssl.truststore.certificates": ROOT.pem * 2 + MIDDLE.pem}))
+    assert caplog.text == ""
+    NodeSecurity(settings_of(MUTUAL | {"ssl.truststore.certificates": MIDDLE.pem + RENEWED.pem}))
+    assert "CLIENT trusts several authorities with the subject CN=middle" in caplog.text
 
 
 @pytest.mark.parametrize("anchor", ["intermediate", "own"])
