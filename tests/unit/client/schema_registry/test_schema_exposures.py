@@ -85,8 +85,7 @@ Term = Annotated[Sum | Product, pydantic.Field(discriminator="kind")]
 TERM = pydantic.TypeAdapter(Term)
 
 
-@shows("A small record can freeze", "Pass `validate=False`, and check the record yourself.")
-async def test_validation_doubles_its_work_with_each_level(server, registry):
+async def test_work_of_validation_is_linear_in_the_depth(server, registry):
     version = server.add("t-value", TERM.json_schema(), "JSON")
 
     def nested(depth, kind="product"):
@@ -102,8 +101,26 @@ async def test_validation_doubles_its_work_with_each_level(server, registry):
         return pstats.Stats(profile).total_calls
 
     validating = JsonSchemaDeserializer(registry)
-    assert await calls(validating, 8) > 12 * await calls(validating, 4)
-    checking = JsonSchemaDeserializer(registry, validate=False, from_dict=TERM.validate_python)
-    assert await calls(checking, 40) < await calls(validating, 4)
-    with pytest.raises(ValueError, match="does not match any of the expected tags"):
-        await read(checking, nested(40, "other"))
+    assert await calls(validating, 16) < 3 * await calls(validating, 8)
+    with pytest.raises(ValueError, match="other"):
+        await read(validating, nested(30, "other"))
+
+
+@pytest.mark.parametrize(
+    ("items", "is_unique"),
+    [
+        ([1, True, "1", [1], "True", None, "None", {}, [], 0, False], True),
+        ([{"id": number} for number in range(20_000)], True),
+        ([1, 1.0], False),
+        ([{"a": [1], "b": 2}, 3, {"b": 2.0, "a": [1]}], False),
+    ],
+)
+async def test_unique_items_are_compared_as_json_values(server, registry, items, is_unique):
+    record = framed(
+        server.add("t-value", {"uniqueItems": True}, "JSON"), json.dumps(items).encode()
+    )
+    if is_unique:
+        assert await read(JsonSchemaDeserializer(registry), record) == items
+    else:
+        with pytest.raises(ValueError, match="non-unique"):
+            await read(JsonSchemaDeserializer(registry), record)
