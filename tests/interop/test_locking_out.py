@@ -1,6 +1,6 @@
 """Locks a user out as the manual says, including its open connections and its delegation tokens.
 
-With MINIKAFKA_INTEROP_TARGET=kafka, these tests show that Apache Kafka needs the same steps.
+With MINIKAFKA_INTEROP_TARGET=kafka, these tests show the further steps that Apache Kafka needs.
 """
 
 import re
@@ -10,10 +10,9 @@ from contextlib import ExitStack, suppress
 from textwrap import dedent
 
 import pytest
-from harness.brokers.broker import RunningBroker, free_port
+from harness.brokers.broker import RunningBroker, Software, free_port
 from harness.guides import blocks
 from harness.project_files import ROOT
-from harness.promises import shows
 from harness.protocol.peer import Peer
 from harness.security.logins import PLAIN, SCRAM, SHA_512, on_ports
 from harness.third_party import java
@@ -122,27 +121,27 @@ def expire(connection, token):
     return connection.call(request, 2).error_code
 
 
-@shows(
-    "Delegation tokens of a deleted user",
-    "a deleted user can still authenticate with its tokens",
-    "does not restrict a super user's token, or one that the user has requested for another owner.",
-    "`minikafka users delete` warns about such tokens.",
-)
-def test_guide_ends_all_access_except_that_of_tokens(site):
+def test_guide_ends_all_access_except_that_of_tokens_on_kafka(site):
     shipping, admin = site.connect("shipping", "secret"), site.connect("admin", "secret")
     own, requested = site.new_token(shipping), site.new_token(shipping, "billing")
     of_admin = site.new_token(admin)
+    site.new_token(wait_until(lambda: site.connect("billing", "secret")))
     assert sees_orders(shipping)
     assert expire(admin, own) == ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH
     assert expire(shipping, requested) == ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH
 
     messages = site.follow("Locking a user out")
-    assert f"as shipping with the delegation token {own.token_id}" in messages
-    assert f"as billing with the delegation token {requested.token_id}" in messages
-    wait_until(lambda: not sees_orders(shipping))
+    if site.node.software is Software.APACHE:
+        assert f"as shipping with the delegation token {own.token_id}" in messages
+        assert f"as billing with the delegation token {requested.token_id}" in messages
+        wait_until(lambda: not sees_orders(shipping))
+        assert not sees_orders(site.holder(own))
+        assert sees_orders(site.holder(requested))
+    else:
+        assert "token" not in messages
+        assert shipping.is_closed()
+        assert not any(map(site.holder, (own, requested)))
     assert not site.connect("shipping", "secret")
-    assert not sees_orders(site.holder(own))
-    assert sees_orders(site.holder(requested))
 
     site.admin.run("users", "set", "admin", stdin=b"changed\n")
     wait_until(lambda: not site.connect("admin", "secret"))
@@ -158,11 +157,10 @@ def test_guide_ends_all_access_except_that_of_tokens(site):
     # Kafka forgets recent passwords when it restarts after a deletion, as the guide says.
     site.admin.run("users", "set", "billing", stdin=b"secret\n")
     billing = wait_until(lambda: site.connect("billing", "secret"))
-    (listed,) = billing.call(DescribeDelegationTokenRequest(owners=None), 3).tokens
+    listed = billing.call(DescribeDelegationTokenRequest(owners=None), 3).tokens[0]
     assert sees_orders(site.holder(listed))
 
 
-@shows("Delegation tokens of a deleted user", "Follow the steps that revoke them.")
 def test_revoking_ends_the_access_of_tokens(site, tmp_path):
     section = (ROOT / "docs/reference/security.md").read_text().split("### Revoking a user's")[1]
     steps = re.findall(r"(?s)```sh\n(.*?)```", section.partition("\n### ")[0])
@@ -186,7 +184,8 @@ def test_revoking_ends_the_access_of_tokens(site, tmp_path):
     shipping = site.connect("shipping", "secret")
     issued = [site.new_token(shipping), site.new_token(shipping, "billing")]
     worker = site.holder(issued[1])
-    site.run("minikafka users delete shipping")
+    if site.node.software is Software.APACHE:  # Here, the deletion would leave nothing to revoke.
+        site.run("minikafka users delete shipping")
 
     (tmp_path / "new.password").write_text("new\n")
     site.run(set_password)

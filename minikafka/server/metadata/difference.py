@@ -29,6 +29,9 @@ def difference(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
     delta.security_changed = any(
         getattr(before, name) != getattr(after, name) for name in _SECURITY
     )
+    for name, _ in before.scram_credentials:
+        if not after.scram_mechanisms(name):
+            delta.track_deleted_user(before, name)
     return delta
 
 

@@ -1,4 +1,4 @@
-"""`minikafka users delete` warns about the user's delegation tokens, if it can look them up."""
+"""`minikafka users delete` warns about remaining delegation tokens, if it can look them up."""
 
 import asyncio
 import json
@@ -8,7 +8,7 @@ import sys
 from base64 import b64encode
 
 import pytest
-from harness.security.logins import SHA_256, Client
+from harness.security.logins import SHA_256, SHA_512, Client
 from harness.tools.commands import PATIENT, Commands
 from harness.waiting import wait_until
 
@@ -63,13 +63,17 @@ def as_bank(kafka):
     return Commands(kafka.bootstrap, (*PATIENT, *options, "-X", "sasl.password=secret"))
 
 
+def mechanisms_of_shop(commands):
+    return [each["mechanism"] for each in commands.json("users", "list") if each["user"] == "shop"]
+
+
 def delete_shop(commands):
-    """Create the user again and delete it. Return the messages."""
-    commands.run("users", "set", "shop", "-m", SHA_256, stdin=b"secret\n")
-    wait_until(lambda: "shop" in commands.run("users", "list").out)
-    done = commands.run("users", "delete", "shop", "--json")
+    """Delete one of the user's two credentials, which leaves its tokens. Return the messages."""
+    commands.run("users", "set", "shop", stdin=b"secret\n")
+    wait_until(lambda: len(mechanisms_of_shop(commands)) == 2)
+    done = commands.run("users", "delete", "shop", "-m", SHA_256, "--json")
     assert json.loads(done.out) == DELETED
-    wait_until(lambda: "shop" not in commands.run("users", "list").out)
+    wait_until(lambda: mechanisms_of_shop(commands) == [SHA_512])
     return done.err
 
 
@@ -91,11 +95,11 @@ def test_warning_that_cannot_be_written_changes_nothing(kafka, tokens):
     commands = as_bank(kafka)
     wait_until(lambda: tokens[0].token_id in delete_shop(commands))
     commands.run("users", "set", "shop", "-m", SHA_256, stdin=b"secret\n")
-    wait_until(lambda: "shop" in commands.run("users", "list").out)
-    words = ("users", "delete", "shop", "-b", kafka.bootstrap, *commands.options)
+    wait_until(lambda: len(mechanisms_of_shop(commands)) == 2)
+    words = ("users", "delete", "shop", "-m", SHA_256, "-b", kafka.bootstrap, *commands.options)
     with open(os.devnull, "rb") as read_only:
         subprocess.run([sys.executable, "-m", "minikafka", *words], stderr=read_only, check=True)
-    wait_until(lambda: "shop" not in commands.run("users", "list").out)
+    wait_until(lambda: mechanisms_of_shop(commands) == [SHA_512])
 
 
 @pytest.mark.usefixtures("tokens")

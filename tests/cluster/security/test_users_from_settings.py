@@ -13,7 +13,15 @@ from harness.brokers.broker import RunningBroker, free_port
 from harness.guides import blocks
 from harness.promises import shows
 from harness.protocol.peer import Peer
-from harness.security.logins import PLAIN, SHA_256, SHA_512, Client, config_change, on_ports
+from harness.security.logins import (
+    PLAIN,
+    SHA_256,
+    SHA_512,
+    Client,
+    config_change,
+    on_ports,
+    password_change,
+)
 from harness.tools.commands import PATIENT, Commands
 from harness.tools.examinations import codes, examine_at_home, found
 from harness.waiting import wait_until
@@ -25,7 +33,7 @@ from minikafka.testing import Cluster
 pytestmark = pytest.mark.own_broker
 
 EVERY = ["PLAIN", SHA_256, SHA_512]
-RESTORES, UNAFFECTED = "a restart restores the passwords", "the users of PLAIN are unaffected"
+UNAFFECTED = "the users of PLAIN are unaffected"
 STARTED = "Kafka Server started"
 KEY = "listener.name.client.plain.sasl.jaas.config"
 PACKAGE = "org.apache.kafka.common.config.provider"
@@ -80,12 +88,6 @@ def follow_guide(commands):
     return "".join(commands.run(*shlex.split(line)).err for line in lines)
 
 
-@shows(
-    "Revoked passwords that remain in the settings",
-    "a restart restores the listed SCRAM password, and PLAIN never stops accepting the old one.",
-    "Both commands warn if a broker has such settings.",
-    "Remove the user or change its password in the settings of every node",
-)
 def test_guide_locks_out_the_users_of_bitnamis_variables(tmp_path):
     port, inner = free_port(), free_port()
     operator = Commands(f"127.0.0.1:{inner}")
@@ -104,37 +106,59 @@ def test_guide_locks_out_the_users_of_bitnamis_variables(tmp_path):
     def old_logins():
         return accepting(port, "admin", "leaked"), accepting(port, "shipping", "parcel")
 
-    for _ in range(2):  # The second start undoes the commands.
-        with started(tmp_path / "log", shared | old) as wait_for:
-            wait_for(STARTED)
-            wait_until(lambda: old_logins() == (EVERY, EVERY))
-            admin = logged_in(f"127.0.0.1:{port}", "admin", "leaked")
-            changed = admin.run("users", "set", "admin", stdin=b"fresh\n")
-            for messages in (changed.err, follow_guide(operator)):
-                assert RESTORES in messages
-                assert f"{UNAFFECTED} (listeners: CLIENT)" in messages
-            wait_until(lambda: old_logins() == (["PLAIN"], ["PLAIN"]))
+    with started(tmp_path / "log", shared | old) as wait_for:
+        wait_for(STARTED)
+        wait_until(lambda: old_logins() == (EVERY, EVERY))
+        admin = logged_in(f"127.0.0.1:{port}", "admin", "leaked")
+        for words in (("set", "admin"), ("delete", "shipping")):
+            refusal = admin.run("users", *words, stdin=b"fresh\n", code=1).err
+            assert "POLICY_VIOLATION" in refusal
+            assert "KAFKA_CLIENT_USERS" in refusal
+        admin.run("users", "set", "shipping", stdin=b"parcel\n")
+        assert old_logins() == (EVERY, EVERY)
     with started(tmp_path / "log", shared | new) as wait_for:
         wait_for(STARTED)
         wait_until(lambda: accepting(port, "admin", "fresh") == EVERY)
-        assert old_logins() == ([], [])
+        assert f"{UNAFFECTED} (listeners: CLIENT)" in follow_guide(operator)
+        wait_until(lambda: old_logins() == ([], []))
         assert accepting(port, "user", "bitnami") == []
     with started(tmp_path / "log", shared) as wait_for:
         wait_for(STARTED)
         assert accepting(port, "user", "bitnami") == ["PLAIN"]
 
 
-@shows("Revoked passwords that remain in the settings", "including controller-only nodes")
-def test_controller_only_node_restores_a_user_without_a_warning(tmp_path):
+def test_default_user_is_refused_while_the_variables_omit_it(tmp_path):
+    port, quorum = free_port(), free_port()
+    defaults = {
+        "KAFKA_CFG_LOG_DIRS": tmp_path / "data",
+        "KAFKA_CFG_LISTENERS": f"CLIENT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{quorum}",
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENT:SASL_PLAINTEXT,"
+        "CONTROLLER:SASL_PLAINTEXT",
+        "KAFKA_CFG_INTER_BROKER_LISTENER_NAME": "CLIENT",
+    }
+    for users, passwords, accepted in (
+        ("", "", EVERY),
+        ("app", "own", []),
+        ("app,user", "own,bitnami", EVERY),
+    ):
+        chosen = {"KAFKA_CLIENT_USERS": users, "KAFKA_CLIENT_PASSWORDS": passwords}
+        chosen["KAFKA_CONTROLLER_PASSWORD"] = "bitnami"  # The node refuses to start without it.
+        with started(tmp_path / "log", defaults | (chosen if users else {})) as wait_for:
+            wait_for(STARTED)
+            wait_until(lambda expected=accepted: accepting(port, "user", "bitnami") == expected)
+
+
+def test_controller_only_node_protects_its_users_from_forwarded_changes(tmp_path):
     commands, controller, broker = two_nodes(tmp_path)
     controller["KAFKA_MINIKAFKA_SCRAM_USERS"] = "shipping=parcel"
-    with started(tmp_path / "log-2", broker) as wait_for:
-        for _ in range(2):
-            with started(tmp_path / "log-1", controller):
-                wait_for(STARTED)
-                wait_until(lambda: commands.json("users", "list"))
-                assert commands.run("users", "delete", "shipping").err == ""
-                wait_until(lambda: not commands.json("users", "list"))
+    with started(tmp_path / "log-1", controller), started(tmp_path / "log-2", broker) as wait_for:
+        wait_for(STARTED)
+        wait_until(lambda: commands.json("users", "list"))
+        assert "Node 1 lists the user" in commands.run("users", "delete", "shipping", code=1).err
+        # A rolling change of passwords needs this, because nodes send their lists directly.
+        with Peer("127.0.0.1", int(controller["KAFKA_LISTENERS"].rpartition(":")[2])) as peer:
+            (result,) = peer.call(password_change("shipping", "new", SHA_256), 0).results
+        assert result.error_code == ErrorCode.NONE
 
 
 def test_controller_refuses_references_by_providers_that_the_broker_lacks(tmp_path):
@@ -173,7 +197,7 @@ def test_restored_backup_brings_a_user_back_until_it_is_deleted_again(tmp_path):
 
 
 def test_failed_lookup_changes_neither_output_nor_status(monkeypatch):
-    with Cluster(config={"minikafka.scram.users": "shop=secret"}) as kafka:
+    with Cluster(listeners={"LOGIN": {"kind": "plain", "tls": False}}) as kafka:
 
         def messages():
             words = ("users", "set", "shop", "-m", SHA_256, "--json")
@@ -181,7 +205,7 @@ def test_failed_lookup_changes_neither_output_nor_status(monkeypatch):
             assert json.loads(done.out) == {"user": "shop", "mechanisms": [SHA_256]}
             return done.err
 
-        assert RESTORES in messages()
+        assert UNAFFECTED in messages()
         with kafka.faults.error("DescribeConfigs", "CLUSTER_AUTHORIZATION_FAILED"):
             assert messages() == ""
         monkeypatch.setattr(other_passwords, "_LOOKUP_S", 0.1)

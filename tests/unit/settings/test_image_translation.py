@@ -315,9 +315,12 @@ def test_default_controller_user_keeps_its_client_password():
         {"KAFKA_SASL_JAAS_CONFIG": 'M required password="bitnami;2" /* ; */ username=admin;'},
         {"KAFKA_MINIKAFKA_SCRAM_USERS": "admin=own"},
         {"KAFKA_CLIENT_PASSWORD": "own"},
+        {"KAFKA_MINIKAFKA_SCRAM_USERS": "other=own"},
+        {"KAFKA_LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG": 'M required user_other="own";'},
+        {"KAFKA_INTER_BROKER_USER": "broker", "KAFKA_INTER_BROKER_PASSWORD": "own"},
     ],
 )
-def test_user_with_a_password_elsewhere_does_not_get_the_default(elsewhere):
+def test_no_user_gets_the_default_beside_a_chosen_password(elsewhere):
     files = {"/jaas": 'KafkaServer { M required username="admin"\n password="own"; };'}
     with pytest.raises(SettingError, match="KAFKA_CLIENT_PASSWORDS: must be set"):
         translated(SASL | {"KAFKA_CLIENT_USERS": "admin"} | elsewhere, files)
@@ -329,14 +332,18 @@ def test_written_settings_with_a_default_password_can_be_loaded_again():
     assert translated(variables, file=written).values == written
 
 
-def test_default_user_is_announced_and_never_replaces_a_stored_password():
+def test_default_user_is_announced():
     found = translated(SASL)
     assert plain_users(found) == {"user": "bitnami"}
     assert "publicly known" in found.warnings[0]
-    again = translated(SASL | IMAGE, {"/bitnami/kafka/data/meta.properties": ""})
-    assert "minikafka.scram.users" in found.values.keys() - again.values.keys()
-    assert plain_users(again) == {"user": "bitnami"}
-    assert "SCRAM credential does not apply to PLAIN" in again.warnings[0]
+
+
+def test_controller_keeps_the_default_beside_a_chosen_password_only_on_request():
+    variables = SECURED_CONTROLLER | {"KAFKA_CLIENT_PASSWORDS": "own"}
+    with pytest.raises(SettingError, match=r"KAFKA_CONTROLLER_PASSWORD: must be set.* to bitnami"):
+        translated(variables)
+    (warning,) = translated(variables | {"KAFKA_CONTROLLER_PASSWORD": "bitnami"}).warnings
+    assert "controller_user" in warning
 
 
 @pytest.mark.parametrize(

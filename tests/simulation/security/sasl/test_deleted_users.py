@@ -1,0 +1,122 @@
+"""Deleting a SCRAM user ends its tokens and connections, unless the node's settings list it."""
+
+import asyncio
+from base64 import b64encode
+
+from harness.security.logins import (
+    SHA_256,
+    SHA_512,
+    Client,
+    login_code,
+    password_change,
+    set_password,
+    with_broker,
+)
+
+from minikafka.channel.sasl_mechanisms import Scram
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
+from minikafka.protocol.records.metadata import RemoveUserScramCredentialRecord
+from minikafka.server.controller_core.access.scram_credentials import credential_record
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.difference import difference
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.sim.node import PORT
+
+TOKENS = {"delegation.token.secret.key": "key"}
+
+
+async def connected(user):
+    client = await Client.connect()
+    assert await client.log_in(user, "secret", SHA_512) == ErrorCode.NONE
+    return client
+
+
+async def new_token(client, owner):
+    request = CreateDelegationTokenRequest(owner_principal_type="User", owner_principal_name=owner)
+    token = await client.call(request)
+    assert token.error_code == ErrorCode.NONE
+    await asyncio.sleep(1)
+    return token
+
+
+async def holder(token):
+    client, scram = (
+        await Client.connect(),
+        Scram(SHA_512, token.token_id, b64encode(token.hmac).decode()),
+    )
+    await client.exchange(SHA_512, scram.exchange("nonce", is_token=True))
+    return client
+
+
+async def served(*clients):
+    return [await each.is_served() for each in clients]
+
+
+def test_only_the_last_credential_takes_tokens_and_connections_with_it():
+    async def check(_):
+        operator = await Client.connect(PORT)
+        for user, mechanism in (("shop", SHA_256), ("shop", SHA_512), ("bank", SHA_512)):
+            await set_password(operator, user, "secret", mechanism)
+        shop, bank = await connected("shop"), await connected("bank")
+        roles = ((bank, "shop"), (shop, "bank"), (bank, "bank"))
+        tokens = [await new_token(*each) for each in roles]
+        lost = [shop, await holder(tokens[0]), await holder(tokens[1])]
+
+        await set_password(operator, "shop", None, SHA_256)
+        await set_password(operator, "shop", "changed", SHA_512)
+        assert all(await served(*lost, *[await holder(each) for each in tokens]))
+
+        await set_password(operator, "shop", None, SHA_512)
+        assert not any(await served(*lost))
+        assert await served(*[await holder(each) for each in tokens]) == [False, False, True]
+        assert await bank.is_served()
+
+    with_broker(TOKENS, check)
+
+
+def test_administrator_keeps_only_the_connection_that_deletes_its_user():
+    async def check(_):
+        operator = await Client.connect(PORT)
+        for mechanism in (SHA_256, SHA_512):
+            await set_password(operator, "admin", "secret", mechanism)
+        asking, earlier, failed = [await connected("admin") for _ in range(3)]
+        await set_password(earlier, "admin", None, SHA_256)
+        (result,) = (await failed.call(password_change("admin", None, SHA_256))).results
+        assert result.error_code == ErrorCode.RESOURCE_NOT_FOUND
+
+        await set_password(asking, "admin", None, SHA_512)
+        assert await served(asking, earlier, failed) == [True, False, False]
+        await set_password(asking, "admin", "new", SHA_512)
+        assert await login_code("admin", "new", SHA_512) == ErrorCode.NONE
+        await set_password(operator, "admin", None, SHA_512)
+        assert not await asking.is_served()
+
+    with_broker({}, check)
+
+
+def test_lagging_broker_learns_of_a_deletion_from_a_record_or_a_snapshot():
+    image, delta = MetadataImage(), MetadataDelta()
+    credential = image.scram_credentials["shop", 1] = credential_record("shop", 1, b"s", b"p", 4096)
+    delta.track(image, RemoveUserScramCredentialRecord(name="shop", mechanism=1))
+    delta.track(MetadataImage(), credential)  # The user exists again.
+    assert delta.deleted_users == difference(image, MetadataImage()).deleted_users == {"User:shop"}
+
+
+def test_only_the_change_to_a_listed_user_is_refused():
+    async def check(_):
+        operator = await Client.connect(PORT)
+        for password, code in (
+            (None, ErrorCode.POLICY_VIOLATION),
+            ("other", ErrorCode.POLICY_VIOLATION),
+            ("listed", ErrorCode.NONE),
+        ):
+            request = password_change("shop", password, SHA_512)
+            request.upsertions += password_change("guest", str(password), SHA_512).upsertions
+            results = (await operator.call(request)).results
+            assert {each.user: each.error_code for each in results} == {"shop": code, "guest": 0}
+            await asyncio.sleep(1)
+            assert await login_code("shop", "listed", SHA_512) == ErrorCode.NONE
+            assert await login_code("guest", str(password), SHA_512) == ErrorCode.NONE
+
+    with_broker({"minikafka.scram.users": "shop=listed"}, check)
