@@ -24,13 +24,7 @@ UNTESTABLE_LOSSES: list[tuple[str, str, str]] = [
 ]
 
 # The same for SECURITY.md.
-UNTESTABLE_EXPOSURES: list[tuple[str, str, str]] = [
-    (
-        "On Windows, a private key",
-        "Keep the user's temporary directory private.",
-        "Linux has no such file, and the operating system enforces the remedy.",
-    ),
-]
+UNTESTABLE_EXPOSURES: list[tuple[str, str, str]] = []
 
 
 def test_every_loss_and_exposure_is_quoted_by_a_test() -> None:

@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 from harness.brokers.broker import RunningBroker
-from harness.promises import shows
 from harness.sdk.sdk_topics import committed_records, committed_values, new_topic
 from harness.tools.commands import Commands
 from harness.waiting import eventually
@@ -282,9 +281,6 @@ def forged(topic: str) -> dict[str, bytes]:
     return {f"__dlq.errors.{name}": value for name, value in facts.items()}
 
 
-@shows(
-    "A writer of a dead-letter topic", "Check the topics before you confirm, or pass `--origin`."
-)
 def test_every_topic_that_headers_name_is_shown_before_the_confirmation(topics: Topics) -> None:
     async def write() -> str:
         foreign = await new_topic(topics.broker, 1)

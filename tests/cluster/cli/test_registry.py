@@ -213,13 +213,20 @@ def test_secured_cluster_needs_only_permissions_on_the_topic(tmp_path):
         for user in rights:
             (tmp_path / user).write_text(format_properties(cluster.client_settings("java", user)))
         output = tmp_path / "output"
-        with RunningRegistry(cluster.bootstrap, output, "-F", tmp_path / "registry") as registry:
+        refusal = Commands(cluster.bootstrap).run("registry", "-F", tmp_path / "registry", code=2)
+        assert "--password-file, or --allow-anonymous" in refusal.err
+        (tmp_path / "users").write_text("shop:secret\n")
+        words = ("-F", tmp_path / "registry", "--password-file", tmp_path / "users")
+        with RunningRegistry(cluster.bootstrap, output, *words) as registry:
+            assert registry.register("s", A) == 401
+        words = ("--allow-anonymous", "-F")
+        with RunningRegistry(cluster.bootstrap, output, *words, tmp_path / "registry") as registry:
             assert registry.register("s", A) == 1
             with cluster.faults.revoke("registry", "write topic _schemas"):
                 assert registry.register("t", record("T")) == Code.STORE_ERROR
                 assert "TOPIC_AUTHORIZATION_FAILED" in registry.message
             assert registry.register("t", record("T")) == 2
-        denied = RunningRegistry(cluster.bootstrap, output, "-F", tmp_path / "other")
+        denied = RunningRegistry(cluster.bootstrap, output, *words, tmp_path / "other")
         denied.spawn()
         assert denied.process.wait() == 1
         assert "TOPIC_AUTHORIZATION_FAILED" in output.read_text()

@@ -1,22 +1,20 @@
-"""Causes the exposures of SECURITY.md that need a running node, and applies their remedies."""
+"""Tries the ways in which a client or a record could get more than it should from a node."""
 
 import asyncio
 import json
-import os
+import pty
 import ssl
 import subprocess
 import sys
 import time
 from base64 import b64decode, b64encode
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 
 import pytest
 from harness.brokers.broker import RunningBroker
-from harness.promises import shows
 from harness.protocol.peer import Peer, Topic
 from harness.security.logins import SHA_256, Client
 from harness.tools.commands import Commands
-from harness.tools.console import ConsoleClient
 from harness.waiting import wait_until
 from unit.records.raw import batch, gzip, record
 
@@ -40,7 +38,6 @@ def kafka():
         yield cluster
 
 
-@shows("Unlike Kafka, SCRAM accepts", "Use SCRAM over TLS.")
 @pytest.mark.parametrize("listener", ["CLEAR", "SASL_SSL"])
 async def test_repeated_nonce_needs_the_password_and_tls_hides_the_exchange(kafka, listener):
     host, _, port = kafka.bootstraps[listener].partition(":")
@@ -81,52 +78,46 @@ async def test_repeated_nonce_needs_the_password_and_tls_hides_the_exchange(kafk
     assert (b"own-nonce" in overheard) == (listener == "CLEAR")
 
 
-@contextmanager
-def console(*words, **variables):
-    command = [sys.executable, "-m", "minikafka", "console", "--port", "0", *words]
-    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL, "text": True}
-    with subprocess.Popen(command, env=os.environ | variables, **pipes) as process:
-        try:
-            yield ConsoleClient(process.stdout.readline().split()[-1])
-        finally:
-            process.kill()
-
-
-@shows("A console on loopback", "Set `MINIKAFKA_CONSOLE_TOKEN`.")
-def test_console_lends_its_credentials_unless_it_has_a_token(kafka, tmp_path):
-    file = tmp_path / "shop.properties"
-    file.write_text(
-        f"bootstrap.servers={kafka.bootstraps['CLEAR']}\nsecurity.protocol=SASL_PLAINTEXT\n"
-        f"sasl.mechanism={SHA_256}\nsasl.username=shop\nsasl.password=secret"
-    )
-    with console("-F", str(file)) as stranger:
-        stranger.until(lambda found: "orders" in str(found), "topics")
-    with console("-F", str(file), MINIKAFKA_CONSOLE_TOKEN="hush") as client:
-        assert client.request("GET", "/api/topics", {}).status == 401
-        assert client.request("GET", "/api/about", {"X-Console-Token": "hush"}).status == 200
-
-
-@shows(
-    "`minikafka consume` prints a record's escape",
-    "Pass `--json`, which escapes every control character, or pipe the output through `cat -v`.",
-)
-def test_json_and_cat_hide_all_escape_sequences(kafka):
-    commands, text = Commands(kafka.bootstraps["OPEN"]), "\x1b]0;title\x07\x9b2J\x7f"
+@pytest.mark.parametrize("words", [(), ("-f", "%k %s %h\\n"), ("--search", "title"), ("--json",)])
+def test_consume_escapes_control_characters_only_on_a_terminal(kafka, words):
+    ordinary, controls = "山田\u3000می\u200cخواهم", "\x1b]0;title\x07\x9b2J\x7f\u202e\r"
+    commands, data = Commands(kafka.bootstraps["OPEN"]), (ordinary + controls).encode()
     with blocking.Producer(commands.bootstrap) as producer:
-        data = text.encode()
-        producer.send("orders", data, key=data, headers={text: data})
-    words = ("consume", "orders", "-n", 1, "-o", "beginning")
-    plain, as_json = commands.run(*words).out, commands.run(*words, "--json").out
-    assert text in plain
-    found = json.loads(as_json)
-    assert (found["key"], found["value"], found["headers"]) == (text, text, [[text, text]])
-    for shown in (as_json, subprocess.check_output(["cat", "-v"], input=plain.encode()).decode()):
-        assert shown.removesuffix("\n").isprintable()
+        producer.send("orders", data, key=data, headers={controls: data})
+    first = ("consume", "orders", "-n", "1", "-o", "beginning")
+    assert commands.in_a_process(*first).startswith(ordinary + controls[:-1])
+    screen, terminal = pty.openpty()
+    with open(screen, "rb") as reader, open(terminal, "wb") as writer:
+        line = [sys.executable, "-m", "minikafka", *first, *words, "-b", commands.bootstrap]
+        subprocess.run(line, stdout=writer, check=True)
+        shown = reader.readline().decode().removesuffix("\r\n")
+    assert ordinary in shown
+    assert shown.replace(ordinary, "").isprintable()
+    if "--json" in words:
+        assert json.loads(shown)["value"] == ordinary + controls
 
 
-@shows(
-    "A writer can stop a partition's consumers", "Restrict who may write, and seek past the batch."
-)
+def test_script_with_credentials_resends_only_to_a_topic_that_it_names(kafka):
+    commands = Commands(kafka.bootstraps["OPEN"])
+    for topic in ("shop.dead", "shop.orders", "payments"):
+        commands.run("topics", "create", topic)
+    for topic in ("shop.orders", "payments"):
+        commands.run("produce", "shop.dead", "-H", f"dead-letter.topic={topic}", stdin=b"x\n")
+    login = f"security.protocol=SASL_PLAINTEXT sasl.mechanism={SHA_256} sasl.username=shop"
+    options = [f"-X{each}" for each in (*login.split(), "sasl.password=secret")]
+    shop, resend = Commands(kafka.bootstraps["CLEAR"]), ("dead-letters", "resend", "shop.dead")
+    for refusal in (
+        shop.run(*resend, "--all", *options, code=2),
+        shop.answering("y", *resend, "--all", "--yes", *options),
+    ):
+        assert "only the headers name payments, shop.orders" in refusal.err
+        assert "--origin" in refusal.err
+    shop.run(*resend, "--origin", "shop.orders", *options)
+    assert [len(kafka.records(each)) for each in ("shop.orders", "payments")] == [1, 0]
+    assert shop.answering("y", *resend, "--all", *options).code == 0
+    assert [len(kafka.records(each)) for each in ("shop.orders", "payments")] == [2, 1]
+
+
 def test_unchecked_batch_stops_consumers_until_they_seek(tmp_path):
     # The batch expands beyond the limit for checks, and has one record less than it claims.
     now_ms, records = int(time.time() * 1000) + 60_000, [record(value=bytes(9 << 20))]

@@ -11,7 +11,6 @@ from cluster.node.test_image_variables import node as started
 from harness.brokers import processes
 from harness.brokers.broker import RunningBroker, free_port
 from harness.guides import blocks
-from harness.promises import shows
 from harness.protocol.peer import Peer
 from harness.security.logins import (
     PLAIN,

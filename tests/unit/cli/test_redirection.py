@@ -198,21 +198,21 @@ LOGIN = "security.protocol=SASL_SSL sasl.mechanism=PLAIN sasl.username=u sasl.pa
 @pytest.mark.parametrize(
     ("settings", "words", "expected"),
     [
-        (LOGIN, "", (True, True)),
-        (LOGIN, "-b localhost:1", (True, True)),
-        (LOGIN, "-X sasl.username=v", (True, True)),
-        (LOGIN, "-X sasl.username=v -X sasl.password=q", (True, False)),
-        (LOGIN, "-F {}", (True, False)),
-        (LOGIN, "-b other.invalid:1", (False, False)),
-        ("ssl.certificate.location=c.pem ssl.key.location=k.pem", "", (True, True)),
-        ("basic.auth.user.info=u:p", "", (True, True)),
-        ("schema.registry.url=http://u:p@a.invalid", "", (True, True)),
-        ("security.protocol=SSL ssl.ca.location=ca.pem", "", (False, False)),
+        (LOGIN, "", True),
+        (LOGIN, "-b localhost:1", True),
+        (LOGIN, "-X sasl.username=v", True),
+        (LOGIN, "-X sasl.username=v -X sasl.password=q", True),
+        (LOGIN, "-F {}", True),
+        (LOGIN, "-b other.invalid:1", False),
+        ("ssl.certificate.location=c.pem ssl.key.location=k.pem", "", True),
+        ("basic.auth.user.info=u:p", "", True),
+        ("schema.registry.url=http://u:p@a.invalid", "", True),
+        ("security.protocol=SSL ssl.ca.location=ca.pem", "", False),
     ],
 )
-def test_credentials_are_traced_to_the_environment(
-    settings: str, words: str, expected: tuple[bool, bool], file: Path
+def test_credentials_are_recognized_in_every_source(
+    settings: str, words: str, file: Path, *, expected: bool
 ) -> None:
     file.write_text("\n".join([f"bootstrap.servers={PRODUCTION}", *settings.split()]))
     options = parsed(f"console {words.format(file)}")
-    assert configured_settings(options, {**ADMIN, **REGISTRY})[1:3] == expected
+    assert configured_settings(options, {**ADMIN, **REGISTRY}).has_credentials == expected

@@ -20,7 +20,7 @@ SERVICE_LINKS = {
         ("PORT_80_TCP_PORT", "80"),
     )
 }
-STARTS_REGISTRY = "minikafka registry --host=0.0.0.0 --port=8081"
+STARTS_REGISTRY = "minikafka registry --allow-anonymous --host=0.0.0.0 --port=8081"
 STARTS_CONSOLE = "minikafka console --host=0.0.0.0 --port=8080"
 
 
@@ -56,7 +56,7 @@ def launch(variables, words="", files=()):
         (
             REGISTRY | {"SCHEMA_REGISTRY_LISTENERS": "http://[::1]:85"},
             "",
-            "minikafka registry --host=::1 --port=85",
+            "minikafka registry --allow-anonymous --host=::1 --port=85",
         ),
         (UI | {"AUTH_TYPE": "DISABLED", f"{CLUSTER}READONLY": "false"}, "", STARTS_CONSOLE),
         (UI | {"JAVA_OPTS": "-Xmx1g -Djava.security.egd=file:/dev/urandom"}, "", STARTS_CONSOLE),

@@ -6,7 +6,6 @@ from functools import partial
 from random import Random
 
 import pytest
-from harness.promises import shows
 from unit.records.raw import WALL_MS, batch, gzip, gzipped, record
 
 from minikafka.protocol.errors import ErrorCode
@@ -124,10 +123,6 @@ def test_necessary_check_may_exceed_the_memory_budget(codec, rules, header):
     assert stored.max_timestamp == WALL_MS
 
 
-@shows(
-    "A writer can exhaust a small node's memory",
-    "Keep `max.message.bytes` within the node's budget for one batch",
-)
 def test_small_maximum_size_keeps_a_necessary_check_within_the_memory_budget():
     sent = memoryview(bytearray(large_batch(Codec.GZIP, bytes(20 << 20))))
     assert peak_of_validation(sent, ProduceRules(**SMALL_NODE, compacted=True)) > 20 << 20
@@ -135,10 +130,6 @@ def test_small_maximum_size_keeps_a_necessary_check_within_the_memory_budget():
     assert peak_of_validation(sent, rules) < 3 * rules.decompression_bytes
 
 
-@shows(
-    "A writer can exhaust a small node's memory",
-    "or within half of that budget if the topic's `compression.type` can change the codec.",
-)
 @pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY])
 def test_conversion_needs_half_the_maximum_size_to_stay_within_the_memory_budget(codec):
     budget = SMALL_NODE["decompression_bytes"]

@@ -3,7 +3,6 @@
 from pathlib import Path
 
 import pytest
-from harness.promises import shows
 from harness.security.certificates import Identity, client_context, der
 from unit.security.tls.listeners import MUTUAL, ROOT, listening
 
@@ -102,11 +101,6 @@ def test_invalid_rule_is_quoted_in_the_error(rule: str) -> None:
     assert rule in str(refusal.value)
 
 
-@shows(
-    r"`\b` in a principal mapping rule",
-    r"`^CN=(\w+)\b.*$` therefore gives a certificate for `CN=adminé` the permissions of `admin`.",
-    "End the name with `,` or `$` instead",
-)
 @pytest.mark.parametrize(
     ("pattern", "rest", "principal"),
     [
