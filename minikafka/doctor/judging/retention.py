@@ -11,6 +11,7 @@ from minikafka.doctor.judging.disks import judge_brokers_disks
 from minikafka.doctor.judging.wording import command, duration, named, set_config
 from minikafka.doctor.observations import ClusterState, RecordTimes
 from minikafka.server.settings.keys.topic import TopicKeys
+from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.text.wording import size_text
 
 CHECK_INTERVAL: Final = "log.retention.check.interval.ms"
@@ -230,27 +231,44 @@ def _past_times(state: ClusterState, topics: list[_Topic], now_ms: int) -> Itera
     def oldest_ms(topic: _Topic) -> int:
         return min((each.largest_ms for each in topic.times), default=now_ms)
 
-    found = _where(topics, lambda t: 0 <= t.retention_ms < now_ms - oldest_ms(t) - grace_ms)
-    if found:
+    expired = [
+        each for each in topics if 0 <= each.retention_ms < now_ms - oldest_ms(each) - grace_ms
+    ]
+    # An import that stays is no fault, but a producer with the wrong unit needs a fix.
+    imports = _where(
+        expired, lambda t: _keeps_imports(state, t) and not _unit(oldest_ms(t), now_ms)
+    )
+    for found in filter(None, (_where(expired, lambda t: t.name not in imports), imports)):
         topic = _first(found)
+        fate = (
+            "are deleted a week after they were written"
+            if _keeps_imports(state, topic)
+            else "are deleted within minutes of being written"
+        )
         yield Finding(
             "expired-timestamps",
             f"In {named('topic', found)}, even the newest records have timestamps that are "
             f"{duration(now_ms - oldest_ms(topic))} old, which exceeds retention.ms "
-            f"({duration(topic.retention_ms)}). Such records can be deleted within minutes of "
-            f"being written{_unit(oldest_ms(topic), now_ms)}.{_imports(topic)}",
+            f"({duration(topic.retention_ms)}). Such records {fate}"
+            f"{_unit(oldest_ms(topic), now_ms)}.",
             "Check the producer's timestamps and the clocks. To keep old records, raise "
-            "retention.ms or let the broker set the timestamps with "
+            "retention.ms above their age, or let the broker set the timestamps with "
             f"{set_config(topic.name, *_BY_BROKERS_CLOCK)}.",
             tuple(found),
+            is_note=found is imports,
         )
 
 
-def _imports(topic: _Topic) -> str:
-    # The brokers may be Kafka's, so the doctor cannot tell whether they keep imported records.
-    if topic.retention_ms != TopicKeys.retention_ms.default:
-        return ""
-    return " If the topic inherits that value, minikafka keeps them for a week by default."
+def _keeps_imports(state: ClusterState, topic: _Topic) -> bool:
+    """Return whether the brokers age a topic's expired segments from their arrival."""
+    # Kafka and earlier releases do not report this setting.
+    emulations = {each.get(EMULATE_KAFKA) for each in state.broker_configs.values()}
+    return (
+        emulations == {"false"}
+        and topic.retention_ms == TopicKeys.retention_ms.default
+        and topic.name not in state.own_retention
+        and "compact" not in state.topic_configs[topic.name]["cleanup.policy"]
+    )
 
 
 def _emptied(state: ClusterState, topics: list[_Topic]) -> Iterator[Finding]:

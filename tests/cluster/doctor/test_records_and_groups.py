@@ -25,6 +25,7 @@ from minikafka_client import Admin, Consumer, NewTopic, Producer, ShareConsumer,
 
 HOUR_MS = 3_600_000
 DAY_MS = 24 * HOUR_MS
+WEEK = {"retention.ms": 7 * DAY_MS}
 WATCH_S = 6.5
 
 
@@ -53,7 +54,7 @@ async def write(broker: RunningBroker, topic: str, *times_ms: int, size: int = 1
         for number, time_ms in enumerate(times_ms):
             partitions = await producer.partitions(topic)
             value, partition = random.randbytes(size), number % len(partitions)
-            await producer.send(topic, value, partition=partition, timestamp_ms=time_ms)
+            await producer.send(topic, value, key=b"", partition=partition, timestamp_ms=time_ms)
 
 
 async def test_internal_topics_with_too_many_replicas_are_reported(tmp_path: Path) -> None:
@@ -71,7 +72,13 @@ async def test_internal_topics_with_too_many_replicas_are_reported(tmp_path: Pat
     [
         ({}, lambda now: [now + 40 * DAY_MS], "future-timestamps", "40 days in the future"),
         ({}, lambda now: [now * 1000], "future-timestamps", "looks like microseconds"),
-        ({}, lambda now: [now - 30 * DAY_MS], "expired-timestamps", "30 days old"),
+        (WEEK, lambda now: [now - 30 * DAY_MS], "expired-timestamps", "30 days old"),
+        (
+            {"cleanup.policy": "compact,delete"},
+            lambda now: [now - 30 * DAY_MS],
+            "expired-timestamps",
+            "30 days old",
+        ),
         ({}, lambda now: [now // 1000], "expired-timestamps", "looks like seconds"),
         (
             {"retention.ms": HOUR_MS},
@@ -93,6 +100,17 @@ async def test_timestamps_that_break_retention_are_reported(
     report = await examine_cluster(admin, timeout_s=30)
     assert codes(report) == ([code] if code else [])
     assert words in report.summary
+
+
+@pytest.mark.parametrize("emulates", ["false", "true"])
+async def test_an_import_is_only_a_note_if_the_brokers_keep_it(tmp_path, emulates) -> None:
+    settings = {"log.initial.task.delay.ms": "3600000", "minikafka.emulate.kafka": emulates}
+    with RunningBroker(tmp_path, settings) as node:
+        await write(node, "imported", now_ms() - 30 * DAY_MS)
+        report = await examine(node.bootstrap)
+    assert codes(report) == ["expired-timestamps"] * (emulates == "true")
+    fate = "within minutes" if emulates == "true" else "a week after"
+    assert fate in found(report, "expired-timestamps").problem
 
 
 async def test_size_limits_that_break_retention_are_reported(

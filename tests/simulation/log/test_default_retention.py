@@ -53,7 +53,7 @@ async def test_only_a_segment_that_arrives_expired_ages_from_its_arrival(world, 
     await create(world, "")
     await write_aged(world, age_days)
     await go_to_day(world, last_day)
-    await restart_with(world, {})
+    await restart_with(world, {"log.retention.hours": "168"})  # This is still the default week.
     await asyncio.sleep(4)
     assert await world.stored() == [b"old"]
     await go_to_day(world, last_day + 1)
