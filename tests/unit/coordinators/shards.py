@@ -69,6 +69,7 @@ class ShardEnvironment:
                 "controller.listener.names": "CONTROLLER",
                 "controller.quorum.voters": "1@127.0.0.1:9093",
                 "listeners": "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093",
+                "log.flush.interval.messages": str(2**63 - 1),  # No flusher runs here.
             }
             | {key.replace("_", "."): value for key, value in settings.items()}
         )
