@@ -135,13 +135,15 @@ def test_default_user_is_refused_while_the_variables_omit_it(tmp_path):
         "CONTROLLER:SASL_PLAINTEXT",
         "KAFKA_CFG_INTER_BROKER_LISTENER_NAME": "CLIENT",
     }
+    with started(tmp_path / "log", defaults | {"KAFKA_CLIENT_PASSWORDS": "own"}) as wait_for:
+        wait_for("KAFKA_CONTROLLER_PASSWORD: must be set")
     for users, passwords, accepted in (
         ("", "", EVERY),
         ("app", "own", []),
         ("app,user", "own,bitnami", EVERY),
     ):
         chosen = {"KAFKA_CLIENT_USERS": users, "KAFKA_CLIENT_PASSWORDS": passwords}
-        chosen["KAFKA_CONTROLLER_PASSWORD"] = "bitnami"  # The node refuses to start without it.
+        chosen["KAFKA_CONTROLLER_PASSWORD"] = "bitnami"  # The refusal has advised this.
         with started(tmp_path / "log", defaults | (chosen if users else {})) as wait_for:
             wait_for(STARTED)
             wait_until(lambda expected=accepted: accepting(port, "user", "bitnami") == expected)
