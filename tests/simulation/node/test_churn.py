@@ -11,7 +11,6 @@ from minikafka.server.replication.fetch import fetch_session
 from minikafka_client import Admin, Consumer, NewTopic, Producer
 
 SETTINGS = {
-    "auto.create.topics.enable": "false",  # The open producer could bring a deleted topic back.
     "broker.heartbeat.interval.ms": "500",
     "broker.session.timeout.ms": "2000",
     "group.initial.rebalance.delay.ms": "0",
