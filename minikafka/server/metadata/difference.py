@@ -29,9 +29,12 @@ def difference(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
     delta.security_changed = any(
         getattr(before, name) != getattr(after, name) for name in _SECURITY
     )
-    for name, _ in before.scram_credentials:
-        if not after.scram_mechanisms(name):
-            delta.track_deleted_user(before, name)
+    # A user without any of its old credentials may have been deleted and created again. If only its
+    # password has changed, its clients merely have to log in again.
+    credentials = before.scram_credentials
+    kept = {key[0] for key, each in credentials.items() if after.scram_credentials.get(key) == each}
+    for name in {name for name, _ in credentials} - kept:
+        delta.track_deleted_user(before, name)
     return delta
 
 

@@ -103,6 +103,20 @@ def test_lagging_broker_learns_of_a_deletion_from_a_record_or_a_snapshot():
     assert delta.deleted_users == difference(image, MetadataImage()).deleted_users == {"User:shop"}
 
 
+def test_snapshot_may_hide_a_deletion_unless_the_user_has_kept_a_credential():
+    def image(*passwords):
+        found = MetadataImage()
+        for number, password in enumerate(passwords, 1):
+            record = credential_record("shop", number, b"salt", password, 4096)
+            found.scram_credentials["shop", number] = record
+        return found
+
+    before = image(b"leaked", b"leaked")
+    assert difference(before, image(b"fresh", b"fresh")).deleted_users == {"User:shop"}
+    for after in (image(b"leaked", b"leaked"), image(b"leaked", b"fresh"), image(b"leaked")):
+        assert not difference(before, after).deleted_users
+
+
 def test_only_the_change_to_a_listed_user_is_refused():
     async def check(_):
         operator = await Client.connect(PORT)
