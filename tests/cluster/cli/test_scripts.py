@@ -412,9 +412,10 @@ def test_control_characters_are_escaped_only_on_a_terminal(address: str) -> None
 
     at = f"--bootstrap-server {address}"
     quotas = f"kafka-configs {at} --entity-type clients"
-    script(f"{quotas} --entity-name é\x1b[2J\x9b --alter --add-config producer_byte_rate=9999")
-    assert "é\x1b[2J\x9b" in script(f"{quotas} --describe").out
-    assert r"é\x1b[2J\x9b" in on_terminal(f"{quotas} --describe")
+    name = "é\x1b[2J\x9b\u200b"  # An invisible character would let one name pass for another.
+    script(f"{quotas} --entity-name {name} --alter --add-config producer_byte_rate=9999")
+    assert name in script(f"{quotas} --describe").out
+    assert r"é\x1b[2J\x9b\u200b" in on_terminal(f"{quotas} --describe")
     script(f"kafka-console-producer {at} --topic escapes", b"a\t\x1b]0;b\x07\n")
     consume = f"kafka-console-consumer {at} --topic escapes --partition 0 --offset 0"
     assert on_terminal(f"{consume} --max-messages 1") == "a\t\\x1b]0;b\\x07\r\n"
