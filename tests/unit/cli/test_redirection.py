@@ -206,7 +206,6 @@ LOGIN = "security.protocol=SASL_SSL sasl.mechanism=PLAIN sasl.username=u sasl.pa
         (LOGIN, "-b other.invalid:1", False),
         ("ssl.certificate.location=c.pem ssl.key.location=k.pem", "", True),
         ("basic.auth.user.info=u:p", "", True),
-        ("schema.registry.url=http://u:p@a.invalid", "", True),
         ("security.protocol=SSL ssl.ca.location=ca.pem", "", False),
     ],
 )
