@@ -138,6 +138,37 @@ def test_the_produces_in_flight_are_limited(loop_name: str) -> None:
 
 
 @on_both_loops
+def test_long_queues_of_produces_share_the_spare_request_memory(loop_name: str) -> None:
+    async def main() -> None:
+        service = Service()
+        first, second = (
+            [PRODUCE + b"%s%03d passable" % (c, n) for n in range(400)] for c in b"a b".split()
+        )
+        limits = {"request_max_bytes": 1 << 20, "queued_max_bytes": 3 << 20}
+        async with (
+            serving(service, **limits) as (server, port),
+            client(port) as peer,
+            client(port) as other,
+        ):
+            await peer.send(b"".join(map(framed, first)))
+            await eventually(lambda: len(service.open) > 300)
+            await other.send(b"".join(map(framed, second)))
+            await eventually(lambda: second[63] in service.open)
+            assert await other.is_silent()
+            assert first[-1] not in service.open
+            assert second[70] not in service.open
+            assert server.memory.held_bytes < 1.1 * (1 << 20)
+            for body in first:
+                await eventually(lambda body=body: body in service.open)
+                service.complete(body)
+                assert await peer.answer() == b"re:" + body
+            service.complete(second[0])
+            await eventually(lambda: second[200] in service.open)
+
+    run(loop_name, main())
+
+
+@on_both_loops
 def test_request_without_a_response_keeps_the_order(loop_name: str) -> None:
     async def main() -> None:
         service = Service()

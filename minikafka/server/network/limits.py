@@ -41,7 +41,7 @@ class NetworkLimits:
       values 0 and -1 keep the operating system's default.
     - `listen_backlog` is `socket.listen.backlog.size`.
     - `produces_in_flight_max` is the number of Produce requests per connection that may wait for
-      replication.
+      a flush or for replication. A long queue also needs spare request memory (see `exchange`).
     - `sasl_share` and `handshake_share` scale the limits in `sasl_gate` and `handshakes` down, for
       a node with little memory. They are read only when the server is created.
     """
@@ -60,7 +60,7 @@ class NetworkLimits:
         send_buffer_bytes: int = OS_DEFAULT,
         receive_buffer_bytes: int = OS_DEFAULT,
         listen_backlog: int = LISTEN_BACKLOG,
-        produces_in_flight_max: int = 64,
+        produces_in_flight_max: int = 4096,
         listeners: Mapping[str, ListenerLimits] | None = None,
         inter_broker_listener: str | None = None,
         quota_sample_count: int = 11,
