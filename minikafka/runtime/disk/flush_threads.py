@@ -28,9 +28,10 @@ Outcomes = list[Exception | None]
 class _Flush:
     """A flush in progress. `running` is locked until it ends."""
 
-    __slots__ = ("has_succeeded", "number", "running")
+    __slots__ = ("fd", "has_succeeded", "number", "running")
 
-    def __init__(self, number: int) -> None:
+    def __init__(self, fd: int | None, number: int) -> None:
+        self.fd = fd
         self.number = number
         self.has_succeeded = False
         self.running = Lock()
@@ -50,16 +51,20 @@ class FlushTurns:
         self._flushes: dict[str, _Flush] = {}
         self._numbers = count()
 
-    def run(self, path: str, flush: Callable[..., None], *arguments: object) -> None:
-        """Call `flush` as soon as no other thread is flushing `path`.
+    def run(
+        self, path: str, fd: int | None, flush: Callable[..., None], *arguments: object
+    ) -> None:
+        """Call `flush` as soon as no other thread is flushing `path`. `fd` is the descriptor that
+        it flushes, or None if it opens the path.
 
         Omit the call if another has begun and succeeded in the meantime. Many new logs share the
-        flushes of their parent directory in this way.
+        flushes of their parent directory in this way. A flush of another descriptor does not count,
+        because it may belong to a deleted file that had the same path.
         """
-        own = _Flush(asked := next(self._numbers))
+        own = _Flush(fd, asked := next(self._numbers))
         while (other := self._flushes.setdefault(path, own)) is not own:
             with other.running:
-                if other.has_succeeded and other.number > asked:
+                if other.has_succeeded and other.number > asked and other.fd in (None, fd):
                     return
         try:
             own.number = next(self._numbers)

@@ -58,10 +58,27 @@ async def test_a_round_does_not_wait_for_another_but_a_removal_does(disk, files,
     await asyncio.gather(held, *waiting)
 
 
+@pytest.mark.parametrize(("other_fd", "is_shared"), [(None, True), (7, True), (8, False)])
+def test_a_flush_of_a_deleted_file_does_not_cover_its_successor(other_fd, is_shared):
+    turns, flushed = flush_threads.FlushTurns(), []
+
+    class Overtaking(dict):
+        def setdefault(self, path, own):
+            """Let another flush of the path begin and succeed after this one was requested."""
+            turns._flushes = {}
+            other = []
+            turns.run(path, other_fd, lambda: other.append(turns._flushes[path]))
+            return other[0]
+
+    turns._flushes = Overtaking()
+    turns.run("t-0/0.log", 7, flushed.append, 7)
+    assert flushed == ([] if is_shared else [7])
+
+
 @pytest.mark.parametrize("has_bug", [False, True])
 async def test_a_flush_cannot_overtake_a_failing_one(disk, files, monkeypatch, has_bug):
     if has_bug:
-        monkeypatch.setattr(flush_threads.FlushTurns, "run", lambda _, path, call, *a: call(*a))
+        monkeypatch.setattr(flush_threads.FlushTurns, "run", lambda _, __, ___, call, *a: call(*a))
     with failing_slowly(errno.EIO) as has_begun:
         first = asyncio.create_task(disk.flush_together(files[:1]))
         await eventually(has_begun.is_set)
@@ -75,7 +92,7 @@ async def test_a_flush_cannot_overtake_a_failing_one(disk, files, monkeypatch, h
 
 async def test_a_flush_is_not_covered_by_one_that_began_earlier(disk, tmp_path, monkeypatch):
     asked, flush = [], flush_threads._Flush
-    monkeypatch.setattr(flush_threads, "_Flush", lambda number: asked.append(0) or flush(number))
+    monkeypatch.setattr(flush_threads, "_Flush", lambda *a: asked.append(0) or flush(*a))
     monkeypatch.setattr(SYNC_PATH, gate := Gate())
     rounds = [asyncio.create_task(disk.flush_together([str(tmp_path)]))]
     await eventually(lambda: gate.calls)
