@@ -38,9 +38,18 @@ async def _nothing(logs):
     pass
 
 
+def _take_from_first_topic(lane):
+    topic, waiting = next(iter(lane.singles.items()))
+    if len(waiting) == 1:
+        del lane.singles[topic]
+    return waiting.popleft()
+
+
 BUGS = {
     "one lane": (log_flusher, "INTERNAL_TOPICS", ()),
     "one single flush at a time": (log_flusher, "_SINGLE_FLUSHES_AT_ONCE", 1),
+    "whole topics in a round": (log_flusher, "_LOGS_PER_TOPIC_IN_A_ROUND", 1000),
+    "topics do not take turns": (log_flusher._Lane, "take_single", _take_from_first_topic),
     "follower waits for any flush": (fetcher, "_FLUSH_WAIT_S", 1000),
     "no flush after recovery": (log_directories, "flush_recovered", _nothing),
     "markers are not flushed": (TopicConfigs, "flushes_transaction_log", False),
@@ -139,6 +148,49 @@ def test_the_first_records_of_a_wide_topic_hold_up_nobody(check):
             while not burst.done():
                 assert await seconds(other.send("t", b"x")) < 0.5
             assert burst.result() < 1.5, "rule"
+
+    check(scenario)
+
+
+@planting("topics do not take turns")
+def test_a_first_record_does_not_queue_behind_those_of_a_wide_topic(check):
+    async def scenario(world, broker, *_):
+        await create(world, "wide", 96, [broker])
+        await create(world, "u", 1, [broker])
+        bootstrap = world.cluster.bootstrap
+        async with Producer(bootstrap) as wide, Producer(bootstrap) as other:
+            await asyncio.sleep(2)
+            slow_down(world, 0.2)
+            burst = asyncio.gather(*(wide.send("wide", b"x", partition=each) for each in range(96)))
+            await asyncio.sleep(0.3)
+            took_s = await seconds(other.send("u", b"x"))
+            await burst
+            assert took_s < 1, "rule"
+
+    check(scenario)
+
+
+@planting("whole topics in a round")
+def test_a_round_takes_only_a_part_of_a_wide_topic(check):
+    async def scenario(world, broker, *_):
+        await create(world, "wide", 100, [broker])
+        async with Producer(world.cluster.bootstrap) as producer:
+
+            def burst():
+                sends = (producer.send("wide", b"x", partition=each) for each in range(100))
+                return asyncio.gather(*sends)
+
+            await burst()
+            hang(world.nodes[broker], "wide-0/", for_s=1)
+            held = asyncio.ensure_future(producer.send("wide", b"x", partition=0))
+            await asyncio.sleep(0.1)
+            hang(world.nodes[broker], "wide-99/", for_s=4)
+            rest = burst()
+            await asyncio.sleep(0.1)
+            async with Producer(world.cluster.bootstrap) as other:
+                took_s = await seconds(other.send("t", b"x"))
+            await asyncio.gather(held, rest)
+            assert took_s < 2, "rule"
 
     check(scenario)
 
