@@ -50,11 +50,21 @@ def test_only_stored_offsets_are_committed(cli: Commands, name: str, tmp_path: P
     assert progress(cli, name) == (3, 1, 0)
 
 
-@pytest.mark.parametrize("way", ["-g {}", "-o stored -X group.id={}"])
-def test_new_group_resumes_where_its_first_run_ended(cli: Commands, name: str, way: str) -> None:
+@pytest.mark.parametrize(
+    ("way", "first"),
+    [
+        ("-g {}", "before\n"),
+        ("-o stored -X group.id={}", "before\n"),
+        ("-g {} -o end", ""),
+        ("-o stored -X group.id={} -X auto.offset.reset=latest", ""),
+    ],
+)
+def test_new_group_resumes_where_its_first_run_ended(
+    cli: Commands, name: str, way: str, first: str
+) -> None:
     consume = ("consume", name, "-e", *way.format(name).split())
     cli.run("produce", name, stdin=b"before\n")
-    assert cli.run(*consume).out == ""
+    assert cli.run(*consume).out == first
     cli.run("produce", name, stdin=b"between\n")
     assert cli.run(*consume).out == "between\n"
 

@@ -127,8 +127,9 @@ def subjects_in_console(*words):
     command = [sys.executable, "-m", "minikafka", "console", "--port", "0", *words]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=PROJECT) as process:
         try:
-            console = ConsoleClient(process.stdout.readline().split()[-1])
-            return [row["subject"] for row in console.get("schemas")["rows"]]
+            url, _, token = process.stdout.readline().split()[-1].partition("token=")
+            reply = ConsoleClient(url).request("GET", "/api/schemas", {"X-Console-Token": token})
+            return [row["subject"] for row in json.loads(reply.body)["rows"]]
         finally:
             process.kill()
 
