@@ -271,6 +271,14 @@ def find_process(directory: str) -> Process | None:
     return None
 
 
+def variables_and_overrides(process: Process) -> tuple[dict[str, str], list[str]]:
+    """Return the environment and the `--override` options of a running node. Raises OSError."""
+    folder = Path(f"/proc/{process.pid}")
+    variables, words = (os.fsdecode((folder / e).read_bytes()) for e in ("environ", "cmdline"))
+    overrides = re.findall("\0--override[\0=]([^\0]*)", words)
+    return dict(re.findall("([^\0=]+)=([^\0]*)", variables)), overrides
+
+
 def _is_this_node(folder: Path, directory: str) -> bool:
     """Return whether the relative path `directory` refers to the same log directory for another
     process as it does for this process.

@@ -67,17 +67,37 @@ async def test_doctor_and_node_name_the_setting_that_makes_the_node_start(tmp_pa
         for named, changes in unsafe.items():
             node.configure(safe | changes)
             assert named in found(await examine_at_home(node), "wrong-setting").problem
+        node.stop()
         node.configure(safe | {TOKEN_KEY: "${env:ONLY_THE_NODE_HAS_THIS}"})
         report = await examine_at_home(node)
-        assert "wrong-setting" not in codes(report)
+        assert not any(TOKEN_KEY in each.problem for each in report.findings)
         assert any(TOKEN_KEY in each for each in report.unseen)
-        node.stop()
         for named, changes in unsafe.items():
             node.configure(safe | changes)
             done = run_until_exit(node, environment)
             assert (done.returncode, named in done.stderr) == (2 if named == TOKEN_KEY else 1, True)
         node.configure(safe)
         node.start()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux shows a process's variables")
+async def test_doctor_counts_the_variables_that_only_the_running_node_has(tmp_path, monkeypatch):
+    node, root = RunningBroker(tmp_path / "node"), Identity("CN=root")
+    (trusted := tmp_path / "ca.pem").write_text(root.pem)
+    variables = {"KAFKA_OPTS": f"-Djavax.net.ssl.trustStore={trusted}", "SET": "real"}
+    environment = processes._environment() | variables
+    monkeypatch.setattr(processes, "_environment", lambda: environment)
+    settings = listener_settings(node, Listener("IN", free_port(), "SSL")) | {
+        "ssl.keystore.location": Identity("CN=node", root).write_pem(tmp_path / "node.pem"),
+        "ssl.client.auth": "required",
+        "config.providers": "env",
+        "config.providers.env.class": f"{PROVIDERS}.EnvVarConfigProvider",
+    }
+    node.configure(settings | {TOKEN_KEY: "${env:SET}"})
+    with node:
+        assert "wrong-setting" not in codes(await examine_at_home(node))
+        node.configure(settings | {TOKEN_KEY: "${env:NOT_SET}"})
+        assert TOKEN_KEY in found(await examine_at_home(node), "wrong-setting").problem
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="127.0.0.2 stands in for the network")

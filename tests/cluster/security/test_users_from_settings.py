@@ -253,9 +253,8 @@ async def test_doctor_allows_for_variables_that_only_the_node_has(tmp_path, monk
     with node:
         report = await examine_at_home(node)
         assert "configs-unapplied" not in {each.code for each in (*report.findings, *report.notes)}
-        report = await examine_at_home(node, overrides=["minikafka.metrics.port=-1"])
-        assert found(report, "configs-unapplied").is_note
         node.stop()
+        assert found(await examine_at_home(node), "configs-unapplied").is_note
         del environment["ALICE"]
         node.start()
         assert not found(await examine_at_home(node), "configs-unapplied").is_note
