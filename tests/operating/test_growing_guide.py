@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 import pytest
+from harness.brokers.broker import free_port
 from harness.documents import shell_blocks
 from harness.hosts.machines import (
     FORMAT,
@@ -138,6 +139,35 @@ def test_running_cluster_is_secured_without_an_outage(nodes: list[Machine]) -> N
     for machine in nodes:
         machine.run(f"minikafka doctor /etc/minikafka/server.properties --for-kafka {WITH_TLS}")
     assert not any("PLAINTEXT://" in machine.properties.read_text() for machine in nodes)
+
+
+def test_stored_listeners_move_into_the_file_before_a_node_is_secured() -> None:
+    file, port = "/etc/minikafka/server.properties", free_port()
+    protocols = "listener.security.protocol.map"
+    stored = {
+        "listeners": f"PLAINTEXT://10.0.0.1:9092,CONTROLLER://10.0.0.1:9093,OLD://10.0.0.1:{port}",
+        protocols: "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OLD:PLAINTEXT",
+    }
+    with machines(1) as (machine,):
+        machine.borrow_software()
+        machine.run(SETTINGS + FORMAT + UNIT + CERTIFICATES + "install -m 600 *.pem /etc/minikafka")
+        changes = " ".join(f"--set {key}={value}" for key, value in stored.items())
+        machine.run(f"minikafka configs alter broker 1 {changes}")
+        machine.run(f"until echo old | minikafka produce orders -b 10.0.0.1:{port}; do :; done")
+
+        described = machine.run("minikafka configs describe broker 1")
+        for key, value in stored.items():
+            assert re.search(rf"(?m)^{key} .*OLD:.* dynamic", described), described
+            machine.run(f"sed -i '/^{key}=/d' {file}; echo {key}={value} >> {file}")
+        machine.run("systemctl restart minikafka")
+        for key in stored:
+            machine.run(f"minikafka configs alter broker 1 --delete {key}")
+
+        run_step(machine, SECURE, 0, "security.md")
+        machine.run(f"sed -i 's/CONTROLLER_SSL:SSL$/&,OLD:PLAINTEXT/' {file}")
+        machine.run("systemctl restart minikafka")
+        for at in (WITH_TLS, f"-b 10.0.0.1:{port}"):
+            assert machine.run(f"minikafka consume orders -e {at}").split() == ["old"]
 
 
 def add_brokers(first: Machine, added: list[Machine]) -> None:
