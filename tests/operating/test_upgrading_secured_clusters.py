@@ -9,13 +9,17 @@ from harness.brokers.broker import Listener, Software, free_port, listener_setti
 from harness.brokers.cluster import SETTINGS, RunningCluster
 from harness.brokers.cluster_client import CLUSTER_TIMEOUT_S
 from harness.brokers.cluster_node import Node
+from harness.documents import shell_blocks
+from harness.guides import Reader
 from harness.project_files import ROOT
 from harness.security.certificates import Identity
+from harness.security.logins import PLAIN
 from harness.tools.examinations import examine_at_home
 from harness.waiting import eventually
 from long_runs.cluster_kills.loaded_cluster import loaded
 from long_runs.cluster_kills.run import TOPIC
 from operating.test_earlier_releases import check_out
+from operating.test_upgrading_guide import PAGE, installing
 
 from minikafka_client import Admin, ResourceType
 
@@ -26,9 +30,12 @@ IGNORE = "minikafka.ignore.dynamic.network.configs"
 TOKEN_KEY = "delegation.token.secret.key"
 
 
-def secured(node: Node, roles: str, trusted: str) -> dict[str, str]:
-    """Return settings with mutual TLS between the nodes. PARTNER lacks a trust store."""
-    extra = (Listener(name, free_port(), "SSL") for name in ("INTERNAL", "PARTNER"))
+def secured(node: Node, roles: str, trusted: str, login_port: int) -> dict[str, str]:
+    """Return settings with mutual TLS between the nodes, and with passwords for the load. PARTNER
+    lacks a trust store. Only the test's own checks use PLAINTEXT.
+    """
+    extra = [Listener(name, free_port(), "SSL") for name in ("INTERNAL", "PARTNER")]
+    extra.append(Listener("LOGIN", login_port, "SASL_SSL"))
     identity = Identity(f"CN=node-{node.node_id}", AUTHORITY)
     return listener_settings(node, *extra, roles=roles, controller_protocol="SSL") | {
         "inter.broker.listener.name": "INTERNAL",
@@ -36,7 +43,20 @@ def secured(node: Node, roles: str, trusted: str) -> dict[str, str]:
         "listener.name.internal.ssl.truststore.location": trusted,
         "listener.name.controller.ssl.truststore.location": trusted,
         "ssl.client.auth": "required",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.login.plain.sasl.jaas.config": f'{PLAIN} user_shop="secret";',
     }
+
+
+def check_as_the_guide_says(node: Node, directory: Path) -> str:
+    """Install this version in a separate environment, and return the report of its doctor."""
+    (directory / "minikafka").symlink_to(ROOT)
+    (checking,) = shell_blocks(PAGE, "Checking a node first")
+    file = {"/etc/minikafka/server.properties": str(node.properties_file)}
+    with Reader(directory, node.bootstrap, replace=file) as reader:
+        command = reader.start(f"unset MINIKAFKA_BOOTSTRAP_SERVER\n{installing('HEAD', checking)}")
+        command.wait(CLUSTER_TIMEOUT_S)
+        return " ".join(" ".join(command.lines).split())
 
 
 async def refusals(node: Node) -> str:
@@ -55,12 +75,15 @@ async def test_only_a_node_whose_steps_are_skipped_stops(controllers: int, tmp_p
     (trusted := tmp_path / "ca.pem").write_text(AUTHORITY.pem)
     quorum = {"controller.quorum.voters": ",".join(e.as_voter for e in dedicated or brokers)}
     steps = {"ssl.truststore.location": str(trusted), TOKEN_KEY: "real"}
-    files = {}
+    files, login_ports = {}, {node: free_port() for node in everything.nodes}
+    login = {"security": "SASL_SSL", "ca": str(trusted), "mechanism": "PLAIN"}
+    login |= {"user": "shop", "password": "secret"}
+    login["bootstrap"] = ",".join(f"{node.host}:{login_ports[node]}" for node in brokers)
     for node in everything.nodes:
         roles = "broker,controller"
         if dedicated:
             roles = "controller" if node in dedicated else "broker"
-        files[node] = SETTINGS | quorum | secured(node, roles, str(trusted))
+        files[node] = SETTINGS | quorum | secured(node, roles, str(trusted), login_ports[node])
         node.configure(files[node] | {TOKEN_KEY: "${vault:key}"})
         node.packages = packages
 
@@ -84,7 +107,7 @@ async def test_only_a_node_whose_steps_are_skipped_stops(controllers: int, tmp_p
         for node in everything.nodes:
             node.spawn()
         cluster.wait_unfenced()
-        with loaded(cluster) as load:
+        with loaded(cluster, login=login) as load:
             for node in brokers:
                 await store(node, "none")
 
@@ -105,6 +128,9 @@ async def test_only_a_node_whose_steps_are_skipped_stops(controllers: int, tmp_p
             first.configure(files[first] | steps)
             upgrade(first)
 
+            report = check_as_the_guide_says(others[0], tmp_path)
+            assert TOKEN_KEY in report
+            assert "required away from PARTNER" in report
             for node in others:
                 assert TOKEN_KEY in (found := await refusals(node))
                 node.configure(files[node] | {TOKEN_KEY: "real"})

@@ -2,7 +2,7 @@
 records afterwards.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 
 from harness.brokers import replicas
@@ -56,7 +56,10 @@ class Load:
 
 @contextmanager
 def loaded(
-    cluster: RunningCluster, rate: int = 500, request_timeout_ms: int | None = None
+    cluster: RunningCluster,
+    rate: int = 500,
+    request_timeout_ms: int | None = None,
+    login: Mapping[str, str] | None = None,
 ) -> Iterator[Load]:
     """Create a topic in which each node leads one partition, and start writing to it."""
     ids = cluster.node_ids
@@ -66,7 +69,9 @@ def loaded(
         writers = []
         for library in WRITERS:
             writers.append(
-                Writer(library, cluster.bootstrap, TOPIC, PARTITIONS, rate, request_timeout_ms)
+                Writer(
+                    library, cluster.bootstrap, TOPIC, PARTITIONS, rate, request_timeout_ms, login
+                )
             )
             stack.callback(writers[-1].kill)
         load = Load(cluster, writers)

@@ -1,6 +1,7 @@
 """Runs `tests/interop/members/python/writer.py`, a producer of numbered records."""
 
 import json
+from collections.abc import Mapping
 
 from harness.third_party.client_process import ClientProcess, python_command
 
@@ -22,12 +23,14 @@ class Writer(ClientProcess):
         partitions: int,
         rate: int,
         request_timeout_ms: int | None = None,
+        login: Mapping[str, str] | None = None,
     ) -> None:
+        """`login` holds further arguments of the program, and may replace `bootstrap`."""
         self.name = library
         self.acked = self.least = 0
         self._gaps_ms: list[int] = []
         settings = {"library": library, "client": library, "bootstrap": bootstrap, "topic": topic}
-        settings |= {"partitions": str(partitions), "rate": str(rate)}
+        settings |= {"partitions": str(partitions), "rate": str(rate), **(login or {})}
         if request_timeout_ms is not None:
             settings["request_timeout_ms"] = str(request_timeout_ms)
         super().__init__(python_command("writer"), settings)

@@ -1,8 +1,9 @@
 """A producer of numbered records, run by `long_runs.cluster_kills.writer.Writer`.
 
 The arguments are `library`, `bootstrap`, `topic`, `partitions`, `rate` (records per second) and
-optionally `request_timeout_ms`. The program produces idempotently with acks=all until it reads a
-line on standard input, and then waits for all acknowledgements. It reports these events:
+optionally `request_timeout_ms`. To log in, add `security`, `ca`, `mechanism`, `user` and
+`password`. The program produces idempotently with acks=all until it reads a line on standard input,
+and then waits for all acknowledgements. It reports these events:
 
 - `progress`: the number of acknowledged records in total and in the slowest partition, every tenth
   of a second.
@@ -18,13 +19,21 @@ import time
 from collections import Counter
 from typing import Any
 
-from member import say
+from member import say, sdk_security
 
 DELIVERY_TIMEOUT_S = 300
 _TICK_S = 0.02
 _REPORT_INTERVAL_S = 0.1
 _GAP_S = 0.1
 _PADDING = b" " + b"." * 100
+_LIBRDKAFKA_KEYS = {
+    "bootstrap": "bootstrap.servers",
+    "security": "security.protocol",
+    "ca": "ssl.ca.location",
+    "mechanism": "sasl.mechanism",
+    "user": "sasl.username",
+    "password": "sasl.password",
+}
 
 
 class Tally:
@@ -67,15 +76,16 @@ class Tally:
 
 
 def run_confluent(
-    bootstrap: str, topic: str, tally: Tally, rate: int, timeout_ms: int, stopped: threading.Event
+    given: dict[str, str], tally: Tally, rate: int, timeout_ms: int, stopped: threading.Event
 ) -> None:
     import confluent_kafka
 
+    topic = given["topic"]
     timeouts = ("socket.timeout.ms", "socket.connection.setup.timeout.ms") if timeout_ms else ()
     producer = confluent_kafka.Producer(
         {
             **dict.fromkeys(timeouts, timeout_ms),
-            "bootstrap.servers": bootstrap,
+            **{key: given[name] for name, key in _LIBRDKAFKA_KEYS.items() if name in given},
             "enable.idempotence": True,
             "acks": "all",
             "linger.ms": 5,
@@ -102,11 +112,12 @@ def run_confluent(
 
 
 async def run_sdk(
-    bootstrap: str, topic: str, tally: Tally, rate: int, timeout_ms: int, stopped: threading.Event
+    given: dict[str, str], tally: Tally, rate: int, timeout_ms: int, stopped: threading.Event
 ) -> None:
     from minikafka_client import Producer
     from minikafka_client.errors import ClientError
 
+    bootstrap, topic = given["bootstrap"], given["topic"]
     # With a queue per partition, a stalled partition does not hide the progress of the others.
     pending: list[asyncio.Queue[Any]] = [asyncio.Queue() for _ in tally.sent]
 
@@ -120,7 +131,7 @@ async def run_sdk(
                 tally.failed(error)
             pending[partition].task_done()
 
-    options: dict[str, Any] = {"request_timeout_ms": timeout_ms} if timeout_ms else {}
+    options = sdk_security(given) | ({"request_timeout_ms": timeout_ms} if timeout_ms else {})
     async with Producer(
         bootstrap, delivery_timeout_ms=DELIVERY_TIMEOUT_S * 1000, linger_ms=5, **options
     ) as producer:
@@ -143,8 +154,7 @@ async def run_sdk(
 
 def main() -> None:
     given = dict(argument.split("=", 1) for argument in sys.argv[1:])
-    bootstrap, topic, rate = given["bootstrap"], given["topic"], int(given["rate"])
-    timeout_ms = int(given.get("request_timeout_ms", 0))
+    rate, timeout_ms = int(given["rate"]), int(given.get("request_timeout_ms", 0))
     stopped = threading.Event()
 
     def listen() -> None:
@@ -154,9 +164,9 @@ def main() -> None:
     threading.Thread(target=listen, daemon=True).start()
     tally = Tally(int(given["partitions"]))
     if given["library"] == "confluent":
-        run_confluent(bootstrap, topic, tally, rate, timeout_ms, stopped)
+        run_confluent(given, tally, rate, timeout_ms, stopped)
     else:
-        asyncio.run(run_sdk(bootstrap, topic, tally, rate, timeout_ms, stopped))
+        asyncio.run(run_sdk(given, tally, rate, timeout_ms, stopped))
     tally.report_totals()
 
 
