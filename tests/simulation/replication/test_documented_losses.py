@@ -161,11 +161,11 @@ async def test_a_failover_loses_what_only_the_leader_had(world, acks):
 @pytest.mark.parametrize("replicas", [[1], [1, 2, 3]], ids=["one", "three"])
 @simulated("1+3", SAFE)
 async def test_a_power_failure_loses_unflushed_records(world, replicas, weakened):
+    """The followers are fenced first, so the partition waits for the leader that lost power."""
     await restart_with(world, weakened)
     await begin(world, replicas)
     await write(world, NEW)
-    for node in world.nodes[2:]:
-        node.crash(power=False)
+    await kill(world, 2, 3)
     lose_power(world.nodes[1])
     await asyncio.sleep(5)
     await start(world, 2, 3)
