@@ -57,6 +57,10 @@ async def replicas(world):
 
 async def fill(world, partitions, count, value, **options):
     await world.create(partitions)
+    await write_to_each(world, partitions, count, value, **options)
+
+
+async def write_to_each(world, partitions, count, value, **options):
     async with Producer(world.bootstrap, **options) as producer:
         for partition in range(partitions):
             await producer.send_many(world.name, [value] * count, partition=partition)
@@ -246,8 +250,12 @@ async def test_a_service_limits_its_decompressed_records(world: World) -> None:
 @on_one_node
 async def test_a_share_consumer_limits_its_decompressed_records(world: World, monkeypatch) -> None:
     monkeypatch.setattr(worker, "MAX_BUFFERED_BYTES", 50_000)
-    await fill(world, 10, 3, bytes(10_000), compression="gzip")
+    await world.create(10)
     async with client(world, ShareConsumer) as consumer:
+        # A group's first fetch returns only the partitions whose state the broker has loaded.
+        assert await consumer.next_batch(1000) == []
+        await asyncio.sleep(1)
+        await write_to_each(world, 10, 3, bytes(10_000), compression="gzip")
         first, second = [await consumer.next_batch() for _ in range(2)]
         assert (len(first), len(second), consumer.metrics()["records-held"]) == (6, 3, 30)
         assert not any(held.record.value for held in consumer._open.worker.holdings._waiting)
