@@ -80,6 +80,12 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/dispatch/handlers.py", rules.module_state, "_registered", _COMPILED),
     ("*/registry/api/server.py", rules.supervised, "run_in_executor", "the parsers would block"),
     ("minikafka/scripts/admin.py", rules.sizes, "ScriptAdmin", "it inherits those of Admin"),
+    (
+        "minikafka/testing/client_drivers.py",
+        rules.sizes,
+        "KitOutbox",
+        "it inherits those of Outbox",
+    ),
     ("minikafka/sim/*", rules.supervised, "", "it is the loop itself"),
     ("tests/testing/test_clients.py", rules.sizes, "Topics", "it inherits those of Admin"),
     ("minikafka/testing/running.py", rules.module_state, "RUNNING", "it is about the process"),

@@ -27,6 +27,7 @@ RELEASE = "b8cf65ac"
 AUTHORITY = Identity("CN=root")
 STORED = "listener.name.partner.ssl.client.auth"
 IGNORE = "minikafka.ignore.dynamic.network.configs"
+LOGIN = {"security": "SASL_SSL", "mechanism": "PLAIN", "user": "shop", "password": "secret"}
 TOKEN_KEY = "delegation.token.secret.key"
 
 
@@ -65,6 +66,11 @@ async def refusals(node: Node) -> str:
     return " ".join(each for each in problems if "cannot start" in each)
 
 
+async def store(cluster: RunningCluster, node: Node, value: str | None) -> None:
+    async with Admin(cluster.bootstrap) as admin:
+        await admin.alter_configs(ResourceType.BROKER, node.node_id, {STORED: value})
+
+
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("controllers", [0, 3], ids=["combined", "dedicated controllers"])
 async def test_only_a_node_whose_steps_are_skipped_stops(controllers: int, tmp_path: Path) -> None:
@@ -76,20 +82,14 @@ async def test_only_a_node_whose_steps_are_skipped_stops(controllers: int, tmp_p
     quorum = {"controller.quorum.voters": ",".join(e.as_voter for e in dedicated or brokers)}
     steps = {"ssl.truststore.location": str(trusted), TOKEN_KEY: "real"}
     files, login_ports = {}, {node: free_port() for node in everything.nodes}
-    login = {"security": "SASL_SSL", "ca": str(trusted), "mechanism": "PLAIN"}
-    login |= {"user": "shop", "password": "secret"}
+    login = LOGIN | {"ca": str(trusted)}
     login["bootstrap"] = ",".join(f"{node.host}:{login_ports[node]}" for node in brokers)
+    broker_roles = "broker" if dedicated else "broker,controller"
     for node in everything.nodes:
-        roles = "broker,controller"
-        if dedicated:
-            roles = "controller" if node in dedicated else "broker"
+        roles = "controller" if node in dedicated else broker_roles
         files[node] = SETTINGS | quorum | secured(node, roles, str(trusted), login_ports[node])
         node.configure(files[node] | {TOKEN_KEY: "${vault:key}"})
         node.packages = packages
-
-    async def store(node: Node, value: str | None) -> None:
-        async with Admin(cluster.bootstrap) as admin:
-            await admin.alter_configs(ResourceType.BROKER, node.node_id, {STORED: value})
 
     def upgrade(node: Node) -> None:
         if node.process is not None:
@@ -109,7 +109,7 @@ async def test_only_a_node_whose_steps_are_skipped_stops(controllers: int, tmp_p
         cluster.wait_unfenced()
         with loaded(cluster, login=login) as load:
             for node in brokers:
-                await store(node, "none")
+                await store(cluster, node, "none")
 
             first, *others = everything.nodes
             assert first.stop(CLUSTER_TIMEOUT_S) == 0
@@ -124,19 +124,18 @@ async def test_only_a_node_whose_steps_are_skipped_stops(controllers: int, tmp_p
                 load.wait_for_progress()
             first.configure(files[first] | steps | {IGNORE: "true"})
             upgrade(first)
-            await store(first, None)
+            await store(cluster, first, None)
             first.configure(files[first] | steps)
             upgrade(first)
 
             report = check_as_the_guide_says(others[0], tmp_path)
-            assert TOKEN_KEY in report
-            assert "required away from PARTNER" in report
+            assert (TOKEN_KEY in report, "required away from PARTNER" in report) == (True, True)
             for node in others:
                 assert TOKEN_KEY in (found := await refusals(node))
                 node.configure(files[node] | {TOKEN_KEY: "real"})
                 if node in brokers:
                     assert "required away from PARTNER" in found
-                    await store(node, None)
+                    await store(cluster, node, None)
                     await eventually(partial(refusals, node), lambda text: "truststore" in text)
                 node.configure(files[node] | steps)
                 assert not await refusals(node)

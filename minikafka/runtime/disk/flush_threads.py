@@ -112,9 +112,11 @@ class _Round:
 
     def work(self) -> None:
         began_s = monotonic()
-        with suppress(Exception):  # The preparation only saves time, and the round must end.
-            for target in self._waiting:
+        for target in self._waiting:
+            try:
                 self._prepare(target)
+            except Exception:  # noqa: BLE001  # This only saves time. The flush reports a failure.
+                break
         for index, target in self._left:
             try:
                 self._flush(target)

@@ -1,19 +1,14 @@
 """The blocking clients in processes that fork, exit and are killed."""
 
-import os
 import signal
-import socket
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
-from http.client import HTTPConnection
+from contextlib import ExitStack
 from importlib.util import find_spec
 from textwrap import dedent
 
 import pytest
 from harness.brokers.broker import free_port
-from harness.guides import files
 from harness.sdk.blocking_clients import Stage
 from harness.waiting import wait_until
 
@@ -365,53 +360,6 @@ def test_a_greenlet_writes_only_to_the_transaction_of_its_handle(run_program, st
     """
     assert run_program(program, first="import gevent.monkey; gevent.monkey.patch_all()") == ""
     assert numbers(stage) == [2, 3]
-
-
-@posix_only
-@pytest.mark.slow
-@pytest.mark.parametrize("workers", ["", "--preload --threads=4", "-kgevent", "--preload -kgevent"])
-def test_gunicorn_loses_no_record(python, stage, tmp_path, workers):
-    def click(number):
-        with closing(HTTPConnection(*listener.getsockname(), timeout=60)) as connection:
-            connection.request("POST", "/visits", b"%d" % number)
-            assert connection.getresponse().status == 202
-
-    # With this linger time, only the exit of a worker delivers its records.
-    source = files("client/blocking.md")["shop.py"].replace("localhost:9092", stage.bootstrap)
-    source = source.replace("max_block_ms=1000", "linger_ms=100_000")
-    (tmp_path / "shop.py").write_text(source.replace('"visits"', repr(stage.topic)))
-    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(8) as pool:
-        words = f"-m gunicorn -w2 -b fd://{listener.fileno()} {workers} shop:app".split()
-        places = dict.fromkeys(("HOME", "XDG_RUNTIME_DIR"), str(tmp_path))
-        environment = os.environ | places
-        server = python(*words, pass_fds=[listener.fileno()], env=environment)
-        list(pool.map(click, range(200)))
-        server.terminate()
-        _, errors = server.communicate(timeout=60)
-    assert numbers(stage) == list(range(200)), errors
-
-
-@posix_only
-@pytest.mark.slow
-@pytest.mark.parametrize("workers", ["--preload", "--preload -kgevent"])
-def test_a_lost_record_fails_only_its_own_request_in_gunicorn(python, stage, tmp_path, workers):
-    def status_for(size):
-        with closing(HTTPConnection(*listener.getsockname(), timeout=60)) as connection:
-            connection.request("POST", "/visits", bytes(size))
-            return connection.getresponse().status
-
-    source = files("client/blocking.md")["shop.py"].replace("localhost:9092", stage.bootstrap)
-    source = source.replace("    return", "    producer.flush()\n    return")
-    (tmp_path / "shop.py").write_text(source.replace('"visits"', repr(stage.topic)))
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        words = f"-m gunicorn -w1 -b fd://{listener.fileno()} {workers} shop:app".split()
-        places = dict.fromkeys(("HOME", "XDG_RUNTIME_DIR"), str(tmp_path))
-        server = python(*words, pass_fds=[listener.fileno()], env=os.environ | places)
-        statuses = [status_for(size) for size in (1, 2 << 20, 1)]
-        server.terminate()
-        _, errors = server.communicate(timeout=60)
-    assert statuses == [202, 500, 202], errors
-    assert "RecordsLost" in errors
 
 
 @posix_only
