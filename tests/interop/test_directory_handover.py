@@ -269,7 +269,11 @@ def test_brokers_take_turns_on_one_directory(
     check_files(broker)
 
 
-def test_kafka_recovers_a_log_with_a_snapshot_inside_its_segment(broker: RunningBroker) -> None:
+@pytest.mark.parametrize("emulates", [False, True], ids=["default", "emulated"])
+def test_kafka_recovers_a_log_with_a_snapshot_inside_its_segment(
+    broker: RunningBroker, emulates: bool
+) -> None:
+    """The recovery point follows every flush, so it stays at the snapshot only in an emulation."""
     now_ms = int(time.time() * 1000)
 
     def send(sequences: range, producer_id: int = 900_000) -> int:
@@ -282,21 +286,23 @@ def test_kafka_recovers_a_log_with_a_snapshot_inside_its_segment(broker: Running
         return response.base_offset
 
     broker.software = Software.MINIKAFKA
+    broker.configure(SETTINGS | {"minikafka.emulate.kafka": str(emulates).lower()})
     broker.format()
     broker.start()
     with Peer(broker.host, broker.port, timeout_s=60) as peer:
         peer.create_topic("transactions", 1)
     transact(broker, "before")
     early_offset = send(range(1), producer_id=900_001)
-    send(range(1_100))
+    end_offset = send(range(1_100)) + 1
     folder = broker.log_dir / "transactions-0"
     checkpoint = broker.log_dir / "recovery-point-offset-checkpoint"
     wait_until(
         lambda: any(
-            f"transactions 0 {int(path.stem)}\n" in checkpoint.read_text()
+            f"transactions 0 {int(path.stem) if emulates else end_offset}\n"
+            in checkpoint.read_text()
             for path in folder.glob("*.snapshot")
         ),
-        what="a recovery point at a snapshot",
+        what="a snapshot and the recovery point",
     )
     transact(broker, "after")
     last_offset = send(range(1_100, 1_110))

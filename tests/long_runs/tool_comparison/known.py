@@ -9,6 +9,11 @@ _MEANT = [
         r"queued\.max\.request\.bytes=",
         "minikafka limits the memory for queued requests by default",
     ),
+    (
+        "kafka-configs",
+        r"minikafka\.emulate\.kafka=",
+        "only minikafka needs a setting to have Kafka's defaults",
+    ),
 ]
 
 

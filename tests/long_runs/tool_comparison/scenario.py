@@ -181,9 +181,14 @@ class Scenario:
 
 
 def run_scenario(software: Software, directory: Path, tools: ToolHost) -> list[Answer]:
-    """Run the scenario on a new three-node cluster, in which retention does not run meanwhile."""
+    """Run the scenario on a new three-node cluster, in which retention does not run meanwhile.
+
+    minikafka emulates Kafka, because the tools print the defaults of the settings.
+    """
     directory.mkdir()
     settings = {"log.retention.check.interval.ms": "3600000"}
+    if software is Software.MINIKAFKA:
+        settings["minikafka.emulate.kafka"] = "true"
     with RunningCluster(directory, settings=settings, software=software, first_id=1) as cluster:
         scenario = Scenario(cluster, tools, directory)
         scenario.run_scenario()
