@@ -76,13 +76,13 @@ async def ask_about_the_group(world: World, timeout_ms: float) -> AsyncIterator[
 
 @trial("ShareConsumer.next_batch")
 async def next_batch(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with worker(world) as consumer:
+    async with worker(world, start="latest") as consumer:
         yield lambda: consumer.next_batch(timeout_ms)
 
 
 @trial("ShareConsumer.records", "ShareConsumer.__aiter__")
 async def records(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with worker(world) as consumer:
+    async with worker(world, start="latest") as consumer:  # Each record would restart the limit.
 
         async def call() -> None:
             async for _ in consumer.records(timeout_ms):
