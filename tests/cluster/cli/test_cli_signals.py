@@ -4,6 +4,7 @@ import itertools
 import os
 import random
 import re
+import select
 import signal
 import subprocess
 import sys
@@ -195,14 +196,17 @@ class Source:
 def test_repeated_export_prints_or_reports_every_record(cli, name, seed):
     rng, printed, lost = random.Random(seed), {}, set()
     way = f"-o stored -X group.id={name}" if seed % 2 else f"-g {name}"
-    line = f"minikafka consume {name} -e {way} --isolation read_committed -f %p,%o,%s;"
+    line = f"minikafka consume {name} -e {way} -f %p,%o,%s;"
 
     def export(change_count=0, is_signalled=False):
         with started(cli, f"{line} -X max.partition.fetch.bytes=30000") as process:
-            first = process.stdout.read(1)
+            # The export may print nothing until the open transaction ends.
+            is_ready = source.open is None or select.select([process.stdout], [], [], 2)[0]
+            first = process.stdout.read(1) if is_ready else b""
             source.change(change_count)
             if first and is_signalled:
                 process.terminate()
+            rng.choice((source.commit, source.commit, source.abort))()
             rest, errors = process.communicate()
         # A signal that arrives while the interpreter exits has its default effect.
         is_killed = process.returncode == -signal.SIGTERM
@@ -223,8 +227,6 @@ def test_repeated_export_prints_or_reports_every_record(cli, name, seed):
         for _ in range(8):
             source.change(8)
             export(rng.randrange(4), rng.random() < 0.6)
-        source.commit()
-    wait_until(lambda: not cli.run("consume", name, "-eoend", "--isolation=read_committed").err)
     export()
     assert printed.items() <= source.records.items()
     assert not source.records.keys() - printed.keys() - lost

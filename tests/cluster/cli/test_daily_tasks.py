@@ -152,9 +152,10 @@ def read_last_records_and_from_a_time(cli: Operator) -> None:
 
     asyncio.run(write())
     cli.soon(lambda rows: rows[0]["offset"] == 8, "topics", "offsets", "payments")
-    assert cli.values("payments", "-o", -1) == ["aborted"]
-    assert cli.values("payments", "-o", -2, "--isolation", "read_committed") == ["b", "c"]
-    assert cli.values("payments", "-o", -10) == ["a", "b", "c", "aborted"]
+    uncommitted = ("payments", "--isolation", "read_uncommitted")
+    assert cli.values(*uncommitted, "-o", -1) == ["aborted"]
+    assert cli.values("payments", "-o", -2) == ["b", "c"]
+    assert cli.values(*uncommitted, "-o", -10) == ["a", "b", "c", "aborted"]
 
 
 def drop_old_records(cli: Operator) -> None:
@@ -312,7 +313,7 @@ def abort_an_open_transaction(cli: Operator) -> None:
 
     asyncio.run(leave_open())
     assert [each["transactionalId"] for each in cli.json("transactions", "list")] == ["paying"]
-    assert cli.values("payments", "--isolation", "read_committed") == ["a", "b", "c"]
+    assert cli.values("payments") == ["a", "b", "c"]
 
 
 def manage_users_acls_and_quotas(cli: Operator) -> None:
