@@ -2,7 +2,7 @@
 
 The exchanges were recorded on three brokers with one new topic. The requests are sent once, in the
 recorded order. Each test compares one response field by field. Only cluster-specific values, such
-as ids and addresses, may differ.
+as ids and addresses, and the default for flushing may differ.
 """
 
 import gzip
@@ -60,6 +60,8 @@ DIFFERENT = dict.fromkeys(range(65, 75), _OF_A_PRODUCER) | {
     85: "the response has quotas that were set outside the recording",
     86: "a default broker does not advertise GetTelemetrySubscriptions",
 }
+# The responses of these lines report a default that is safer than Kafka's.
+SAFER = {5: [".topics[0].configs[flush.messages].value: '9223372036854775807', ours '1'"]}
 
 
 class Exchange(NamedTuple):
@@ -158,7 +160,7 @@ def answers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[int, byte
 def test_response_equals_kafkas_response(exchange: Exchange, answers: dict[int, bytes]) -> None:
     expected = decode_response(exchange, exchange.response)
     ours = decode_response(exchange, answers[exchange.line])
-    assert list(differences(expected, ours, "")) == []
+    assert list(differences(expected, ours, "")) == SAFER.get(exchange.line, [])
 
 
 def test_recording_is_complete() -> None:
