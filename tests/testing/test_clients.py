@@ -1,7 +1,7 @@
 """A test's clients are the SDK's blocking clients, and the same objects work in async code."""
 
 import asyncio
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import asynccontextmanager, suppress
 
 import pytest
 from testing.foreign_clients import PATIENCE_S
@@ -44,15 +44,12 @@ def test_code_for_the_blocking_clients_accepts_them(one, producer):
 @pytest.mark.slow
 def test_a_failing_test_does_not_wait_for_its_upload(one):
     one.create_topic("t")
-    with (
-        one.faults.delay_response("Produce", 1),
-        connect(Producer, one.bootstrap, batch_bytes=1, max_in_flight=1) as producer,
-    ):
+    connection = connect(Producer, one.bootstrap, batch_bytes=1, max_in_flight=1)
+    with one.faults.delay_response("Produce", 1), suppress(KeyError), connection as producer:
         for _ in range(15):
             producer.post("t", b"slow")
-        with pytest.raises(KeyError), closing(producer):
-            raise KeyError
-        assert producer.metrics()["record-error-total"] > 0
+        raise KeyError
+    assert len(one.records("t")) < 15
 
 
 THROTTLED = """

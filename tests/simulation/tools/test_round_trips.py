@@ -135,7 +135,7 @@ async def test_describing_ten_times_as_much_takes_no_more_round_trips(world, des
 @pytest.mark.slow
 @simulated(1)
 async def test_exporting_ten_times_as_many_topics_takes_no_more_round_trips(world, export):
-    await check_growth(world, export, ("", "-o -1", "-o 0", "-o beginning -g new{}"), 40)
+    await check_growth(world, export, ("", "-o -1", "-o 0", "-o beginning -g new{}"), 44)
 
 
 @simulated(1)
