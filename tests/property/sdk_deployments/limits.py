@@ -58,7 +58,8 @@ def excuses_failure(instance, error, now, instances, coordinator_moves):
         each
         for each in instances
         if _may_have_session(each, now, coordinator_moves)
-        if each is not instance and not _has_left(each, instance.started_at)
+        if each is not instance
+        if not _has_left(each, instance.started_at) or _is_restored(each, coordinator_moves)
     ]
     match getattr(error, "code", None):
         case ErrorCode.FENCED_INSTANCE_ID:
@@ -160,6 +161,19 @@ def _has_left(instance, at):
         or _has_failed_to_close(instance, at)
         # A member does not wait for an unreachable coordinator only in order to leave.
         or any(start <= instance.ended_at <= end for start, end in _outages(instance))
+    )
+
+
+def _is_restored(instance, coordinator_moves):
+    """Return whether a new coordinator may have loaded a classic member that had already left.
+
+    As in Kafka, the departure is stored only when the next rebalance ends.
+    """
+    stored_at = instance.ended_at + HEARTBEAT_S + _REQUEST_S
+    return (
+        not instance.release.is_modern
+        and any(instance.ended_at < at for at in coordinator_moves)
+        and any(instance.ended_at <= start <= stored_at for start, _ in instance.disturbances)
     )
 
 

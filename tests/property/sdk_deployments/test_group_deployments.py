@@ -16,7 +16,12 @@ pytestmark = pytest.mark.usefixtures("quiet")
 
 
 @pytest.mark.parametrize(
-    "seed", [0, 1, *(pytest.param(each, marks=pytest.mark.slow) for each in [*range(2, 8), 9257])]
+    "seed",
+    [
+        0,
+        1,
+        *(pytest.param(each, marks=pytest.mark.slow) for each in [*range(2, 8), 9257, 329826029]),
+    ],
 )
 def test_a_random_deployment(seed):
     run_plan(draw_plan(seed))
