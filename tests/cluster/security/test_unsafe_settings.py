@@ -14,6 +14,7 @@ from harness.security.logins import OAUTHBEARER
 from harness.tools.examinations import codes, examine_at_home, found
 from unit.security.test_oauth_tokens import key_set
 
+from minikafka.doctor import node_examination
 from minikafka.server.settings.keys.sasl import JWT_VALIDATOR
 
 pytestmark = pytest.mark.own_broker
@@ -98,6 +99,15 @@ async def test_doctor_counts_the_variables_that_only_the_running_node_has(tmp_pa
         assert "wrong-setting" not in codes(await examine_at_home(node))
         node.configure(settings | {TOKEN_KEY: "${env:NOT_SET}"})
         assert TOKEN_KEY in found(await examine_at_home(node), "wrong-setting").problem
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux shows a process's variables")
+async def test_doctor_reports_a_refusal_that_the_nodes_own_start_causes(tmp_path, monkeypatch):
+    with RunningBroker(tmp_path) as node:
+        # This stands for an older node, which has started with a value that this version refuses.
+        refused = ({}, ["num.partitions=0"])
+        monkeypatch.setattr(node_examination, "variables_and_overrides", lambda _: refused)
+        assert "num.partitions" in found(await examine_at_home(node), "wrong-setting").problem
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="127.0.0.2 stands in for the network")
