@@ -8,6 +8,7 @@ import pytest
 from harness.brokers.broker import RunningBroker
 from harness.protocol.relay import Relay
 from harness.sdk.sdk_topics import committed_records, committed_values, new_topic
+from harness.waiting import eventually
 
 from minikafka.protocol.apis import ApiKey
 from minikafka_client import (
@@ -101,7 +102,10 @@ async def test_cancelled_async_with_block_still_delivers_its_records(
     await committed_values(shared_broker, topic)
     with pytest.raises(TimeoutError):
         await cancelled()
-    assert len(await committed_values(shared_broker, topic)) == len(values)
+    # With acks=0, the broker may not have flushed the records yet.
+    await eventually(
+        lambda: committed_values(shared_broker, topic), lambda found: len(found) == len(values)
+    )
 
 
 async def test_close_reports_undelivered_records(shared_broker: RunningBroker, topic: str) -> None:

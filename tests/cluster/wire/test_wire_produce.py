@@ -17,6 +17,7 @@ from harness.protocol.peer import (
     framed,
     records_of,
 )
+from harness.waiting import wait_until
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.produce import (
@@ -105,7 +106,11 @@ def test_acks_0_closes_also_when_only_one_partition_failed(
     assert topic.peer.is_closed()
     with Peer(shared_broker.host, shared_broker.port) as other:
         topic.peer = other
-        assert [topic.fetch(0, partition=index).high_watermark for index in range(3)] == [1, 0, 1]
+        # Nothing waits for the flush of a batch with acks=0, so its record appears later.
+        wait_until(
+            lambda: [topic.fetch(0, partition=index).high_watermark for index in range(3)],
+            lambda ends: ends == [1, 0, 1],
+        )
 
 
 @pytest.mark.parametrize("acks", [2, -2, 32767])
