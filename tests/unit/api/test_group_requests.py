@@ -273,3 +273,46 @@ async def test_join_fails_if_the_member_id_would_be_too_long(ready: Any, version
     assert response.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     (group,) = (await ready.ask(DescribeGroupsRequest(groups=["g"]), 5)).groups
     assert group.group_state == "Empty"
+
+
+MOVED, LOADING = ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+UNAVAILABLE, UNSTABLE = ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.UNSTABLE_OFFSET_COMMIT
+
+
+@pytest.mark.parametrize(
+    ("version", "require_stable", "error", "of_partitions"),
+    [
+        (1, False, UNAVAILABLE, UNAVAILABLE),
+        (1, False, ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.UNKNOWN_SERVER_ERROR),
+        (3, False, MOVED, MOVED),
+        (3, False, LOADING, LOADING),
+        (3, False, UNAVAILABLE, MOVED),
+        (8, True, MOVED, MOVED),  # sarama would keep asking this broker after UNSTABLE.
+        (9, False, MOVED, MOVED),
+        (9, True, MOVED, UNSTABLE),
+        (9, True, LOADING, UNSTABLE),
+        (10, True, UNAVAILABLE, UNSTABLE),  # This broker does not know the topic's id either.
+        (9, True, ErrorCode.UNKNOWN_SERVER_ERROR, None),
+    ],
+)
+async def test_offset_fetch_repeats_a_coordinator_error_on_each_partition(
+    ready: Any, version: int, require_stable: bool, error: ErrorCode, of_partitions: Any
+) -> None:
+    for context in ready.services.groups.contexts():
+        context.unavailable = error
+    request = OffsetFetchRequest(require_stable=require_stable)
+    if version < 8:
+        request.group_id = "g"
+        request.topics = [OffsetFetchRequestTopic(name="t", partition_indexes=[0, 1])]
+    else:
+        topic = OffsetFetchRequestTopics(name="t", topic_id=UNKNOWN_ID, partition_indexes=[0, 1])
+        request.groups = [OffsetFetchRequestGroup(group_id="g", topics=[topic])]
+    response = await ready.ask(request, version)
+    (group,) = response.groups or [response]
+    assert group.error_code == (error if version > 1 else ErrorCode.NONE)
+    listed = [
+        (each.partition_index, each.committed_offset, each.error_code)
+        for topic in group.topics
+        for each in topic.partitions
+    ]
+    assert listed == ([(0, -1, of_partitions), (1, -1, of_partitions)] if of_partitions else [])
