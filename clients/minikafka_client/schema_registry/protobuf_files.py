@@ -1,15 +1,16 @@
-"""The built-in `.proto` files, which a schema can import without a schema reference.
+"""Finds the `.proto` files that a schema imports. The built-in ones need no schema reference.
 
-The serializer, the registry and the tools that decode records all take them from here. They are the
-files in Google's two folders, and Confluent's files. Those are written as descriptors, because only
-the registry can run protoc.
+The serializer, the registry and the tools that decode records all take the built-in files from
+here. They are the files in Google's two folders, and Confluent's files. Those are written as
+descriptors, because only the registry can run protoc.
 """
 
 import re
 from contextlib import suppress
 from importlib import import_module  # noqa: TID251  # A schema names the modules.
-from typing import Final
+from typing import Any, Final
 
+from minikafka_client.errors import ConfigError
 from minikafka_client.extras import requires_extra
 
 with requires_extra("protobuf"):
@@ -61,7 +62,7 @@ CONFLUENT_FILES: Final = {
     "confluent/types/decimal.proto": """dependency: "confluent/type/decimal.proto"
         public_dependency: 0""",
 }
-_GOOGLE_FILE: Final = re.compile(r"(google/(?:protobuf|type)(?:/[a-z_]+)+)\.proto")
+_GOOGLE_FILE: Final = re.compile(r"google/(protobuf|type)(/[a-z_]+)+\.proto")
 
 
 def built_in_file(name: str) -> FileDescriptorProto:
@@ -70,9 +71,39 @@ def built_in_file(name: str) -> FileDescriptorProto:
     The descriptor is empty if the file is not built in or not installed. That is enough for a
     schema that uses only the options that the file defines.
     """
-    if found := _GOOGLE_FILE.fullmatch(name):
+    if _GOOGLE_FILE.fullmatch(name):
         with suppress(ImportError):
-            module = import_module(f"{found[1].replace('/', '.')}_pb2")
+            module = import_module(_module_of(name))
             return FileDescriptorProto.FromString(module.DESCRIPTOR.serialized_pb)
     empty = FileDescriptorProto(name=name, syntax="proto3")
     return text_format.Parse(CONFLUENT_FILES.get(name, ""), empty)
+
+
+def imported_files(file: Any) -> list[Any]:
+    """Return the imports of a generated file that need a schema reference, or raise ConfigError."""
+    declared = FileDescriptorProto.FromString(file.serialized_pb)
+    for_options = [
+        _options_file(file, name)
+        for name in getattr(declared, "option_dependency", ())  # Older libraries lack the field.
+        # A registry that knows `import option` also has the files with the features of editions.
+        if name not in IN_EVERY_REGISTRY and not name.startswith("google/protobuf/")
+    ]
+    return [each for each in file.dependencies if each.name not in IN_EVERY_REGISTRY] + for_options
+
+
+def _options_file(importer: Any, name: str) -> Any:
+    """Return the file of an `import option`, which generated code does not load."""
+    with suppress(KeyError):
+        return importer.pool.FindFileByName(name)
+    try:
+        return import_module(_module_of(name)).DESCRIPTOR
+    except ImportError as error:
+        raise ConfigError(
+            f"{importer.name} imports options from {name}, which cannot be registered ({error}): "
+            "generate that module, or register the schema and pass use_latest_version=True"
+        ) from error
+
+
+def _module_of(name: str) -> str:
+    """Return the name of the Python module that protoc generates for a file."""
+    return name.removesuffix(".proto").replace("-", "_").replace("/", ".") + "_pb2"

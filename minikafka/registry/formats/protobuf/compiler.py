@@ -46,7 +46,7 @@ _TOKEN: Final = re.compile(
 _META_FILE: Final = "confluent/meta.proto"
 _META_OPTION: Final = re.compile(r"\(\s*\.?confluent\.\w+_meta\s*\)")
 _META_IMPORT: Final = re.compile(
-    rf"""(^|;)[ \t]*import\s*(public\s*)?["']{_META_FILE}""", re.MULTILINE
+    rf"""(^|;)[ \t]*import\s*((public|option)\s*)?["']{_META_FILE}""", re.MULTILINE
 )
 _MAP_ENTRY_MARK: Final = 536_870_909
 """Java's serializer writes maps with `option map_entry = true`, which protoc refuses in text.

@@ -3,14 +3,18 @@
 import sys
 from base64 import b64decode, b64encode
 from pathlib import Path
+from random import Random
 
 import pytest
 from google.protobuf import descriptor_pb2, struct_pb2, type_pb2
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
+from harness.schemas.generated_schemas import protobuf_messages
 
 from minikafka.registry.formats.parsing import parse_schema
 from minikafka.registry.formats.protobuf.protoc_process import ProtocProcess
 from minikafka.registry.formats.schema import Dependency, InvalidSchemaError, ParsedSchema
+from minikafka_client.schema_registry.message_indexes import outline
+from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
 
 PROTO3 = """syntax = "proto3";
 package shop.v1;
@@ -80,6 +84,27 @@ local message M {
 """
 
 
+VISIBILITY = """edition = "2024"; package shop;
+import option "google/protobuf/cpp_features.proto";
+local enum Kind { UNKNOWN = 0; }
+export message Total { string message = 1; }
+local message Money { Total local = 1; map<string, int32> export = 2; export message Unit {} }
+message Paid { export enum State { NEW = 0; } local message Line {} message Note {} }
+"""
+GROUPS = """syntax = "proto2"; import "confluent/meta.proto";
+message M {
+  oneof choice { group A = 1 { message Hidden {} } int32 group = 2 [(confluent.field_meta) = {}]; }
+  message AfterOneof {}
+  extend M { optional group B = 100 [deprecated = true] {} }
+  enum group_ { Z = 0; }
+  message AfterExtend {}
+  extensions 100 to 199;
+}
+extend M { optional group C = 101 {} }
+message Last {}
+"""
+
+
 def proto(text: str, *dependencies: Dependency, syntax: int = 3, **options: bool) -> ParsedSchema:
     return parse_schema("PROTOBUF", f'syntax = "proto{syntax}"; {text}', dependencies, **options)
 
@@ -97,6 +122,41 @@ def test_text_and_descriptor_have_one_printed_form(text: str) -> None:
     schema = parse_schema("PROTOBUF", "// A comment.\n" + " ".join(text.split()))
     assert schema.text == text
     assert parse_schema("PROTOBUF", schema.formatted("serialized")).text == text
+
+
+OUTLINED = {
+    "proto3": PROTO3,
+    "proto2": PROTO2,
+    "edition": EDITION,
+    "visibility": VISIBILITY,
+    "groups": GROUPS,
+} | {
+    name: b64encode(file.serialized_pb).decode()
+    for name, file in {
+        "descriptor": descriptor_pb2.DESCRIPTOR,
+        "struct": struct_pb2.DESCRIPTOR,
+        "generated": protobuf_messages(Random(0))[0].DESCRIPTOR.file,
+    }.items()
+}
+
+
+@pytest.mark.parametrize("normalize", [False, True])
+@pytest.mark.parametrize("name", OUTLINED)
+def test_the_sdk_numbers_a_printed_schema_like_its_descriptor(name: str, normalize: bool) -> None:
+    schema = parse_schema("PROTOBUF", OUTLINED[name], normalize=normalize)
+    printed, compiled = (
+        outline(ResolvedSchema(Schema(text, "PROTOBUF"), {}), counts_maps=True)
+        for text in (schema.text, schema.formatted("serialized"))
+    )
+    # The text does not declare the types of maps and groups, which no record can have.
+    implicit = {"Item", "A", "B", "C"} if name in ("proto2", "groups") else set()
+    declared = {
+        indexes: each
+        for indexes, each in compiled.names.items()
+        if not each.endswith("Entry") and implicit.isdisjoint(each.split("."))
+    }
+    assert declared
+    assert printed == (compiled.package, declared)
 
 
 @pytest.mark.parametrize("module", [struct_pb2, type_pb2, descriptor_pb2])
