@@ -136,8 +136,7 @@ class ShareMembership:
 
     async def _heartbeat(self) -> float:
         """Send one heartbeat, and return the seconds until the next one is due."""
-        # A timeout closes the connection, so a distant coordinator's handshake must not cause one.
-        deadline = self._cluster.deadline(_HEARTBEAT_TIMEOUT_S + self._cluster.handshake_s)
+        deadline = self._coordinator.deadline(_HEARTBEAT_TIMEOUT_S)
         await self._coordinator.node_id(deadline)
         if not self._topics:  # The consumer has unsubscribed during the lookup.
             return _FIRST_INTERVAL_S

@@ -92,6 +92,30 @@ async def test_clients_start_over_a_long_round_trip(world):
         assert (await consumer.next_batch(60_000)).values() == [b"far"]
 
 
+@pytest.mark.parametrize("authenticates", [False, True])
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@simulated(1)
+async def test_a_member_joins_and_stays_over_a_round_trip_of_four_seconds(
+    world, protocol, authenticates
+):
+    await world.create([1])
+    async with Producer(world.bootstrap) as producer:
+        await producer.send("t", b"far")
+    world.shape("b1", latency_s=2)
+    address, options = world.bootstrap, {"group": "g", "group_protocol": protocol}
+    if authenticates:
+        login = {"sasl_mechanism": "PLAIN", "sasl_username": "app", "sasl_password": "app"}
+        address = f"b1:{SASL_PORT}"
+        options |= login | {"security_protocol": "SASL_PLAINTEXT", "connect_timeout_ms": 30_000}
+    async with Consumer(address, "t", **options) as consumer:
+        assert (await consumer.next_batch(150_000)).values() == [b"far"]
+        member = consumer.group_metadata()
+        world.network.reset("app", "b1")
+        await asyncio.sleep(100)
+        assert (consumer.group_metadata(), consumer.metrics()["rebalance-total"]) == (member, 1)
+        world.shape("b1", latency_s=0)
+
+
 @simulated(3)
 async def test_keyless_records_do_not_prefer_a_slow_broker(world):
     await world.create([1], [2], [3])
