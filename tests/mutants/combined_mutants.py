@@ -254,7 +254,7 @@ def ignore_failed_directories(patch: pytest.MonkeyPatch) -> None:
 
 def check_ownership_only_before_sending(patch: pytest.MonkeyPatch) -> None:
     """Commit a transaction whose consumer lost a partition while the offsets were being sent."""
-    patch.setattr(OffsetCommitter, "ownership_check", lambda self: lambda: None)
+    patch.setattr(OffsetCommitter, "ownership_check", lambda self, staged: lambda: None)
 
 
 def never_compact_after_move(patch: pytest.MonkeyPatch) -> None:

@@ -24,6 +24,7 @@ FEATURES = groups.FEATURES | {
     "hook_commit": "`on_revoked` commits.",
     "manual": "Auto commit is off, and workers commit after each read.",
     "new_loop": "Workers leave their loops and begin others.",
+    "offsets": "A single worker commits the offsets of the records that it has handled.",
     "pause": "Partitions are paused and resumed.",
     "quiet": "A cancelled worker catches `CancelledError` and returns.",
     "returns": "One of several workers returns without handling its records.",
@@ -40,6 +41,8 @@ EXCLUDES = {
     # Without a subscription, nothing divides the partitions or finds new ones.
     "assign": {"churn", "grow", "recreate", "latest"},
     "latest": groups.EXCLUDES["latest"] | {"subscribe", "returns"},
+    # A worker's own offsets would pass the unfinished records of the others.
+    "workers": {"offsets"},
 }
 _REBALANCES = ("churn", "crashes", "faults", "grow", "recreate", "subscribe")
 _REASONS_TO_REPEAT = (*_REBALANCES, "cancel", "fail", "give_back", "returns", "seek")
@@ -152,16 +155,18 @@ class Member:
                 earlier = self._inputs.unfinished_before(record.value)
                 program.check(not earlier, f"{record.value} overtook {earlier[:5]}")
             self._inputs.finish(record.value)
-        if (records and program.has("manual")) or program.maybe("commit", 0.3):
+        if records and program.has("offsets"):
+            await self._commit({(each.topic, each.partition): each.offset + 1 for each in records})
+        elif (records and program.has("manual")) or program.maybe("commit", 0.3):
             await self._commit()
 
     async def _set_aside(self, error):
         await self._program.work()
         self._inputs.finish(error.record.value)
 
-    async def _commit(self):
+    async def _commit(self, offsets=None):
         with suppress(ClientError, TimeoutError):
-            await self._program.impatiently(self._consumer.commit())
+            await self._program.impatiently(self._consumer.commit(offsets))
 
     async def _interfere(self):
         program, consumer = self._program, self._consumer

@@ -7,6 +7,7 @@ from property.sdk_programs.program import BrokenPromise
 from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka_client import Consumer, TransactionHandle
 from minikafka_client.consumer.leases import Leases
+from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.coordinator import Coordinator
 from minikafka_client.producer.transaction_owners import TransactionOwners
 
@@ -107,6 +108,22 @@ def test_a_consumer_that_stays_with_an_isolated_coordinator_is_found(features, m
         with pytest.raises(BrokenPromise, match="copied twice"):
             run_until_broken()
     run_program("pipeline", tried[-1], set(features.split()))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("features", ["offsets recreate slow", "offsets recreate slow kip848"])
+def test_a_planted_consumer_that_forgets_its_deleted_topic_is_found(features, monkeypatch):
+    def run_until_broken():  # The topic must be recreated while a worker is busy.
+        for seed in range(30):
+            tried.append(seed)
+            run_program("consumer", seed, set(features.split()))
+
+    tried = []
+    with monkeypatch.context() as planted:
+        planted.setattr(SubscriptionState, "remember_topic", lambda *_: None)
+        with pytest.raises(BrokenPromise, match=r"a commit passed|an empty topic has"):
+            run_until_broken()
+    run_program("consumer", tried[-1], set(features.split()))
 
 
 def test_a_seed_repeats_its_program():
