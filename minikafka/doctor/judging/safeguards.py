@@ -13,6 +13,7 @@ from minikafka.server.settings.safeguards import (
     PAGE,
     TOPIC_FLUSH_COUNT,
     UNFLUSHED,
+    flushes_late,
 )
 
 
@@ -29,8 +30,7 @@ def judge_safeguards(state: ClusterState) -> Iterator[Finding]:
             tuple(map(str, emulating)),
             is_note=True,
         )
-    counts = {each: brokers[each].get(BROKER_FLUSH_COUNT, "1") for each in brokers}
-    if weak := [each for each in brokers if counts[each] != "1" and each not in emulating]:
+    if weak := [each for each in brokers if flushes_late(brokers[each]) and each not in emulating]:
         yield Finding(
             "weak-flushing",
             f"{BROKER_FLUSH_COUNT} is above 1 on {named('broker', weak)}, so {UNFLUSHED}.",

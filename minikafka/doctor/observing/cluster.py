@@ -33,6 +33,7 @@ from minikafka.server.settings.safeguards import (
     BROKER_FLUSH_COUNT,
     EMULATE_KAFKA,
     TOPIC_FLUSH_COUNT,
+    flushes_late,
 )
 from minikafka_client import (
     EARLIEST,
@@ -161,7 +162,7 @@ def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
 
 
 def _sets_weak_flushing(configs: Mapping[str, ConfigEntry]) -> bool:
-    return _own(configs, TOPIC_FLUSH_COUNT) not in (None, "1")
+    return _own(configs, TOPIC_FLUSH_COUNT) is not None and flushes_late(_values(configs))
 
 
 def _own(configs: Mapping[str, ConfigEntry], key: str) -> str | None:

@@ -9,8 +9,8 @@ from minikafka.server.settings.safeguards import (
     TOPIC_FLUSH_COUNT,
     UNFLUSHED,
     describe_emulation,
+    flushes_late,
 )
-from minikafka.server.settings.topic import TopicSettings
 from minikafka.text.wording import some_of
 
 logger = logging.getLogger("minikafka.settings")
@@ -35,7 +35,7 @@ def _warn_of_weak_flushing(settings: BrokerSettings, image: MetadataImage) -> No
     weak = [
         name
         for (kind, name), configs in image.configs.items()
-        if kind == TOPIC_RESOURCE and (TopicSettings.flush_messages.stored_in(configs) or 1) > 1
+        if kind == TOPIC_RESOURCE and flushes_late(configs)
     ]
     if weak:
         logger.warning(

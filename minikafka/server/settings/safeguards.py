@@ -77,6 +77,15 @@ SAFEGUARDS: Final = (
 EMULATED_DEFAULTS: Final[Mapping[str, object]] = {BROKER_FLUSH_COUNT: LONG_MAX}
 
 
+def flushes_late(configs: Mapping[str, str]) -> bool:
+    """Return whether a broker's or a topic's configs acknowledge records before they are flushed.
+
+    A count that is absent or invalid leaves the default in effect.
+    """
+    counts = (NodeSettings.log_flush_interval_messages, TopicKeys.flush_messages)
+    return any((each.stored_in(configs) or 1) > 1 for each in counts)
+
+
 def left_to_defaults(settings: NodeSettings) -> list[Safeguard]:
     """Return a node's safeguards that no explicit setting replaces. The node loses exactly these if
     it emulates Kafka, and those that are not stored if it moves to Kafka.

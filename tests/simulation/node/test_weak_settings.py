@@ -63,6 +63,16 @@ async def test_a_nodes_settings_are_described_logged_and_noted(
     assert [each.code for each in await notes_of(world)] == [code] * bool(code)
 
 
+@pytest.mark.parametrize("count", ["01", "+1", " 1"])
+@simulated(1)
+async def test_another_spelling_of_one_is_neither_logged_nor_noted(world, caplog, count):
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("orders", configs={"flush.messages": count}))
+        await admin.alter_configs(ResourceType.BROKER, "", {COUNT: count})
+    await restart_with(world, {})
+    assert (logged(caplog), await notes_of(world)) == ([], [])
+
+
 @simulated(1)
 async def test_stored_counts_are_logged_at_the_next_start_and_noted_until_they_go(world, caplog):
     async with Admin(world.bootstrap) as admin:
