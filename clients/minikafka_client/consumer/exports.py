@@ -7,10 +7,16 @@ chooses the offsets to commit, because a record is finished only once it has bee
 from typing import Final
 
 from minikafka_client.consumer.consumer import Consumer
+from minikafka_client.consumer.open_transactions import WaitTimer as WaitTimer
+from minikafka_client.consumer.open_transactions import (
+    describe_blocked_read as describe_blocked_read,
+)
 from minikafka_client.consumer.settings import Until as Until
 from minikafka_client.consumer.stalls import OPEN_TRANSACTION as OPEN_TRANSACTION
+from minikafka_client.errors import AuthorizationError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.share.consumer import ShareConsumer
+from minikafka_client.share.group_configs import ISOLATION
 from minikafka_client.share.unread import LOWEST_DELIVERY_LIMIT as LOWEST_DELIVERY_LIMIT
 from minikafka_client.share.unread import describe_last_deliveries as describe_last_deliveries
 
@@ -32,6 +38,16 @@ async def renew_offsets(consumer: Consumer, *, at_once: bool) -> None:
 def has_joined(consumer: ShareConsumer[bytes, bytes]) -> bool:
     """Return whether a share group has ever admitted the consumer, with or without partitions."""
     return consumer._open.worker.membership.has_joined
+
+
+async def reads_uncommitted(consumer: ShareConsumer[bytes, bytes]) -> bool:
+    """Return whether a share group is known to receive the records of open transactions."""
+    runtime = consumer._open
+    try:
+        configs = await runtime.worker.configs.read([ISOLATION], runtime.cluster.deadline(None))
+    except AuthorizationError:
+        return False
+    return configs.get(ISOLATION) == "read_uncommitted"
 
 
 def api_timeout_s(consumer: ShareConsumer[bytes, bytes]) -> float:

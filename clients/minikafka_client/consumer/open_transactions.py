@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import logging
-from typing import Final
+from collections.abc import Mapping
+from typing import Final, Generic, TypeVar
 
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.stalls import StallWatch
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import Timeout
-from minikafka_client.fetched import describe
+from minikafka_client.fetched import TopicPartition, describe
+
+PartitionT = TypeVar("PartitionT")
 
 logger = logging.getLogger(__name__)
 
@@ -19,11 +22,26 @@ _ADVICE: Final = (
 )
 
 
-class TransactionWaits:
-    """Measures for how long each partition has been waiting at an open transaction.
+class WaitTimer(Generic[PartitionT]):
+    """Measures for how long each partition has been waiting at the same offset.
 
     The duration of a `Stall` would not do, because it includes earlier waits for other reasons.
     """
+
+    def __init__(self) -> None:
+        self._since: dict[tuple[PartitionT, int], float] = {}
+
+    def sample(self, offsets: Mapping[PartitionT, int], now: float) -> dict[PartitionT, float]:
+        """Take the offset of each partition that waits now, and return when each wait began."""
+        self._since = {wait: self._since.get(wait, now) for wait in offsets.items()}
+        return {partition: began for (partition, _), began in self._since.items()}
+
+    def restart(self, partition: PartitionT, offset: int) -> None:
+        del self._since[partition, offset]
+
+
+class TransactionWaits:
+    """Watches the partitions in which a `Consumer` waits at an open transaction."""
 
     def __init__(
         self, subscriptions: SubscriptionState, stall_watch: StallWatch, limit_s: float
@@ -31,16 +49,15 @@ class TransactionWaits:
         self._subscriptions = subscriptions
         self._stall_watch = stall_watch
         self._limit_s = limit_s
-        self._since: dict[tuple[PartitionState, int], float] = {}
+        self._timer: WaitTimer[PartitionState] = WaitTimer()
         self._sampled_at = 0.0
 
     def sample(self, now: float) -> None:
         """Check the partitions. The error of a bounded read restarts the time limit."""
         states = self._subscriptions.assigned.values()
-        waits = [(state, state.fetch_offset) for state in states if self._is_blocked(state)]
-        self._since = {wait: self._since.get(wait, now) for wait in waits}
+        waits = {state: state.fetch_offset for state in states if self._is_blocked(state)}
         lasting, overdue = [], []
-        for (state, _), began in self._since.items():
+        for state, began in self._timer.sample(waits, now).items():
             if began + self._limit_s <= now and _has_written_bound(state):
                 overdue.append(state)
             if self._sampled_at < began + _WARN_AFTER_S <= now:
@@ -51,7 +68,7 @@ class TransactionWaits:
         if overdue and self._subscriptions.is_starved and not any(map(self._is_advancing, states)):
             self._fail(overdue)
         elif lasting:
-            logger.warning("%s; %s", _describe_wait(lasting, _WARN_AFTER_S), _ADVICE)
+            logger.warning("%s; %s", _describe_wait(_offsets(lasting), _WARN_AFTER_S), _ADVICE)
 
     def _awaited_offset(self, state: PartitionState) -> int:
         # A read that waits for a full list leaves the fetched records in the buffer.
@@ -71,11 +88,9 @@ class TransactionWaits:
 
     def _fail(self, overdue: list[PartitionState]) -> None:
         for state in overdue:
-            del self._since[state, state.fetch_offset]
-        overdue[0].error = Timeout(
-            f"the read cannot reach its end, because {_describe_wait(overdue, self._limit_s)}; "
-            f"raise api_timeout_ms, {_ADVICE}"
-        )
+            self._timer.restart(state, state.fetch_offset)
+        failure = describe_blocked_read(_offsets(overdue), self._limit_s)
+        overdue[0].error = Timeout(f"{failure}; raise api_timeout_ms, {_ADVICE}")
         self._subscriptions.enqueue(overdue[0])
 
 
@@ -84,10 +99,18 @@ def _has_written_bound(state: PartitionState) -> bool:
     return state.bound.is_final and state.bound.offset <= state.high_watermark
 
 
-def _describe_wait(states: list[PartitionState], duration_s: float) -> str:
-    first, *others = states
+def _offsets(states: list[PartitionState]) -> dict[TopicPartition, int]:
+    return {state.topic_partition: state.fetch_offset for state in states}
+
+
+def describe_blocked_read(offsets: Mapping[TopicPartition, int], limit_s: float) -> str:
+    """Return why a read to the end fails after waiting for the transactions at `offsets`."""
+    return f"the read cannot reach its end, because {_describe_wait(offsets, limit_s)}"
+
+
+def _describe_wait(offsets: Mapping[TopicPartition, int], duration_s: float) -> str:
+    first, *others = offsets
     return (
-        f"an open transaction has blocked {describe([first.topic_partition])} at offset "
-        f"{first.fetch_offset} for {duration_s:g} s"
-        + (f", and also {describe(each.topic_partition for each in others)}" if others else "")
+        f"an open transaction has blocked {describe([first])} at offset {offsets[first]} for "
+        f"{duration_s:g} s" + (f", and also {describe(others)}" if others else "")
     )

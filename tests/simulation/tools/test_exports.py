@@ -32,6 +32,7 @@ from minikafka_client import (
     NewTopic,
     Producer,
     ResourceType,
+    ShareConsumer,
     TopicPartition,
 )
 
@@ -483,3 +484,36 @@ async def test_share_group_does_not_wait_for_ever_for_a_transaction(world, reade
         assert reader.numbers == committed
         await producer.commit_transaction()
     assert (await consume(world, "-e --share g"), reader.numbers) == (0, [*committed, 1])
+
+
+@pytest.mark.parametrize("isolation", ["read_committed", "read_uncommitted"])
+@on_one_broker
+async def test_a_job_that_another_member_holds_is_not_blamed_on_a_transaction(
+    world, reader, isolation
+):
+    await fill(world, numbers=[])
+    async with (
+        Admin(world.bootstrap) as admin,
+        Producer(world.bootstrap, transactional_id="p") as producer,
+    ):
+        await admin.alter_configs(ResourceType.GROUP, "g", {"share.isolation.level": isolation})
+        await producer.begin_transaction()
+        await producer.send("t", b"held")
+        if is_blocked := isolation == "read_committed":
+            await producer.commit_transaction()
+            await producer.begin_transaction()
+            await producer.send("t", b"%-10000d" % 1)
+        async with ShareConsumer(world.bootstrap, "t", group="g") as other:
+            (job,) = await other.next_batch()
+            task = asyncio.ensure_future(
+                consume(world, "-e --share g -X default.api.timeout.ms=5000")
+            )
+            await asyncio.sleep(20)
+            assert not task.done()
+            other.accept(job)
+        if is_blocked:
+            with pytest.raises(ToolError, match="blocked t-0 at offset 2 for 5 s"):
+                await task
+        else:
+            assert await task == 0
+        await producer.abort_transaction()
