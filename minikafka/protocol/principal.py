@@ -6,12 +6,13 @@ from typing import Final, NamedTuple
 
 class KafkaPrincipal(NamedTuple):
     """An authenticated identity. `token_authenticated` is true if a delegation token was used
-    (KIP-48).
+    (KIP-48), and `scram_authenticated` if the user's own SCRAM credential was.
     """
 
     type: str
     name: str
     token_authenticated: bool = False
+    scram_authenticated: bool = False
 
     def __str__(self) -> str:
         """Format the principal as in ACLs and `super.users`, for example `User:alice`."""

@@ -67,7 +67,7 @@ def _principal(principal: Buffer | None) -> KafkaPrincipal:
             ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE,
             "Failed to deserialize client principal from the envelope",
         ) from error
-    return KafkaPrincipal(data.type, data.name, data.token_authenticated)
+    return KafkaPrincipal(data.type, data.name, data.token_authenticated, data.scram_authenticated)
 
 
 def _unpack(

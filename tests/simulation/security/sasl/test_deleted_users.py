@@ -4,30 +4,35 @@ import asyncio
 from base64 import b64encode
 
 from harness.security.logins import (
+    SASL_PORT,
+    SETTINGS,
     SHA_256,
     SHA_512,
     Client,
+    logged_in,
     login_code,
     password_change,
     set_password,
+    until_serving,
     with_broker,
 )
 
 from minikafka.channel.sasl_mechanisms import Scram
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
+from minikafka.protocol.messages.describe_delegation_token import DescribeDelegationTokenRequest
 from minikafka.protocol.records.metadata import RemoveUserScramCredentialRecord
 from minikafka.server.controller_core.access.scram_credentials import credential_record
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.difference import difference
 from minikafka.server.metadata.image import MetadataImage
-from minikafka.sim.node import PORT
+from minikafka.sim.node import PORT, BrokerNode
 
 TOKENS = {"delegation.token.secret.key": "key"}
 
 
-async def connected(user):
-    client = await Client.connect()
+async def connected(user, host="broker"):
+    client = await Client.connect(host=host)
     assert await client.log_in(user, "secret", SHA_512) == ErrorCode.NONE
     return client
 
@@ -71,6 +76,37 @@ def test_only_the_last_credential_takes_tokens_and_connections_with_it():
         assert not any(await served(*lost))
         assert await served(*[await holder(each) for each in tokens]) == [False, False, True]
         assert await bank.is_served()
+
+    with_broker(TOKENS, check)
+
+
+def test_broker_that_has_not_learned_of_the_deletion_obtains_no_token():
+    async def check(node):
+        of_other = {
+            "node.id": "2",
+            "process.roles": "broker",
+            "controller.listener.names": "CONTROLLER",
+            "controller.quorum.voters": "1@broker:9093",
+            "listeners": f"PLAINTEXT://other:{PORT},CLIENT://other:{SASL_PORT}",
+        }
+        other = BrokerNode(node.loop, "other", SETTINGS | TOKENS | of_other)
+        other.start()
+        await until_serving(other)
+        operator = await Client.connect(PORT)
+        await set_password(operator, "alice", "secret", SHA_512)
+        alice = await connected("alice", "other")
+        await new_token(alice, "alice")
+
+        node.loop.network.cut("other", "broker")
+        await set_password(operator, "alice", None, SHA_512)
+        alice.send(CreateDelegationTokenRequest())
+        await asyncio.sleep(0.1)
+        node.loop.network.heal("other", "broker")
+        await asyncio.sleep(5)
+
+        with_plain = await logged_in("alice", "other")  # PLAIN has its own user of that name.
+        assert not (await with_plain.call(DescribeDelegationTokenRequest(owners=None))).tokens
+        await new_token(with_plain, "alice")
 
     with_broker(TOKENS, check)
 
