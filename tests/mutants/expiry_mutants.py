@@ -1,16 +1,25 @@
-"""Bugs with which time alone deletes a record or a tombstone that is still needed."""
+"""Bugs with which time alone deletes what is still needed, or a node loses what Kafka loses."""
 
 from typing import Any
 
 import pytest
 from mutants.combined_mutants import mutant
+from mutants.mutant import Plant
 
+from minikafka.runtime.clock import WallClock
+from minikafka.server.broker_services.share.dead_letters import writer
+from minikafka.server.controller_core import replication_defaults
+from minikafka.server.coordinators.group.offsets import expiry
 from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segments import retention
 from minikafka.server.replication.storage import log_cleaner
 from minikafka.sim.combined.audit import LAST_VALUE, NOT_DELETED
 from minikafka.sim.combined.ledger import ONLY_COMMITTED
+from minikafka.sim.combined.safeguards import LETTER_WAITS, OFFSETS_KEPT, REMEMBERED, REPLICATED
+
+SAFEGUARDS = "safeguards, producers expire, fsync"
 
 
 def expire_without_an_absent_replica(patch: pytest.MonkeyPatch) -> None:
@@ -36,6 +45,36 @@ def expire_on_followers(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(PartitionLog, "apply_retention", apply_as_leader)
 
 
+def expire_paused_offsets(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(expiry, "may_keep_idle_offsets", lambda _: False)
+
+
+def drop_dead_letters_at_once(patch: pytest.MonkeyPatch) -> None:
+    def count_all(self: Any, replica: Any, failed: Any, config: Any) -> int:
+        return writer._count(failed)
+
+    patch.setattr(writer.DeadLetterWriter, "_overdue", count_all)
+
+
+def expire_producers_that_have_just_written(patch: pytest.MonkeyPatch) -> None:
+    expire = ProducerStates.expire
+    patch.setattr(ProducerStates, "expire", lambda self, wall_ms, _: expire(self, wall_ms, 0))
+
+
+def skip_old_producers_in_a_snapshot(patch: pytest.MonkeyPatch) -> None:
+    load = ProducerStates.load
+
+    def load_recent(self: ProducerStates, entries: Any, **named: Any) -> Any:
+        oldest_ms = WallClock().now_ms() - self.expiration_ms
+        return load(self, [each for each in entries if each.last_timestamp > oldest_ms], **named)
+
+    patch.setattr(ProducerStates, "load", load_recent)
+
+
+def lower_default(name: str) -> Plant:
+    return lambda patch: patch.setattr(replication_defaults, name, 1)
+
+
 MUTANTS = {
     "follower expires records by its own clock": mutant(
         expire_on_followers, "auditor, retention, follower clock", NOT_DELETED, topology="1+3"
@@ -49,5 +88,23 @@ MUTANTS = {
     ),
     "imports age by their timestamps": mutant(
         age_imports_by_their_timestamps, "writer, old timestamps, fsync", NOT_DELETED
+    ),
+    "paused group loses its offsets": mutant(expire_paused_offsets, SAFEGUARDS, OFFSETS_KEPT),
+    "late topic misses its dead letter": mutant(
+        drop_dead_letters_at_once, SAFEGUARDS, LETTER_WAITS
+    ),
+    "busy producer expires by its timestamps": mutant(
+        expire_producers_that_have_just_written, SAFEGUARDS, REMEMBERED
+    ),
+    "loaded producer expires by its timestamps": mutant(
+        skip_old_producers_in_a_snapshot,
+        "writer, old timestamps, fsync, clean stop",
+        "the producer state matches the log",
+    ),
+    "new topic gets one replica": mutant(
+        lower_default("_SAFE_FACTOR"), SAFEGUARDS, REPLICATED, topology="3"
+    ),
+    "new cluster needs one replica": mutant(
+        lower_default("_SAFE_MIN_ISR"), SAFEGUARDS, REPLICATED, topology="3"
     ),
 }

@@ -34,7 +34,6 @@ from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import decode_batch
 from minikafka.server.replication.partition import Partition
-from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, watch_log_messages
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.watcher import directories_of, partitions_of, replicas_of
@@ -138,7 +137,7 @@ class Replica:
     def _keeps_imports(self) -> bool:
         cluster, topic = self._world.cluster, self.partition.topic
         return (
-            cluster.parameters.settings.get(EMULATE_KAFKA) != "true"
+            not self._world.emulates_kafka
             and "retention.ms" not in self._world.image.topic_configs(topic)
             and self.partition.topic_id not in cluster.partitions.ever_compacted
         )

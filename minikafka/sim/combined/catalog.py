@@ -28,6 +28,7 @@ from minikafka.sim.combined import (
     redeployments,
     restored_cluster,
     returned_files,
+    safeguards,
     storage_faults,
     thresholds,
     windows,
@@ -209,13 +210,21 @@ PARTS: Final = {
         0.15,
         settings={
             "producer.id.expiration.ms": writers.EXPIRY_MS,
-            "producer.id.expiration.check.interval.ms": 300,
+            "producer.id.expiration.check.interval.ms": safeguards.CHECK_MS,
             "transactional.id.expiration.ms": (writers.EXPIRY_MS, 1 << 30),
             "transaction.remove.expired.transaction.cleanup.interval.ms": 300,
         },
     ),
     # Brokers
     "fsync": PartSpec(FLUSHING_SHARE),  # Without this part, the nodes emulate Kafka.
+    safeguards.PART: PartSpec(
+        0.8,
+        settings={
+            "offsets.retention.check.interval.ms": safeguards.CHECK_MS,
+            "share.coordinator.state.topic.num.partitions": 1,
+        },
+        needs=("producers expire",),
+    ),
     "small key map": PartSpec(0.2, settings={"log.cleaner.io.buffer.load.factor": "0.000004"}),
     "small fetches": PartSpec(0.3, settings={"replica.fetch.max.bytes": 300}, needs=(PEERS,)),
     "short fetch timeout": PartSpec(0.6, settings=idle.SHORT_FETCH_TIMEOUT, needs=(PEERS,)),

@@ -23,7 +23,7 @@ _PURGE_S: Final = 2.0
 
 
 class Neighbours(Part):
-    """The last part of a run. It does nothing unless the run has the part `PART`."""
+    """This follows the audit. It does nothing unless the run has the part `PART`."""
 
     def __init__(self, world: World) -> None:
         self._world = world

@@ -34,6 +34,7 @@ from minikafka.sim.combined import (
     probes,
     redeployments,
     returned_files,
+    safeguards,
     windows,
 )
 from minikafka.sim.combined.audit import Audit
@@ -56,6 +57,7 @@ BRANCHES: Final = (
     *file_actions.BRANCHES,
     *lost_jobs.BRANCHES,
     *returned_files.BRANCHES,
+    *safeguards.BRANCHES,
     "fault inside a rare change",
     "follower cut its log",
     "partitions added",
@@ -220,6 +222,7 @@ def _make_parts(names: set[str], cluster: SimCluster) -> list[Part]:
         RestoredCluster(world),
         InvalidBatches(world),
         Neighbours(world),
+        safeguards.Safeguards(world),
     )
     return [world, *drawn, redeployments.ListenerChoice(world), probes.Probes(world), *checks]
 

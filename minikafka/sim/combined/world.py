@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from minikafka.server.metadata.directory_ids import is_online_directory
 from minikafka.server.metadata.image import MetadataImage, PartitionImage
+from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.deployment import Deployment
 from minikafka.sim.cluster.metadata_checker import TopicIdPartition
@@ -104,6 +105,11 @@ class World(Part):
         cluster.metadata.after.append(lambda image, _: self._end_if_last_leader_is_empty(image))
         # The ledger is meaningless after a violation, and waiting for the time limits is slow.
         cluster.findings.on_violation = self.loop.interrupt
+
+    @property
+    def emulates_kafka(self) -> bool:
+        """Whether the nodes have Kafka's defaults, and may therefore lose what Kafka loses."""
+        return self.cluster.parameters.settings.get(EMULATE_KAFKA) == "true"
 
     @property
     def suspects(self) -> set[int]:
@@ -224,7 +230,7 @@ class World(Part):
 
     def _end_if_records_are_at_risk(self, key: TopicIdPartition, offset: int) -> None:
         """End the run, because transactions and groups promise nothing once records are lost."""
-        is_possible = "fsync" not in self.parts or self.suspects
+        is_possible = self.emulates_kafka or self.suspects
         if offset < self.cluster.partitions.log(key).end_offset and is_possible:
             self._end_early()
 

@@ -169,6 +169,13 @@ def test_only_nodes_that_emulate_kafka_need_settings_for_their_replication() -> 
     assert emulating.parameters.settings["min.insync.replicas"] == "2"
 
 
+@pytest.mark.parametrize(("more", "outcome"), [(", fsync", "kept"), ("", "lost")])
+def test_only_nodes_that_emulate_kafka_lose_letters_and_offsets(more: str, outcome: str) -> None:
+    run = run_only(0, "1", f"safeguards, producers expire{more}")
+    assert run.violations == []
+    assert {f"late dead letter {outcome}", f"paused offset {outcome}"} <= run.reached.keys()
+
+
 def test_one_more_part_or_fault_changes_no_other_choice() -> None:
     for seed in range(10):
         less, more = (plan(seed, **{how: ("reader", "kill")}) for how in ("omitted", "forced"))

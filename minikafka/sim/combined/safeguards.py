@@ -1,0 +1,127 @@
+"""Meets the situations in which a node's defaults keep what Apache Kafka's would lose.
+
+Most of these losses are allowed, but only on nodes that emulate Kafka. The other rules of
+docs/reference/emulating-kafka.md are checked throughout a run: flushing by `World` and the
+partition checker, and old timestamps by `audit`.
+"""
+
+import asyncio
+from contextlib import closing
+from typing import Final
+
+from minikafka.protocol.messages import produce
+from minikafka.records.builder import build_batch
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
+from minikafka.sim.combined.world import World
+from minikafka.sim.runner import Part
+from minikafka.sim.transactions.client import Call, ProtocolClient, Route
+from minikafka_client import Admin, NewTopic, ResourceType, ShareConsumer, TopicPartition
+
+PART: Final = "safeguards"
+CHECK_MS: Final = 300
+"""The interval at which brokers look for expired offsets and producers."""
+REPLICATED: Final = "a new topic has a replica on up to three brokers, and needs two of three"
+REMEMBERED: Final = "a producer that has just written survives the next expiry check"
+LETTER_WAITS: Final = "a dead letter waits for a topic that is created late"
+OFFSETS_KEPT: Final = "a paused group keeps its offsets for as long as its topic keeps records"
+BRANCHES: Final = (
+    "retry with an old timestamp recognized",
+    *(
+        f"{each} {end}"
+        for each in ("late dead letter", "paused offset")
+        for end in ("kept", "lost")
+    ),
+)
+_TOPIC: Final = "archive"
+_DEAD_LETTERS: Final = f"dlq.{_TOPIC}"
+_WORKERS: Final = "archivists"
+_PAUSE_S: Final = 8 * 86_400
+_RETRY_COUNT: Final = 3
+
+
+class Safeguards(Part):
+    """The last part of a run. It does nothing unless the run has the part `PART`."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+
+    async def check(self) -> None:
+        world = self._world
+        # After a part has turned the checkers off, `world.image` is stale.
+        if PART in world.parts and world.loop.watch is not None:
+            task = world.loop.machine(PART).start(self._use_a_new_topic)
+            await world.cluster.within(2 * RECOVERY_TIMEOUT_S, [task], f"the {PART} do not finish")
+
+    async def _use_a_new_topic(self) -> None:
+        async with Admin(self._world.cluster.bootstrap) as admin:
+            topic = NewTopic(_TOPIC, 1, configs={"retention.ms": "-1"})
+            await admin.create_topic(topic, if_not_exists=True)
+            self._check_replication()
+            with closing(ProtocolClient(self._world.cluster, "importer")) as client:
+                for sequence in range(_RETRY_COUNT):
+                    await self._retry_an_old_record(client, sequence)
+            await self._reject_a_job_too_early(admin)
+            await self._pause_a_group(admin)
+
+    def _check_replication(self) -> None:
+        """Check a new topic. Three voters that do not emulate Kafka have no settings for this."""
+        world = self._world
+        count = len(world.image.topics[_TOPIC].partitions[0].replicas)
+        minimum = world.cluster.partitions.min_isr(world.image, _TOPIC)
+        is_safe = count == min(3, len(world.brokers)) and (
+            minimum == min(2, count) or "change min ISR" in world.parts
+        )
+        world.findings.require(is_safe, REPLICATED, f"{_TOPIC} needs {minimum} of {count} replicas")
+
+    async def _retry_an_old_record(self, client: ProtocolClient, sequence: int) -> None:
+        """Send a batch twice, so soon that at most one expiry check lies between the two."""
+        world, now = self._world, asyncio.get_running_loop().time
+        batch = build_batch(
+            [(0, None, b"job", ())], producer_id=10**9, producer_epoch=0, base_sequence=sequence
+        )
+        data = [produce.PartitionProduceData(index=0, records=batch)]
+        topic = produce.TopicProduceData(name=_TOPIC, partition_data=data)
+        request = produce.ProduceRequest(acks=-1, timeout_ms=500, topic_data=[topic])
+        call = Call(Route(_TOPIC, 0), request, 9, lambda response: _result(response).error_code)
+        began, first = now(), _result(await client.call(call)).base_offset
+        await asyncio.sleep(0.6 * CHECK_MS / 1000)
+        second = _result(await client.call(call)).base_offset
+        if now() - began < 0.9 * CHECK_MS / 1000:
+            world.findings.require(first == second, REMEMBERED, f"{first} is repeated at {second}")
+            world.findings.reach("retry with an old timestamp recognized")
+
+    async def _reject_a_job_too_early(self, admin: Admin) -> None:
+        world, configs = self._world, {"errors.deadletterqueue.topic.name": _DEAD_LETTERS}
+        await admin.alter_configs(ResourceType.GROUP, _WORKERS, configs)
+        async with ShareConsumer(
+            world.cluster.bootstrap, _TOPIC, group=_WORKERS, max_records=1
+        ) as worker:
+            worker.reject((await worker.next_batch())[0])
+            await worker.commit()
+            await asyncio.sleep(0.1)
+            enabled = {"errors.deadletterqueue.group.enable": "true"}
+            await admin.create_topic(NewTopic(_DEAD_LETTERS, 1, 1, enabled), if_not_exists=True)
+            log = world.cluster.partitions.log((world.image.topics[_DEAD_LETTERS].topic_id, 0))
+            deadline = world.loop.now + (0.5 if world.emulates_kafka else RECOVERY_TIMEOUT_S)
+            while not log.end_offset and world.loop.now < deadline:  # noqa: ASYNC110  # The time is virtual.
+                await asyncio.sleep(0.1)
+        self._judge("late dead letter", LETTER_WAITS, is_kept=log.end_offset > 0)
+
+    async def _pause_a_group(self, admin: Admin) -> None:
+        offsets = {TopicPartition(_TOPIC, 0): 1}
+        await admin.alter_group_offsets("paused", offsets)
+        self._world.log_event(f"{_PAUSE_S} s pass on the clocks of all nodes")
+        for node in self._world.cluster.nodes.values():
+            node.machine.wall_offset_s += _PAUSE_S
+        await asyncio.sleep(2 * CHECK_MS / 1000)
+        is_kept = await admin.list_group_offsets("paused") == offsets
+        self._judge("paused offset", OFFSETS_KEPT, is_kept=is_kept)
+
+    def _judge(self, subject: str, guarantee: str, *, is_kept: bool) -> None:
+        findings = self._world.findings
+        findings.reach(f"{subject} {'kept' if is_kept else 'lost'}")
+        findings.require(is_kept or self._world.emulates_kafka, guarantee, f"a {subject} is lost")
+
+
+def _result(response: produce.ProduceResponse) -> produce.PartitionProduceResponse:
+    return response.responses[0].partition_responses[0]
