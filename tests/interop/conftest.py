@@ -18,7 +18,7 @@ LONGEST = {
     "test_stdlib_lines",
 }
 """These files run first, so that all pytest workers finish at about the same time."""
-SPREAD = {"test_consumer_protocol_groups", "test_members_of_every_client"}
+SPREAD = {"test_client_settings", "test_consumer_protocol_groups", "test_members_of_every_client"}
 """Each test of these files is long and has its own broker, so any worker can take it."""
 
 

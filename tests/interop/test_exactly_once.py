@@ -21,8 +21,8 @@ from statistics import median
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.brokers.cluster import RunningCluster
-from harness.third_party import go, queue_workers, word_count
-from harness.third_party.client_process import ClientProcess, python_command
+from harness.third_party import copiers, queue_workers, word_count
+from harness.third_party.client_process import ClientProcess
 from harness.third_party.queue_workers import QueueWorker
 from harness.waiting import wait_until
 
@@ -72,6 +72,11 @@ class Pipeline(ExitStack):
     def start(self, name: str, program: list[str], **settings: str) -> None:
         settings |= {"bootstrap": self.cluster.bootstrap, "client": name}
         service = ClientProcess(program, settings | {"topic": "input", "output": name})
+        self.services.append(self.enter_context(service))
+
+    def start_copier(self, library: str, **arguments: str) -> None:
+        arguments |= {"mode": copiers.EXACTLY_ONCE, "session_ms": "45000", "work_ms": "0"}
+        service = copiers.start_copier(library, self.cluster.bootstrap, library, **arguments)
         self.services.append(self.enter_context(service))
 
     def start_queue(self) -> None:
@@ -150,8 +155,9 @@ def test_output_equals_input_while_nodes_die(tmp_path: Path) -> None:
     pauses = random.Random(0)
     recoveries_s = []
     with RunningCluster(tmp_path, settings=SETTINGS) as cluster, Pipeline(cluster) as pipeline:
-        pipeline.start("confluent-kafka", python_command("copier"))
-        pipeline.start("franz-go", go.command("copier"))
+        pipeline.start_copier("confluent-kafka", protocol="consumer")
+        # Otherwise franz-go assumes that a broker that dies during the first request requires SASL.
+        pipeline.start_copier("franz-go", producer="AlwaysRetryEOF()")
         for protocol, threads in zip(COUNTERS, ("1", "2"), strict=True):
             state = str(tmp_path / "state")
             pipeline.start(

@@ -1,65 +1,48 @@
-// With role=copier, the program is a consume-transform-produce service that uses franz-go. It
-// writes each record of `topic` in upper case to the same partition of `output`, until it is
-// killed.
+// With role=copier, the program is a consume-transform-produce service. It writes each record of
+// `topic` in upper case to the same partition of `output`, and leaves its `group` on SIGTERM. It
+// exits after an error, without a commit, so that a supervisor can replace its clients.
 //
-// `client` names its group and its transactional id. Every tenth transaction is aborted on purpose.
+// Besides library, bootstrap and protocol (see main.go), it has these arguments:
+//
+//	mode                at-least-once, or exactly-once with `client` as the transactional id
+//	producer, consumer  settings, as "What to set in each client" in the manual spells them
+//	session_ms          the session timeout, and half of the transaction timeout
+//	work_ms             the time that the program takes for each batch
+//
+// Apart from timeouts and what transactions need, all other settings keep their defaults.
 package main
 
 import (
-	"bytes"
 	"context"
-	"errors"
+	"fmt"
+	"os/signal"
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// franz-go abandons a request when it picks the same dead broker twice in a row, and a session must
-// not be used after End has failed. Any other error stops the program.
 func runCopier(given settings) {
-	for {
-		err := copyInSession(given)
-		if !errors.Is(err, syscall.ECONNREFUSED) {
-			must(err)
-		}
-		say(map[string]any{"event": "new session", "message": err.Error()})
+	running, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	copiers := map[string]func(context.Context, settings){
+		"franz-go": copyWithFranz, "sarama": copyWithSarama, "kafka-go": copyWithKafkaGo,
 	}
+	copiers[given["library"]](running, given)
 }
 
-func copyInSession(given settings) error {
-	session, err := kgo.NewGroupTransactSession(
-		kgo.SeedBrokers(strings.Split(given["bootstrap"], ",")...),
-		kgo.TransactionalID(given["client"]),
-		kgo.ConsumerGroup(given["client"]),
-		kgo.ConsumeTopics(given["topic"]),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.FetchMaxWait(500*time.Millisecond),
-		kgo.DefaultProduceTopic(given["output"]),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		// Otherwise the client assumes that a broker that dies during the first request requires SASL.
-		kgo.AlwaysRetryEOF(),
-	)
-	must(err)
-	defer session.Close()
-	ctx := context.Background()
-	for count := 1; ; count++ {
-		fetches := session.PollFetches(ctx)
-		if err := session.Begin(); err != nil {
-			return err
-		}
-		sent := kgo.AbortingFirstErrPromise(session.Client())
-		fetches.EachRecord(func(read *kgo.Record) {
-			record := &kgo.Record{Partition: read.Partition, Value: bytes.ToUpper(read.Value)}
-			session.Produce(ctx, record, sent.Promise())
-		})
-		failure := sent.Err()
-		if failure != nil {
-			say(map[string]any{"event": "refused", "message": failure.Error()})
-		}
-		if _, err := session.End(ctx, failure == nil && count%10 != 0); err != nil {
-			return err
+func (s settings) brokers() []string { return strings.Split(s["bootstrap"], ",") }
+
+func (s settings) isExactlyOnce() bool { return s["mode"] == "exactly-once" }
+
+func (s settings) work() { time.Sleep(s.duration("work_ms")) }
+
+// apply calls the function that each of the manual's settings stands for. Go cannot evaluate them.
+func (s settings) apply(known map[string]func()) {
+	for _, setting := range strings.Split(s["producer"]+", "+s["consumer"], ", ") {
+		if set := known[setting]; set != nil {
+			set()
+		} else if setting != "" {
+			must(fmt.Errorf("the copier of %s lacks the setting %q", s["library"], setting))
 		}
 	}
 }

@@ -1,0 +1,205 @@
+"""Runs each row of "What to set in each client", and the recipe that the table links to.
+
+`make client-groups` runs the same programs through rebalances and failovers.
+"""
+
+import asyncio
+import signal
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from harness.brokers.broker import RunningBroker
+from harness.brokers.cluster import RunningCluster
+from harness.project_files import ROOT
+from harness.promises import shows
+from harness.protocol.relay import Proxy, Stream
+from harness.third_party import apache, copiers, group_queries
+from harness.third_party.client_process import ClientProcess, wait_for_clients
+from harness.third_party.copiers import RECIPES, RecipeProcess
+
+from minikafka.protocol import codec, framing
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.messages.produce import ProduceRequest
+from minikafka_client import NewTopic
+from minikafka_client.blocking import Admin, Consumer, Producer
+
+ADVICE = copiers.advice()
+LIBRARIES = [each for each in ADVICE if each != "minikafka"]
+FREEZE = {
+    "aiokafka": (
+        "await asyncio.sleep(0.1)",
+        "if records[0].offset == 0: import os; "
+        "print('frozen', flush=True); os.kill(os.getpid(), %d)",
+    ),
+    "kafkajs": (
+        "await sleep(100);",
+        "if (messages[0].offset == 0) { console.log('frozen'); process.kill(process.pid, %d); }",
+    ),
+}
+"""The work of each recipe, and a replacement that sends a signal during the first transaction."""
+ID_PER_INSTANCE = {
+    "aiokafka": {"-{source.topic}-{source.partition}": "-first"},
+    "kafkajs": {"-${topic}-${partition}": "-first"},
+}
+
+
+class AcksRecorder(Proxy):
+    def __init__(self, broker: RunningBroker) -> None:
+        super().__init__(broker)
+        self.acks: set[int] = set()
+
+    async def _forward(self, client: Stream, broker: Stream) -> None:
+        while True:
+            broker.writer.write(frame := await client.read_frame())
+            header, start = framing.split_request(request := frame[4:])
+            api, version = ApiKey(header.request_api_key), header.request_api_version
+            if api is ApiKey.PRODUCE:
+                self.acks.add(
+                    acks := codec.decode(ProduceRequest, version, request[start:])[0].acks
+                )
+                if acks == 0:
+                    continue
+            client.writer.write(self._for_client(api, await broker.read_frame()))
+
+
+@pytest.fixture
+def own_broker(tmp_path: Path) -> Iterator[RunningBroker]:
+    """A broker with the topics `input` and `copies`."""
+    settings = {"transaction.state.log.num.partitions": "1"}
+    with RunningBroker(tmp_path / "broker", settings) as running:
+        with Admin(running.bootstrap) as admin:
+            for name in "input", "copies":
+                admin.create_topic(NewTopic(name, 1))
+        yield running
+
+
+def write(broker: RunningBroker, *values: bytes, is_aborted: bool = False) -> None:
+    with Producer(broker.bootstrap, transactional_id="input") as producer:
+        producer.begin_transaction()
+        for value in values:
+            producer.post("input", value)
+        producer.flush()
+        (producer.abort_transaction if is_aborted else producer.commit_transaction)()
+
+
+def copies(broker: RunningBroker) -> list[bytes | None]:
+    with Consumer(broker.bootstrap, "copies", until="end") as consumer:
+        return [record.value for record in consumer]
+
+
+def committed(broker: RunningBroker) -> int:
+    with broker.connect() as wire:
+        return group_queries.committed(wire, "copies", "input", 1).get(0, -1)
+
+
+def wait_for_copy(broker: RunningBroker, copier: ClientProcess, value: bytes) -> None:
+    wait_for_clients([copier], lambda: value in copies(broker), what=f"the copy {value!r}")
+
+
+@pytest.mark.parametrize("library", LIBRARIES)
+def test_the_table_names_the_tested_version(library: str) -> None:
+    locks = "constraints.txt", "interop/members/go/go.mod", "interop/members/node/package.json"
+    text = "".join((ROOT / "tests" / each).read_text() for each in locks)
+    text += f"java=={apache.REFERENCE}\n"
+    version = ADVICE[library].version
+    spellings = f"{library}=={version}\n", f"/{library} v{version}\n", f'"{library}": "{version}"'
+    assert any(each in text for each in spellings)
+
+
+@pytest.mark.parametrize("library", [each for each in ADVICE if each != "kafka-go"])
+async def test_a_client_copies_each_committed_record_with_all_acks(
+    own_broker: RunningBroker, library: str
+) -> None:
+    await assert_copies(own_broker, library, [b"OLD", b"LAST"])
+
+
+@shows("kafka-go delivers aborted records", "Read such topics with another client.")
+async def test_kafka_go_also_copies_aborted_records_and_markers(own_broker: RunningBroker) -> None:
+    """The remedy is the previous test. A marker's value is six zeros, for the version and epoch."""
+    expected = [b"OLD", bytes(6), b"ABORTED", bytes(6), b"LAST"]
+    await assert_copies(own_broker, "kafka-go", expected, consumer="IsolationLevel: ReadCommitted")
+
+
+async def assert_copies(
+    broker: RunningBroker, library: str, expected: list[bytes], **arguments: str
+) -> None:
+    """Run a new group on existing records, and then a second member where the first has stopped."""
+
+    def copy(bootstrap: str) -> None:
+        write(broker, b"old")
+        write(broker, b"aborted", is_aborted=True)
+        with Producer(broker.bootstrap) as producer:
+            last = producer.send("input", b"last").offset
+            with copiers.start_copier(library, bootstrap, "copies", **arguments) as first:
+                wait_for_copy(broker, first, b"LAST")
+                first.wait_until(lambda: committed(broker) == last + 1)
+                first.process.terminate()
+                first.process.wait()
+            producer.send("input", b"later")
+        with copiers.start_copier(library, bootstrap, "copies", **arguments) as second:
+            wait_for_copy(broker, second, b"LATER")
+
+    async with AcksRecorder(broker) as proxy:
+        await asyncio.to_thread(copy, proxy.bootstrap)
+    assert await asyncio.to_thread(copies, broker) == [*expected, b"LATER"]
+    assert proxy.acks == {-1}
+
+
+@pytest.mark.parametrize("library", RECIPES)
+def test_the_recipe_has_the_settings_of_the_table(library: str) -> None:
+    row = ADVICE[library]
+    settings = f"{row.producer}, {row.consumer}".split(", ")
+    assert [each for each in settings if each not in copiers.recipe(library)] == []
+
+
+@shows("aiokafka and kafkajs commit the offsets", "Use one transactional id per partition.")
+@pytest.mark.parametrize("library", RECIPES)
+@pytest.mark.parametrize("id_per", ["instance", "partition"])
+def test_only_an_id_per_partition_fences_the_previous_owner(
+    own_broker: RunningBroker, tmp_path: Path, library: str, id_per: str
+) -> None:
+    """The first instance freezes in its transaction, and continues after the second has copied."""
+    work, freeze = FREEZE[library]
+    edits = {work: freeze % signal.SIGSTOP}
+    if id_per == "instance":
+        edits |= ID_PER_INSTANCE[library]
+    write(own_broker, b"order")
+    with ExitStack() as stack:
+
+        def start(name: str, changes: dict[str, str]) -> RecipeProcess:
+            program = tmp_path / f"{name}_{RECIPES[library]}"
+            process = RecipeProcess(library, own_broker.bootstrap, "copies", program, changes)
+            return stack.enter_context(process)
+
+        first = start("first", edits)
+        first.wait_until(lambda: "frozen" in first.errors)
+        second = start("second", {})
+        wait_for_copy(own_broker, second, b"ORDER")
+        second.kill()
+        first.process.send_signal(signal.SIGCONT)
+        write(own_broker, b"last")
+        wait_for_copy(own_broker, first, b"LAST")
+    assert copies(own_broker) == [b"ORDER"] * (2 if id_per == "instance" else 1) + [b"LAST"]
+
+
+def test_kafkajs_leaves_a_stopped_follower_when_its_metadata_expires(tmp_path: Path) -> None:
+    """This is the remedy for a known bug in docs/reference/compatibility.md."""
+    selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+    cluster = RunningCluster(tmp_path, settings={"replica.selector.class": selector})
+    for node in cluster.nodes:
+        node.configure(cluster.node_settings | {"broker.rack": f"rack-{node.node_id}"})
+    leader, follower = cluster[0], cluster[2]
+    options = f'{ADVICE["kafkajs"].consumer}, rackId: "rack-2", metadataMaxAge: 5000'
+    with cluster:
+        cluster.create_topic("input", assignment=[[0, 1, 2]])
+        cluster.create_topic("copies", assignment=[[0, 1]])
+        with copiers.start_copier(
+            "kafkajs", leader.bootstrap, "copies", consumer=options
+        ) as copier:
+            write(leader, b"before")
+            wait_for_copy(leader, copier, b"BEFORE")
+            follower.stop()
+            write(leader, b"after")
+            wait_for_copy(leader, copier, b"AFTER")
