@@ -2,7 +2,9 @@
 
 A bound lies about a third above the typical ratio to Apache Kafka, which leaves room for the noise
 of a shared machine. Latencies vary too much to have bounds. Lower a bound when its ratio improves.
-A bound lies higher if Kafka's JVM was still compiling, because a warm one raises the ratio.
+A bound lies higher if Kafka's JVM was still compiling, because a warm one raises the ratio. The
+ratio of a flushed load depends on the disk, and approaches that of its unflushed form on a very
+fast one, so its bound is never the lower of the two.
 """
 
 from collections.abc import Mapping
@@ -12,6 +14,9 @@ RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
     ("orders-lz4", "cpu_us"): 1.25,
     ("services", "cpu_us"): 0.95,
     ("flushed-orders", "cpu_us"): 1.4,
+    ("flushed-services", "cpu_us"): 1.4,
+    ("flushed-rf3", "cpu_us"): 1.5,
+    ("flushed-bulk", "cpu_us"): 2.2,
     ("confluent-orders", "cpu_us"): 1.0,
     ("trickle-confluent", "cpu_us"): 0.5,
     ("trickle-aiokafka", "cpu_us"): 0.75,
@@ -26,6 +31,8 @@ RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
     ("calm-plain", "cpu_us"): 1.15,
     ("calm-lz4", "cpu_us"): 1.3,
     ("calm-rf3", "cpu_us"): 1.25,
+    ("calm-flushed-plain", "cpu_us"): 1.4,
+    ("calm-flushed-rf3", "cpu_us"): 1.4,
     ("calm-transactions", "cpu_us"): 1.0,
     ("min-bytes-default", "cpu_us"): 0.95,
     ("min-bytes-100k", "cpu_us"): 1.0,

@@ -67,8 +67,7 @@ def test_bounds_name_real_figures_and_cover_every_load():
     ]
     scenarios = [*loads, *scenarios_of("micro")]
     figures = {(each.name, figure.key) for each in scenarios for figure in each.figures}
-    bounded = [each for each in loads if not each.flushes]  # The others' ratios depend on the disk.
-    assert {(each.name, each.figures[0].key) for each in bounded} <= set(RATIO_BOUNDS) <= figures
+    assert {(each.name, each.figures[0].key) for each in loads} <= set(RATIO_BOUNDS) <= figures
 
 
 @pytest.mark.parametrize(
