@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from harness.brokers.broker import PROJECT
@@ -18,13 +19,21 @@ from harness.third_party.clients import ConfluentKafka, Keyed
 from harness.tools.commands import Commands, captured
 from harness.waiting import wait_until
 
+from minikafka.cli.commands.up import supervisor
 from minikafka.cli.commands.up.command import plan
 from minikafka.cli.commands.up.directory import prepare_directory
 from minikafka.cli.commands.up.supervisor import Supervised
 from minikafka.cli.main import main
-from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from minikafka.protocol.messages.metadata import (
+    MetadataRequest,
+    MetadataRequestTopic,
+    MetadataResponse,
+    MetadataResponseBroker,
+)
 from minikafka.runtime.memory_limit import memory_limit
 from minikafka.runtime.ports import CAN_RESERVE_PORTS, is_port_taken, is_port_unused
+from minikafka_client import NewTopic
+from minikafka_client.blocking import Admin
 
 PATIENCE_S = 60
 
@@ -132,8 +141,6 @@ def test_killed_broker_is_restarted_and_keeps_its_data(
     assert up.end() == 0
 
     again = start(*words)
-    # librdkafka does not retry a query for offsets if a broker knows no leader yet.
-    again.wait(lambda: in_sync(again.addresses.split(",")[0], "kept") == everybody)
     stored = client.read(again.addresses, "kept")
     assert [Keyed(each.key, each.value) for each in stored] == records
     assert again.end(signal.SIGINT) == 0
@@ -299,3 +306,39 @@ def test_a_variable_that_stops_the_brokers_is_named(start, monkeypatch):
     up = start("--dev", "--brokers", "1", "--port", "0")
     assert up.exit_status() == 2
     assert "settings: KAFKA_COMPRESSION_TYPE. " in up.lines[0]
+
+
+@pytest.mark.slow
+def test_restarted_cluster_is_announced_when_every_broker_knows_the_leaders(
+    start: Callable[..., Up], tmp_path: Path
+) -> None:
+    words = ("--dev", "--port=0", "--data", str(tmp_path))
+    up = start(*words)
+    with Admin(up.addresses) as admin:
+        admin.create_topic(NewTopic("single", assignments={0: [1], 1: [2], 2: [3]}))
+    assert up.end() == 0
+    for address in start(*words).addresses.split(","):
+        host, _, port = address.partition(":")
+        with Peer(host, int(port)) as peer:
+            (topic,) = peer.call(MetadataRequest(topics=None), 12).topics
+        assert sorted(each.leader_id for each in topic.partitions) == [1, 2, 3]
+
+
+async def test_announcement_waits_for_a_broker_whose_metadata_lags(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The second broker lists only itself in its first two responses."""
+    listed = {1: [2], 2: [1, 1, 2]}
+
+    async def open_channel(host: str, port: int, **_: object) -> SimpleNamespace:
+        async def call(*_: object) -> MetadataResponse:
+            assert capsys.readouterr().out == ""
+            return MetadataResponse(brokers=[MetadataResponseBroker()] * listed[port].pop(0))
+
+        return SimpleNamespace(call=call, close=lambda: None)
+
+    monkeypatch.setattr(supervisor, "open_channel", open_channel)
+    brokers = [Supervised(each, f"127.0.0.1:{each}", [], "") for each in listed]
+    await supervisor.Supervisor(brokers, "data")._announce()
+    assert listed == {1: [], 2: []}
+    assert "2 brokers listen" in capsys.readouterr().out
