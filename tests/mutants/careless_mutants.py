@@ -10,8 +10,8 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
-from minikafka.server.replication.fetch import reading
-from minikafka.sim.combined.careless import IN_RANGE, IN_SEQUENCE
+from minikafka.server.replication.fetch import delayed_fetch, reading
+from minikafka.sim.combined.careless import IN_RANGE, IN_SEQUENCE, WHOLE_LOG
 from minikafka.sim.combined.ledger import ACKNOWLEDGED
 
 
@@ -39,6 +39,16 @@ def let_stale_followers_answer(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(reading, "_may_follower_answer", lambda *_: True)
 
 
+def let_followers_judge_epochs(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(
+        reading, "_is_last_epoch_plausible", lambda *fetch: not reading._diverging(*fetch)
+    )
+
+
+def report_the_lagging_end(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(delayed_fetch, "as_reported", lambda read, *_: read)
+
+
 MUTANTS: dict[str, Mutant] = {
     "late duplicate blocks the next batch": mutant(
         enforce_lowest_sequence, "careless transactor", IN_SEQUENCE
@@ -48,5 +58,11 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "stale follower answers out of range": mutant(
         let_stale_followers_answer, "careless reader, reassign", IN_RANGE, topology="1+3"
+    ),
+    "follower refuses the current epoch": mutant(
+        let_followers_judge_epochs, "careless reader, rolling restart", IN_RANGE, topology="1+3"
+    ),
+    "new leader reports an early end": mutant(
+        report_the_lagging_end, "careless reader, kill all", WHOLE_LOG, topology="1+3"
     ),
 }

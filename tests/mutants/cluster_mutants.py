@@ -19,7 +19,6 @@ from simulation.quorum.quorum_scripts import depend_on_a_truncated_log, simulate
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.slices import run_to_completion
-from minikafka.server.api.partitions import offsets
 from minikafka.server.controller_core.nodes import brokers
 from minikafka.server.controller_core.replicas import alter_partition
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
@@ -329,7 +328,7 @@ def load_again_after_a_refused_write(patch: pytest.MonkeyPatch) -> None:
 
 def return_stale_log_end(patch: pytest.MonkeyPatch) -> None:
     """Make a new leader answer ListOffsets while its high watermark may still be stale."""
-    patch.setattr(offsets, "_high_watermark_lags", lambda partition: False)
+    patch.setattr(Partition, "high_watermark_lags", False)
 
 
 def keep_producers_at_truncation(patch: pytest.MonkeyPatch) -> None:

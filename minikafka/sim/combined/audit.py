@@ -24,6 +24,7 @@ from itertools import islice
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.protocol.messages.fetch import (
     FetchPartition,
     FetchRequest,
@@ -65,6 +66,7 @@ class Replica:
     def __init__(self, world: World, node_id: int, partition: Partition) -> None:
         self.name = f"{partition.name} on node {node_id}"
         self.partition = partition
+        self.reported_end = 0
         self._checked_end = 0
         self._world = world
         self._node_id = node_id
@@ -78,10 +80,12 @@ class Replica:
         *,
         max_wait_ms: int = 200,
         rack: str = "",
+        last_epoch: int = NO_EPOCH,
     ) -> tuple[int, list[Entry]]:
         """Fetch and check one response, and return the next offset and the records' entries."""
         world, index, reader = self._world, self.partition.index, f"a fetch of {self.name}"
         wanted = FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=max_bytes)
+        wanted.last_fetched_epoch = last_epoch
         topic = FetchTopic(topic_id=self.partition.topic_id, partitions=[wanted])
         request = FetchRequest(
             isolation_level=1, max_wait_ms=max_wait_ms, min_bytes=1, topics=[topic], rack_id=rack
@@ -96,6 +100,7 @@ class Replica:
             if is_corrupt or error.code is ErrorCode.UNKNOWN_SERVER_ERROR:
                 world.findings.violate(INTACT, f"{reader} got {error!r}")
             raise
+        self.reported_end = data.high_watermark
         first = end = offset
         if not self.partition.is_leader:
             # As in Kafka, a follower may keep diverging batches below the leader's log start.

@@ -10,6 +10,7 @@ from contextlib import closing, suppress
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.ids import NO_EPOCH
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.sim.cluster.parameters import Random
 from minikafka.sim.cluster.topologies import rack_of
@@ -21,6 +22,7 @@ from minikafka.sim.transactions.producer import TransactionalProducer
 from minikafka_client.fetched import TopicPartition
 
 IN_RANGE: Final = "only an offset outside the log is out of range"
+WHOLE_LOG: Final = "a leader reports no end below an earlier high watermark"
 IN_SEQUENCE: Final = "a batch with the next sequence number is not out of order"
 BRANCHES: Final = ("careless reader sent away by a follower", "reused sequence number refused")
 _TRANSACTION_TIMEOUT_MS: Final = 2_500
@@ -33,6 +35,8 @@ async def careless_reader(world: World, name: str, random: Random) -> None:
     """Read without leader epochs and reset after any `OFFSET_OUT_OF_RANGE`, as aiokafka does.
 
     Such a client's metadata can be older than a whole run, so any replica may be its leader.
+    At odd offsets, it names the current epoch as that of its last record, as @platformatic/kafka
+    does.
     """
     client = ProtocolClient(world.cluster, name)
     positions: Counter[Log] = Counter()
@@ -51,14 +55,23 @@ async def _read(
     """Fetch once, and return the new position. A reset leads to the earliest offset."""
     partition = replica.partition
     was_leader, epoch = partition.is_leader, partition.leader_epoch
+    committed = world.cluster.partitions.log(replica.log.key)
+    earlier = max((end for of, end in committed.high_watermarks.items() if of <= epoch), default=0)
+    last_epoch = epoch if position % 2 and position <= committed.end_offset else NO_EPOCH
     try:
-        return (await replica.fetch(client, position, 1 << 20, max_wait_ms=10, rack=rack))[0]
+        position, _ = await replica.fetch(
+            client, position, 1 << 20, max_wait_ms=10, rack=rack, last_epoch=last_epoch
+        )
     except KafkaError as error:
         if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER and not partition.retired:
             world.findings.reach("careless reader sent away by a follower")
         if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
             return position
-    committed = world.cluster.partitions.log(replica.log.key)
+    else:
+        still_leads = was_leader and partition.is_leader and partition.leader_epoch == epoch
+        if still_leads and replica.reported_end < earlier and not committed.was_at_risk:
+            world.findings.violate(WHOLE_LOG, f"{replica.name} ends at {replica.reported_end}")
+        return position
     # A leader that does not know that it was replaced reports newer offsets as out of range.
     current = world.image.topics[MAIN].partitions[partition.index]
     is_deposed = was_leader and epoch < current.leader_epoch

@@ -201,7 +201,8 @@ class Transactions(Part):
             offset, max_bytes = int(random() * (ends[index] + 1)), int(between(random, 50, 5_000))
             fetched = await fetch(client, OUTPUT, index, offset, max_bytes=max_bytes)
             self.transactions.read(f"{OUTPUT}-{index}", offset, fetched)
-            ends[index] = fetched.response.high_watermark
+            committed_end = self.transactions.committed_ends[f"{OUTPUT}-{index}"]
+            ends[index] = min(fetched.response.high_watermark, committed_end)
             if random() < 0.3:
                 await self._service.committed_offset(client, int(random() * INPUT_PARTITIONS))
 

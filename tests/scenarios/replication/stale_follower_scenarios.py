@@ -82,9 +82,57 @@ async def offline_replica_sends_consumers_to_its_successor(world: World) -> None
     assert await codes(world, 1, range(1), replica=DEBUGGING) == [ErrorCode.KAFKA_STORAGE_ERROR]
 
 
+async def follower_leaves_a_consumers_epoch_to_the_leader(world: World) -> None:
+    """Nothing has been written in the current epoch, so only the leader's log has it."""
+    await start_cluster(world)
+    await world.produce(1, b"a", b"b")
+    await world.until(lambda: world.nodes[3].partition().high_watermark == 2)
+    world.change(leader=2)
+    await world.until(lambda: world.nodes[3].partition().leader == 2)
+    for known in 0, 1:
+        assert (await fetch(world, 3, 1, last_fetched_epoch=known)).records
+    assert await codes(world, 3, range(2), last_fetched_epoch=8) == [ELSEWHERE] * 2
+    assert await codes(world, 2, range(1), last_fetched_epoch=8) == [ErrorCode.OFFSET_OUT_OF_RANGE]
+    own_answers = await codes(world, 3, range(1), last_fetched_epoch=8, replica=DEBUGGING)
+    assert own_answers == [ErrorCode.OFFSET_OUT_OF_RANGE]
+
+    await world.produce(2, b"c")
+    assert await codes(world, 3, range(2, 4), last_fetched_epoch=0) == [NONE, ELSEWHERE]
+    assert (await fetch(world, 2, 3, last_fetched_epoch=0)).diverging_epoch.end_offset == 2
+
+
+async def lagging_leader_reports_its_epochs_start_and_keeps_its_consumers(world: World) -> None:
+    """The high watermark waits for broker 1, which is down but still in the ISR."""
+    await start_cluster(world)
+    await world.produce(1, b"a")
+    await world.until(lambda: world.nodes[2].partition().high_watermark == 1)
+    world.loop.network.cut("b1", "b3")
+    for producer_id in 7, 8:
+        fields = {"producer_epoch": 0, "base_sequence": 0, "transactional": True}
+        built = build_batch([(0, None, b"open", ())], producer_id=producer_id, **fields)
+        batch = memoryview(bytearray(built))
+        world.nodes[1].partition().append(batch, read_header(batch), 1, 0)
+    await world.until(lambda: world.nodes[2].partition().log.log_end_offset == 3)
+    world.nodes[1].crash()
+    world.change(leader=2)
+    await world.until(lambda: world.nodes[3].partition().log.log_end_offset == 3)
+    await asyncio.sleep(1)
+    answer = await fetch(world, 2, 0, rack="r3")
+    assert (answer.high_watermark, answer.last_stable_offset) == (3, 1)
+    assert (answer.preferred_read_replica, read_header(answer.records).next_offset) == (-1, 1)
+    assert (await fetch(world, 2, 1)).records == b""
+    assert (await fetch(world, 2, 1, replica=DEBUGGING)).high_watermark == 1
+    assert world.nodes[3].partition().high_watermark <= 1
+    world.change(isr=[2, 3])
+    await world.until(lambda: world.nodes[2].partition().high_watermark == 3)
+    assert (await fetch(world, 2, 0, rack="r3")).preferred_read_replica == 3
+
+
 SCENARIOS = [
     stale_follower_serves_its_backlog_and_then_names_the_leader,
     waiting_consumer_leaves_a_follower_that_drops_out_of_the_isr,
     stale_follower_does_not_hold_a_consumer_at_an_open_transaction,
     offline_replica_sends_consumers_to_its_successor,
+    follower_leaves_a_consumers_epoch_to_the_leader,
+    lagging_leader_reports_its_epochs_start_and_keeps_its_consumers,
 ]

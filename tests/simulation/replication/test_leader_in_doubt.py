@@ -96,6 +96,7 @@ def test_isolated_leader_doubts_itself_before_it_is_replaced(topology):
         assert scene.ever_fenced == set()
         assert [await fetch(scene, offset) for offset in (0, 1)] == [ErrorCode.NONE] * 2
         assert await fetch(scene, last_epoch=1) == ErrorCode.NOT_LEADER_OR_FOLLOWER
+        assert await fetch(scene, 1, last_epoch=1) == ErrorCode.NOT_LEADER_OR_FOLLOWER
         began_s = scene.loop.now
         assert await answers(scene) == IN_DOUBT
         assert scene.loop.now - began_s == pytest.approx(9, abs=0.3)

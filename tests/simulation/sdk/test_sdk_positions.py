@@ -291,3 +291,22 @@ async def test_raw_batches_are_not_read_from_a_former_leader(world):
         world.network.cut("b1", "b2")
         await write(world, A)
         assert len(await reader.read_batches(A, 0)) == 3
+
+
+@simulated(1)
+async def test_raw_batches_below_a_new_leaders_reported_end_stay_undecided(world, monkeypatch):
+    async def pass_the_first_transaction(response):
+        """A new leader does this if that transaction's marker is not committed yet."""
+        response.responses[0].partitions[0].last_stable_offset = 1
+
+    await world.create([1])
+    async with (
+        Admin(world.bootstrap) as admin,
+        Producer(world.bootstrap, transactional_id="first") as first,
+        Producer(world.bootstrap, transactional_id="second") as second,
+    ):
+        for producer in first, second:
+            await producer.begin_transaction()
+            await producer.send(A.topic, b"value", partition=A.partition)
+        intercept(monkeypatch, FetchResponse, pass_the_first_transaction)
+        assert [each.kind for each in await admin.read_batches(A, 0)] == ["undecided"] * 2

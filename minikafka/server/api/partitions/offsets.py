@@ -202,7 +202,7 @@ def _find(
     if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):
         return NOTHING
     end = _readable_end(request, partition)
-    lags = request.replica_id == CONSUMER and _high_watermark_lags(partition)
+    lags = request.replica_id == CONSUMER and partition.high_watermark_lags
     if timestamp == LATEST:
         if lags:
             raise _not_available(context.version)
@@ -220,20 +220,6 @@ def _readable_end(request: ListOffsetsRequest, partition: Partition) -> int:
     if request.isolation_level == READ_COMMITTED:
         return partition.last_stable_offset()
     return partition.high_watermark
-
-
-def _high_watermark_lags(partition: Partition) -> bool:
-    """Return whether the high watermark is still below the start of the current leader epoch.
-
-    Just after an election, the new leader's high watermark may be lower than the old leader's.
-    Reporting it would make the end offset move backwards for consumers.
-    """
-    log = partition.log
-    epochs = log.leader_epochs.entries()
-    began = log.log_end_offset
-    if epochs and epochs[-1][0] == partition.leader_epoch:
-        began = epochs[-1][1]
-    return partition.high_watermark < began
 
 
 def _not_available(version: int) -> KafkaError:
