@@ -4,7 +4,6 @@ import sys
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
-from types import SimpleNamespace
 from typing import Any
 
 import pandas as pd
@@ -79,8 +78,7 @@ async def test_an_applications_own_conversion_receives_the_naive_value(
 async def test_windows_refuses_a_naive_instant_unless_validation_is_off(
     registry: SchemaRegistry, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
-    windows = SimpleNamespace(platform="win32")
-    monkeypatch.setattr("minikafka_client.schema_registry.avro_logical.sys", windows)
+    monkeypatch.setattr("minikafka_client.schema_registry.avro_logical.IS_WINDOWS", True)
     with pytest.raises(ValueError, match="has no time zone"):
         await round_trip(registry, name, NOON)
     for aware in (NOON.astimezone(), NOON.replace(tzinfo=UTC)):
