@@ -128,6 +128,31 @@ async def lagging_leader_reports_its_epochs_start_and_keeps_its_consumers(world:
     assert (await fetch(world, 2, 0, rack="r3")).preferred_read_replica == 3
 
 
+async def lagging_leader_below_min_isr_lets_consumers_wait(world: World) -> None:
+    """Broker 2 has an acknowledged record, but has not learned that it is committed."""
+    await start_cluster(world, min_insync_replicas="2")
+    await world.produce(1, b"a")
+    world.loop.network.cut("b1", "b2")
+    for node_id in 1, 3:
+        world.nodes[node_id].crash()
+        world.fence(node_id)
+    world.change(leader=2, isr=[2])
+    await world.until(lambda: world.nodes[2].partition().high_watermark_lags)
+    for level in 0, 1:
+        # With the raised end, brod would skip the record, and kafka-go could fail.
+        for version, end in (10, 0), (11, 1):
+            began_s = world.loop.now
+            found = await fetch(
+                world, 2, 0, isolation_level=level, max_wait_ms=500, at_most=version
+            )
+            assert world.loop.now - began_s >= 0.5
+            assert (found.error_code, found.records) == (NONE, b"")
+            assert (found.high_watermark, found.last_stable_offset) == (end, end)
+    waiting = asyncio.ensure_future(fetch(world, 2, 0, isolation_level=1, max_wait_ms=30_000))
+    await world.nodes[3].start()
+    assert (await waiting).records
+
+
 SCENARIOS = [
     stale_follower_serves_its_backlog_and_then_names_the_leader,
     waiting_consumer_leaves_a_follower_that_drops_out_of_the_isr,
@@ -135,4 +160,5 @@ SCENARIOS = [
     offline_replica_sends_consumers_to_its_successor,
     follower_leaves_a_consumers_epoch_to_the_leader,
     lagging_leader_reports_its_epochs_start_and_keeps_its_consumers,
+    lagging_leader_below_min_isr_lets_consumers_wait,
 ]
