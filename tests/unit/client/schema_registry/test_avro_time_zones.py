@@ -52,6 +52,7 @@ async def test_each_instant_around_the_end_of_summer_time_is_kept(
     [
         ("timestamp-millis", NOON, NOON.replace(hour=10, tzinfo=UTC)),
         ("timestamp-micros", NOON.replace(tzinfo=UTC), NOON.replace(tzinfo=UTC)),
+        ("timestamp-millis", SKIPPED, SKIPPED.replace(hour=1, tzinfo=UTC)),
         ("local-timestamp-millis", NOON, NOON),
         ("local-timestamp-micros", SKIPPED, SKIPPED),
         ("timestamp-micros", datetime.max, datetime.max.replace(hour=22, tzinfo=UTC)),
