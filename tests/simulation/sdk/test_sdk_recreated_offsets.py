@@ -131,7 +131,7 @@ async def test_a_commit_ahead_needs_a_seek_only_after_a_recreation(world):
     "The SDK does not recognize an explicit offset",
     "Commit without explicit offsets, or stop the consumers before you recreate a topic.",
 )
-@pytest.mark.parametrize("way", ["explicit", "send_offsets", "implicit", "stopped"])
+@pytest.mark.parametrize("way", ["explicit", "later", "send_offsets", "implicit", "stopped"])
 @simulated(1)
 async def test_an_old_offset_can_pass_for_a_new_one(world, way):
     await create(world, b"old", 5)
@@ -144,6 +144,10 @@ async def test_an_old_offset_can_pass_for_a_new_one(world, way):
         await asyncio.sleep(NOTICED_S)
         if way == "explicit":
             await read(consumer, 10)  # These are passed to a worker, which never finishes them.
+            await consumer.commit({INPUT: 5})
+        elif way == "later":
+            await read(consumer, 1)
+            await consumer.commit({INPUT: 1})
             await consumer.commit({INPUT: 5})
         elif way == "send_offsets":
             consumer.seek_to_committed()  # Otherwise the old records abort the transaction.
@@ -193,7 +197,7 @@ async def test_a_former_owner_leaves_the_new_topic_alone(world, monkeypatch, act
                 old.seek_to_committed()
                 with pytest.raises(TransactionAborted, match="was deleted"):
                     async with producer.transaction():
-                        await producer.send_offsets(old, {taken: 0})
+                        await producer.send_offsets(old, {tuple(taken): 0})
             assert (commits, await committed(world)) == ([], {taken: 10})
             may_notice.set()
             assert await read(old, 10) == [b"new"] * 10
