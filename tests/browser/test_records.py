@@ -236,7 +236,7 @@ def test_form_writes_with_the_topics_schema_and_warns_without_it(page, cluster, 
         expect(page.get_by_role("dialog")).to_contain_text(hint)
     page.get_by_label("Value message type").select_option("shop.Order.Line")
     editor = page.locator("[name=value]")
-    expect(editor).to_have_value('{\n  "state": "NEW"\n}')
+    expect(editor).to_have_value(re.compile('"unit_price": {.*"state": "NEW"', re.DOTALL))
     editor.fill('{"state": "PAID"}')
     click(page, "Write")
     expect(page.get_by_role("region", name="Value")).to_contain_text('"state": "PAID"')

@@ -258,14 +258,3 @@ def test_partitions_without_a_commit_are_shown_and_can_be_reset(page, url, clust
     click(page, "Preview the reset")
     click(page, "Reset")
     expect(column(page, 2)).to_have_text(["0", "3"])
-
-
-def test_editing_a_dead_letter_proposes_its_origin(page, url, cluster):
-    cluster.create_topic("edited-dead", 1)
-    headers = {"dead-letter.topic": b"invoices", "dead-letter.partition": b"1"}
-    with connect(Producer, cluster.bootstrap) as producer:
-        in_other_thread(partial(producer.send, "edited-dead", b"v", headers=headers))
-    page.goto(f"{url}#/record?name=edited-dead&partition=0&offset=0")
-    click(page, "Edit and resend")
-    expect(page.get_by_label("Target topic")).to_have_value("invoices")
-    expect(page.locator("[name=toPartition]")).to_have_value("1")

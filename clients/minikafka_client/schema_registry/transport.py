@@ -86,7 +86,8 @@ class Transport:
         except TimeoutError:
             text = "; ".join(map(str, failures.values())) or "no answer from the schema registry"
             status = next((each.status for each in failures.values() if each.status), None)
-            raise SchemaRegistryError(f"timed out: {text}", status, retriable=True) from None
+            text = f"{text} (tried for {self._timeout_s:g} s)" if status else f"timed out: {text}"
+            raise SchemaRegistryError(text, status, retriable=True) from None
 
     async def _try_each_url(
         self, method: str, path: str, body: str | None, failures: dict[int, SchemaRegistryError]
@@ -168,6 +169,8 @@ def _read_response(where: str, status: int, content: bytearray) -> Any:
         return document
     fields = document if isinstance(document, dict) else {}
     message = fields.get("message") or "the response is not from a schema registry"
+    if status == _NOT_FOUND and fields.get("error_code") in (None, _NOT_FOUND):
+        message = f"{message}: check the registry's URL"
     if status == _UNAUTHORIZED:
         message = f"{fields.get('message', 'Unauthorized')}: check basic_auth or bearer_token"
     raise SchemaRegistryError(

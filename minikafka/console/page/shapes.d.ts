@@ -174,10 +174,11 @@ type Draft = {
   key: DraftPart | null;
   value: DraftPart | null;
   headers: DraftHeader[] | null;
-  /** Where the record has failed, if it is a dead letter that holds the record's content. */
-  origin: { name: string; partition: number | null } | null;
+  /** The record's topic, or for a dead letter, the topic in which it has failed. */
+  topic: string;
+  note: string;
 };
-type SchemaChoice = { label: string; messages: string[]; example: string };
+type SchemaChoice = { label: string; messages: string[]; example: string | null };
 
 type DeadLetter = {
   partition: number;
@@ -186,7 +187,7 @@ type DeadLetter = {
   origin: { name: string; partition: number | null; offset: Long | null };
   group: string | null;
   attempts: Long | null;
-  key: string | null;
+  key: Shown;
   /** False if the dead letter holds only the location of its original record. */
   hasContent: boolean;
   cause: string | null;
@@ -195,6 +196,8 @@ type DeadLetterPage = Incomplete & { rows: DeadLetter[]; next: string | null; ot
 type Resent = Incomplete & { topics: [name: string, records: number][]; total: number };
 type ResendPlan = Resent & {
   readsFrom: string[];
+  schemaProblem: string;
+  schemaWarning: string;
   duplicates: number;
   withoutOrigin: number;
   withoutContent: number;

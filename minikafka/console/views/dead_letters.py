@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from minikafka.console.arguments import (
     INT64_MAX,
@@ -18,6 +18,10 @@ from minikafka.console.arguments import (
     long,
     places_text,
 )
+from minikafka.console.reading.entries import Entry
+from minikafka.console.reading.formats import show
+from minikafka.console.reading.registry import RegistryDecoder
+from minikafka.console.views.schema_check import SchemaCheck
 from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.operations import Survey, offsets_at
 from minikafka.operations.dead_letters import (
@@ -28,9 +32,12 @@ from minikafka.operations.dead_letters import (
     Scan,
     Selection,
     open_scan,
+    parse_dead_letter,
     plan_resend,
 )
-from minikafka_client import LATEST, ClientError, TopicPartition
+from minikafka.operations.dead_letters.originals import open_originals
+from minikafka.records.record import Record
+from minikafka_client import LATEST, ClientError, ConsumerRecord, TopicPartition
 
 _STEP_S: Final = 2
 _FOREIGN_RECORDS_MAX: Final = 1000
@@ -39,6 +46,36 @@ list for an ordinary topic would read as much of it as time permits.
 """
 _CHARACTERS: Final = 500
 _TIMEOUT_S: Final = 15
+
+
+class Source(NamedTuple):
+    """A record to resend, where it belongs, and a note for the user if it is a dead letter's."""
+
+    record: Record
+    topic: str
+    partition: int | None
+    note: str = ""
+
+
+async def as_resent(session: Session, entry: Entry) -> Source:
+    """Return a record as it is, or for a dead letter, the record that `resend` would send.
+
+    Raises RequestError if that record is not available, because a tombstone would take its place.
+    """
+    letter = parse_dead_letter(ConsumerRecord(*entry.topic_partition, *entry.record))
+    if (origin := letter.origin) is None:
+        return Source(entry.record, *entry.topic_partition)
+    restored, note = None, "The form shows the record that failed, without the dead-letter headers."
+    if letter.is_from_broker:
+        survey = Survey(await session.admin("records"), _TIMEOUT_S)
+        async with session.reads, open_originals(survey, _client(session)) as originals:
+            restored = await originals.restore(letter)
+        note = "The original record is gone, and the broker has not copied its headers."
+    if restored:
+        letter, note = restored, f"The form shows the original record, read from {origin.topic}."
+    elif not letter.has_content:
+        raise RequestError("This dead letter has no copy of its original, which cannot be read.")
+    return Source(_failed_record(letter), origin.topic, origin.partition, note)
 
 
 async def listing(session: Session, arguments: Arguments) -> Json:
@@ -59,6 +96,7 @@ async def listing(session: Session, arguments: Arguments) -> Json:
     if not ranges:
         raise RequestError(f"The topic {topic.name} has no partition {partition}.")
     wanted, now_s = _selection(arguments, ()), asyncio.get_running_loop().time
+    decoder = RegistryDecoder(topic.name, session.codecs)
     rows: list[Json] = []
     others, following, until_s = 0, None, None
     # The criteria are applied here, because the scan would not return until it has a match.
@@ -74,14 +112,15 @@ async def listing(session: Session, arguments: Arguments) -> Json:
             if letter.origin is None:
                 others += 1
             elif wanted.matches(letter):
-                rows.append(_row(letter))
+                rows.append(await _row(letter, decoder))
     missing = describe_gaps(scan.survey.gaps)
     return {"rows": rows, "next": following, "others": others, "missing": missing}
 
 
 async def plan(session: Session, arguments: Arguments) -> Json:
     """Preview `resend`: count the dead letters that it would send to each topic, without sending
-    any. The field `readsFrom` lists the topics from which it would read original records.
+    any. The field `readsFrom` lists the topics from which it would read original records, and
+    `schemaProblem` says why `resend` would refuse them if its argument `checkSchema` were true.
 
     This handler takes the same arguments as `resend`, except for `before` and `confirmed`. Unless
     `places` lists individual dead letters, the response's `before` field holds the current end
@@ -95,9 +134,12 @@ async def plan(session: Session, arguments: Arguments) -> Json:
         before = {each.partition: found.offset for each, found in ends.items()}
         if not before:
             raise RequestError(" ".join(describe_gaps(survey.gaps)))
+    check = SchemaCheck(session.codecs)
     async with _scan(session, topic.name, _chosen(arguments, before)) as scan:
-        planned = await _plan(scan, arguments)
+        planned = await _plan(scan, arguments, check)
     return {
+        "schemaProblem": check.problem,
+        "schemaWarning": check.warning,
         "topics": planned.counts.most_common(),
         "readsFrom": sorted(planned.sources),
         "total": planned.counts.total(),
@@ -126,9 +168,11 @@ async def resend(session: Session, arguments: Arguments) -> Json:
     send them again.
     """
     topic, selection = arguments.text("name"), _chosen(arguments, dict(arguments.places("before")))
+    check = SchemaCheck(session.codecs if arguments.is_true("checkSchema") else None)
     failure = None
     async with _scan(session, topic, selection) as scan:
-        planned = await _plan(scan, arguments)
+        planned = await _plan(scan, arguments, check)
+        check.require_no_problem()
         client = _client(session) | {"delivery_timeout_ms": 1000 * _TIMEOUT_S}
         resender = Resender(scan, planned, client)
         try:
@@ -159,12 +203,16 @@ def _chosen(arguments: Arguments, before: dict[int, int]) -> Selection:
     return _selection(arguments, [OffsetRange(n, 0, end - 1) for n, end in before.items()])
 
 
-async def _plan(scan: Scan, arguments: Arguments) -> ResendPlan:
+async def _plan(scan: Scan, arguments: Arguments, check: SchemaCheck) -> ResendPlan:
     to_topic = arguments.text("to", "").strip() or None
     if to_topic == arguments.text("name"):
         raise RequestError("The target must be a topic other than the dead-letter topic.")
     confirmed = set(arguments.text("confirmed").split(",")) if arguments.has("confirmed") else None
-    return await plan_resend(scan, to_topic, confirmed)
+
+    async def add(letter: DeadLetter, topic: str) -> None:
+        await check.add(topic, _failed_record(letter), f"the dead letter {letter.position}")
+
+    return await plan_resend(scan, to_topic, confirmed, add)
 
 
 @asynccontextmanager
@@ -180,10 +228,18 @@ def _client(session: Session) -> dict[str, Any]:
     return options
 
 
-def _row(letter: DeadLetter) -> Json:
+def _failed_record(letter: DeadLetter) -> Record:
+    return Record(-1, -1, letter.key, letter.record.value, letter.headers)
+
+
+def _cut(text: str | None) -> str | None:
+    return f"{text[:_CHARACTERS]}…" if text and len(text) > _CHARACTERS else text
+
+
+async def _row(letter: DeadLetter, decoder: RegistryDecoder) -> Json:
     record, origin = letter.record, letter.origin
     assert origin is not None, "a listed dead letter must name its original record"
-    key = None if letter.key is None else letter.key[:_CHARACTERS].decode(errors="backslashreplace")
+    await decoder.prepare([keyed := _failed_record(letter)._replace(value=None)])
     return {
         "partition": record.partition,
         "offset": long(record.offset),
@@ -193,9 +249,9 @@ def _row(letter: DeadLetter) -> Json:
             "partition": origin.partition,
             "offset": long(origin.offset),
         },
-        "group": letter.group and letter.group[:_CHARACTERS],
+        "group": _cut(letter.group),
         "attempts": long(letter.attempts),
-        "key": key,
+        "key": show(decoder.part(keyed, "key"), letter.key, _CHARACTERS, ""),
         "hasContent": letter.has_content,
-        "cause": letter.cause and letter.cause[:_CHARACTERS],
+        "cause": _cut(letter.cause),
     }

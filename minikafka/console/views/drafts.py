@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from collections import Counter
+from http import HTTPStatus
 from typing import Final
 
 from minikafka.console.arguments import Arguments, Json, RequestError
 from minikafka.console.reading.formats import show
+from minikafka.console.views.dead_letters import as_resent
 from minikafka.console.views.records import decoder_for, named_entry
 from minikafka.console.views.writing import chosen_codec
 from minikafka.console.watching.session import Session
-from minikafka.operations.dead_letters import parse_dead_letter
 from minikafka.operations.schema_codecs import Codec
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
 from minikafka.operations.selecting.decoding import Decoder
 from minikafka.records.record import Record
-from minikafka_client import ConsumerRecord
 
 _EDITED_CHARACTERS: Final = 1 << 20
 _EDITED_HEADERS: Final = 100
@@ -27,19 +27,25 @@ async def draft(session: Session, arguments: Arguments) -> Json:
 
     The key, the value or the list of headers is null if it is too large to be edited.
     """
-    record = (await named_entry(session, arguments)).record
-    decoder = decoder_for(session, arguments)
+    source = await as_resent(session, await named_entry(session, arguments))
+    record, decoder = source.record, decoder_for(session, arguments, source.topic)
     await decoder.prepare([record])
     parts: Json = {part: _part(decoder, record, part) for part in PARTS}
-    return parts | {"headers": _headers(record), "origin": _origin(record)}
+    return parts | {"headers": _headers(record), "topic": source.topic, "note": source.note}
 
 
 async def schema(session: Session, arguments: Arguments) -> Json:
     """Describe the schema that the route `record/write` would use to encode a record's key or
-    value. The `part` argument is either `key` or `value`.
+    value. The `part` argument is either `key` or `value`. If the registry has no such schema, the
+    `example` is null, and the `label` says so.
     """
     part: Part = "key" if arguments.choice("part", PARTS) == "key" else "value"
-    codec = await chosen_codec(session, arguments, arguments.text("name"), part)
+    try:
+        codec = await chosen_codec(session, arguments, arguments.text("name"), part)
+    except RequestError as error:
+        if error.status != HTTPStatus.NOT_FOUND:
+            raise
+        return {"label": str(error), "messages": [], "example": None}
     try:
         example = codec.example(arguments.text(f"{part}Message", "") or None)
     except ValueError as error:
@@ -75,17 +81,6 @@ def _editing_note(codec: Codec, document: Document, payload: bytes) -> str:
     if document.message is None or Counter(again.indexes + again.data) == Counter(payload):
         return ""
     return "The record may have fields that its schema does not know. Editing drops them."
-
-
-def _origin(record: Record) -> Json | None:
-    """Return the topic and partition to which a dead letter should be sent back.
-
-    A dead letter without content has none, because its copy would be a tombstone there.
-    """
-    letter = parse_dead_letter(ConsumerRecord("", 0, *record))
-    if letter.origin is None or not letter.has_content:
-        return None
-    return {"name": letter.origin.topic, "partition": letter.origin.partition}
 
 
 def _headers(record: Record) -> list[Json] | None:

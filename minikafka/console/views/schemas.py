@@ -18,6 +18,7 @@ from minikafka_client.schema_registry import RegisteredSchema, Schema, SchemaReg
 from minikafka_client.schema_registry.lag import is_not_found
 from minikafka_client.schema_registry.subjects import checked_subject
 
+_UNKNOWN_SUBJECT: Final = 40401
 _SUBJECTS_A_SECOND: Final = 10
 _REQUESTS_AT_ONCE: Final = 4
 _SHOWN_CHARACTERS: Final = 200_000
@@ -92,7 +93,9 @@ async def single(session: Session, arguments: Arguments) -> Json:
         other = None if against is None else await registry.get_version(subject, against)
     except SchemaRegistryError as error:
         if is_not_found(error):
-            raise RequestError(str(error), HTTPStatus.NOT_FOUND) from None
+            what = "subject" if error.error_code == _UNKNOWN_SUBJECT else "such version of"
+            text = f"The registry has no {what} {subject}. It may have been deleted."
+            raise RequestError(text, HTTPStatus.NOT_FOUND) from None
         raise
     text = _text(shown.schema)
     return _identity(shown) | {

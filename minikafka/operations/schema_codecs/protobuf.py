@@ -79,7 +79,7 @@ class ProtobufFormat:
         return Encoded(message.SerializeToString(), write_indexes(indexes))
 
     def example(self, message: str | None) -> object:
-        return to_json(self._class(message), b"")[0]
+        return _example(self._class(message))
 
     def _class(self, message: str | None) -> type[Message]:
         if self._problem:
@@ -128,7 +128,31 @@ class LocalProtobufFormat:
         return Encoded(message.SerializeToString())
 
     def example(self, message: str | None) -> object:
-        return to_json(self._class, b"")[0]
+        return _example(self._class)
+
+
+def _example(kind: type[Message]) -> object:
+    """Return a message in which every field is present, but only the first member of each oneof.
+
+    A message type is filled only where it first occurs, which keeps a recursive type finite.
+    """
+    filled = set()
+
+    def fill(message: Any) -> None:
+        filled.add(message.DESCRIPTOR)
+        for field in message.DESCRIPTOR.fields:
+            oneof = field.containing_oneof
+            if not field.has_presence or (oneof and message.WhichOneof(oneof.name)):
+                continue
+            if field.message_type is None:
+                setattr(message, field.name, field.default_value)
+            else:
+                getattr(message, field.name).SetInParent()
+                if field.message_type not in filled:
+                    fill(getattr(message, field.name))
+
+    fill(example := kind())
+    return to_json(kind, example.SerializePartialToString())[0]
 
 
 def _document(kind: type[Message], encoded: bytes, payload: bytes, doubt: str) -> Document:

@@ -212,7 +212,7 @@ def test_dead_letter_of_spring_goes_back_to_its_origin(tools, prefix):
         (row,) = console.get("dead-letters", name="dead", group="billing")["rows"]
         draft = console.get("record/draft", name="dead", partition=0, offset=2)
     assert (row["origin"]["offset"], row["cause"]) == ("49", "Cause")
-    assert draft["origin"] == {"name": "t", "partition": 1}
+    assert (draft["topic"], [each["name"] for each in draft["headers"]]) == ("t", ["trace"])
     tools.run("dead-letters resend dead 0:2")
     (sent,) = (each for each in tools.cluster.records("t") if each.value == b"spring")
     assert (sent.partition, list(sent.headers)) == (1, [("trace", b"1")])

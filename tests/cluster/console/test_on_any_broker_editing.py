@@ -190,6 +190,55 @@ def test_data_without_a_schema_needs_confirmation_if_the_topic_has_one(console, 
     assert stored(console, name, copy, "key") == b"k"
 
 
+def test_data_must_match_a_version_of_the_topics_subject(console, topic, registry):
+    name = topic()
+    old = registry.add(f"{name}-value", PAYMENT)
+    latest = registry.add(f"{name}-value", {**PAYMENT, "doc": "A later version."})
+    foreign = registry.add(f"{name}-other", '"long"')
+    write = partial(console.post, "record/write", name=name, keyAs="null", checkSchema=True)
+    for form, reason in (
+        ({"value": "5", "valueAs": "int64"}, "id 0 is not in that subject"),
+        ({"value": "5", "valueAs": "registry", "valueSchema": f"{name}-other"}, "not in that"),
+        ({"value": framed(foreign, b"\2").hex(), "valueAs": "hex"}, "not in that subject"),
+        ({"value": framed(latest, b"\2").hex(), "valueAs": "hex"}, "does not match schema"),
+    ):
+        with pytest.raises(Refused, match=reason):
+            write(**form)
+    assert write(value=framed(old, b"\2\0").hex(), valueAs="hex") == {"partition": 0, "offset": "0"}
+
+
+def test_copy_that_loses_its_schema_id_header_is_refused(console, topic, producer, registry):
+    name = topic()
+    head = framed(registry.add(f"{name}-value", PAYMENT), b"")
+    producer.send(name, b"\2\0", headers=[("__value_schema_id", head)])
+    copy = {"name": name, "partition": 0, "offset": 0, "to": name, "checkSchema": True}
+    with pytest.raises(Refused, match="no schema id"):
+        console.post("record/resend", **copy, headers=[])
+    assert console.post("record/resend", **copy)["offset"] == "1"
+
+
+@pytest.mark.parametrize("status", [401, 403, 404, 500])
+def test_only_a_denied_lookup_lets_a_write_pass(console, topic, registry, monkeypatch, status):
+    name = topic()
+    monkeypatch.setattr(registry, "status", status)
+    write = partial(console.post, "record/write", name=name, key="k", value="v", checkSchema=True)
+    if status in (401, 403):
+        assert f"HTTP {status}" in write()["warning"]
+    else:
+        with pytest.raises(Refused, match=f"cannot be checked for a schema: schema .* {status}"):
+            write()
+        assert console.everything(name) == []
+
+
+def test_mistyped_keys_and_partitions_are_explained(console, topic, registry):
+    registry.add(f"{(name := topic())}-key", '"string"')
+    with pytest.raises(Refused, match="A string needs quotes"):
+        console.post("record/write", name=name, key="abc", keyAs="registry", value="")
+    for text in ("x", "2-1"):
+        with pytest.raises(Refused, match=f"“{text}” is neither a partition nor an ascending"):
+            console.get("records", name=name, partitions=f"0, {text}")
+
+
 def test_large_avro_value_is_decoded_in_the_list(console, topic, producer, registry):
     name = topic()
     text = registry.add(f"{name}-value", '"bytes"')

@@ -49,9 +49,11 @@ def test_subject_with_any_name_is_compared_across_a_deleted_version(console):
     view = console.get("schema", name=SUBJECT)
     assert (view["versions"], view["against"]) == ([1, 3], 1)
     assert ["added", '      "name": "currency",'] in view["changes"]
-    with pytest.raises(Refused) as refusal:
+    with pytest.raises(Refused, match="The registry has no such version of") as refusal:
         console.get("schema", name=SUBJECT, version=2)
     assert refusal.value.status == 404
+    with pytest.raises(Refused, match="The registry has no subject gone"):
+        console.get("schema", name="gone")
 
 
 def test_check_gives_reasons_and_registers_nothing(console):

@@ -54,18 +54,18 @@ def reject_videos(cluster: Cluster) -> None:
     """Have a share group reject three videos, for which the broker writes dead letters."""
     cluster.create_topic("videos", 1)
     cluster.create_topic("dlq.videos", 1, config={"errors.deadletterqueue.group.enable": "true"})
+    asyncio.run(reject_all_videos(cluster.bootstrap))
 
-    async def reject() -> None:
-        async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
-            configs = {"errors.deadletterqueue.topic.name": "dlq.videos"}
-            await admin.alter_configs(ResourceType.GROUP, "renderers", configs)
-            for name in (b"intro", b"talk", b"outro"):
-                await producer.send("videos", name, headers={"codec": b"av1"})
-        consumer = ShareConsumer(cluster.bootstrap, "videos", group="renderers", start="earliest")
-        async with consumer:
-            async for record in consumer.records():
-                consumer.reject(record)
-                if record.offset == 2:
-                    break
 
-    asyncio.run(reject())
+async def reject_all_videos(bootstrap: str) -> None:
+    async with Admin(bootstrap) as admin, Producer(bootstrap) as producer:
+        configs = {"errors.deadletterqueue.topic.name": "dlq.videos"}
+        await admin.alter_configs(ResourceType.GROUP, "renderers", configs)
+        for name in (b"intro", b"talk", b"outro"):
+            await producer.send("videos", name, headers={"codec": b"av1"})
+    consumer = ShareConsumer(bootstrap, "videos", group="renderers", start="earliest")
+    async with consumer:
+        async for record in consumer.records():
+            consumer.reject(record)
+            if record.offset == 2:
+                break

@@ -8,6 +8,8 @@ from uuid import UUID
 
 import fastavro
 import pytest
+from google.protobuf import text_format
+from google.protobuf.descriptor_pb2 import FileDescriptorSet
 from google.protobuf.struct_pb2 import ListValue
 from harness.schemas.protobuf_schemas import add_shop_schema
 from harness.schemas.registry_stand_in import standing_in
@@ -15,6 +17,7 @@ from harness.schemas.registry_stand_in import standing_in
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.avro import AvroFormat
 from minikafka.operations.schema_codecs.documents import Document
+from minikafka.operations.schema_codecs.protobuf import LocalProtobufFormat
 from minikafka.operations.schema_codecs.protobuf_repair import repaired
 from minikafka_client.schema_registry import Schema
 from minikafka_client.schema_registry.schemas import ResolvedSchema
@@ -136,6 +139,27 @@ async def test_protobuf_uses_names_imports_and_the_chosen_message():
     }
     with pytest.raises(ValueError, match='no field named "unit_price"'):
         encode(codec, text)
+
+
+def test_protobuf_example_has_optional_and_message_fields_and_one_member_of_a_oneof():
+    files = """file {
+        name: "a" syntax: "proto3"
+        dependency: ["google/protobuf/struct.proto", "google/protobuf/any.proto"]
+        message_type {
+          name: "A" oneof_decl { name: "payment" } oneof_decl { name: "_note" }
+          field { name: "card" number: 1 type: TYPE_INT32 oneof_index: 0 }
+          field { name: "iban" number: 2 type: TYPE_STRING oneof_index: 0 }
+          field { name: "note" number: 3 type: TYPE_STRING oneof_index: 1 proto3_optional: true }
+          field { name: "next" number: 4 type_name: "A" }
+          field { name: "free" number: 5 type_name: "google.protobuf.Value" }
+          field { name: "any" number: 6 type_name: "google.protobuf.Any" }
+        }
+    }"""
+    descriptors = text_format.Parse(files, FileDescriptorSet()).SerializeToString()
+    codec = Codec(None, "PROTOBUF", LocalProtobufFormat(descriptors, "A"))
+    example = json.loads(codec.example())
+    assert example == {"card": 0, "note": "", "next": {}, "free": None, "any": {}}
+    assert json.loads(codec.decode(encode(codec, codec.example())).text) == example
 
 
 async def test_protobuf_without_descriptors_is_read_by_number_and_is_not_written():

@@ -1,6 +1,6 @@
 // Form fields, buttons, tabs and pagination links.
 
-import { changed, replaceQuery } from "../core/address.js";
+import { changed, here, replaceQuery } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { count } from "../core/format.js";
 
@@ -26,6 +26,13 @@ export function select(labels, props) {
 /** @param {Event} event */
 export function entered(event) {
   return /** @type {HTMLInputElement} */ (event.target).value;
+}
+
+/** Return the URL's query, including what the user has typed into a field but not yet entered. */
+export function enteredQuery() {
+  // On a touch screen, tapping a button does not always take the focus from a field.
+  if (document.activeElement instanceof HTMLInputElement) document.activeElement.blur();
+  return here().query;
 }
 
 /**

@@ -42,6 +42,8 @@ export class PartEditor {
     this.original = original && { ...this.state };
     /** @type {SchemaChoice | null} */
     this.schema = null;
+    /** @type {string | undefined} The latest example, which another schema's example replaces. */
+    this.example = undefined;
     this.problem = "";
     this.hasSchema = false;
   }
@@ -56,14 +58,21 @@ export class PartEditor {
     return plain(this.state) !== plain(this.original);
   }
 
+  /** Whether the key is sent as null, because all records with an empty key share a partition. */
+  get isBlankKey() {
+    return this.part === "key" && this.state.as === "text" && !this.state.text && this.isEdited;
+  }
+
   /** Whether the topic has a schema that the entered data does not use. */
   get lacksSchema() {
-    return this.hasSchema && this.isEdited && !["registry", "null"].includes(this.state.as);
+    const isPlain = !this.isBlankKey && !["registry", "null"].includes(this.state.as);
+    return this.hasSchema && this.isEdited && isPlain;
   }
 
   arguments() {
     const { part, state } = this;
     if (!this.isEdited) return {};
+    if (this.isBlankKey) return { keyAs: "null" };
     const schema = { [`${part}Schema`]: state.schema, [`${part}Message`]: state.message };
     return { [part]: state.text, [`${part}As`]: state.as, ...schema };
   }
@@ -72,23 +81,25 @@ export class PartEditor {
   async start() {
     if (!about()?.registry) return;
     await this.lookUp();
-    this.hasSchema = this.schema !== null;
-    if (!this.schema || this.original || this.state.text || this.state.as !== "text") return;
-    Object.assign(this.state, { as: "registry", text: this.schema.example });
+    const text = this.schema?.example;
+    this.hasSchema = Boolean(text);
+    if (!text || this.original || this.state.text || this.state.as !== "text") return;
+    Object.assign(this.state, { as: "registry", text });
   }
 
   async lookUp() {
     const { topic: name, part, state } = this;
-    const example = this.schema?.example;
+    const example = this.example;
     const choice = { [`${part}Schema`]: state.schema, [`${part}Message`]: state.message };
     try {
       this.schema = /** @type {SchemaChoice} */ (
         await get("record/schema", { name, part, ...choice })
       );
       this.problem = "";
+      this.example = this.schema.example ?? example;
       const isUntouched = !state.text || state.text === example;
       if (state.as === "registry" && isUntouched && example !== undefined) {
-        state.text = this.schema.example;
+        state.text = this.schema.example ?? state.text;
       }
     } catch (error) {
       this.schema = null;
@@ -105,7 +116,9 @@ export class PartEditor {
     const rows = Math.min(most, Math.max(least, state.text.split("\n", most).length));
     const text = { ...CODE, ...bound(state, "text"), name: part, rows, disabled: isNull };
     const kinds = about()?.registry ? { ...KINDS, registry: "Schema registry" } : KINDS;
-    const emptyHint = !state.text && "An empty field is sent as zero bytes, not as null.";
+    const emptyHint = this.isBlankKey
+      ? "A blank key is sent as null. For a key of zero bytes, choose Hex."
+      : !state.text && "An empty field is sent as zero bytes, not as null.";
     return h(
       "div.editor",
       { key: part },
@@ -132,7 +145,7 @@ export class PartEditor {
     const messages = this.schema?.messages ?? [];
     const choices = Object.fromEntries(messages.map((each) => [each, each]));
     const message = { ...bound(state, "message"), value: state.message || messages[0] };
-    const hint = this.schema?.label ?? this.problem;
+    const hint = this.schema?.label;
     return h(
       "div.pair.even",
       null,
@@ -148,10 +161,11 @@ export class HeadersEditor {
   constructor(original = []) {
     this.original = JSON.stringify(original);
     this.rows = original;
+    this.stored = new Set(original);
   }
 
   arguments() {
-    const headers = this.rows.filter(({ name, value }) => name || value);
+    const headers = this.rows.filter((row) => row.name || row.value || this.stored.has(row));
     return JSON.stringify(this.rows) === this.original ? {} : { headers };
   }
 

@@ -2,7 +2,6 @@
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
-import { about } from "../core/live.js";
 import { get, post } from "../core/server.js";
 import { field } from "./controls.js";
 import { openForm, watchUser } from "./dialog.js";
@@ -13,6 +12,17 @@ import { HeadersEditor, PartEditor } from "./record-editors.js";
 /** @typedef {{ partition: number, offset: Long, warning?: string }} Written */
 
 const PARTS = /** @type {const} */ (["key", "value"]);
+
+/** Return the checkbox with which the user allows a write that has failed the schema check. */
+export function skipCheckBox() {
+  const box = h("input", { type: "checkbox", name: "withoutSchema" });
+  return h("label.check", { key: "allow" }, box, "Allow data without a schema check");
+}
+
+/** Return whether the server has refused a write that the checkbox allows. @param {unknown} error */
+export function failedCheck(error) {
+  return String(error).includes("without a schema check");
+}
 
 /** @param {string} name */
 export function writeRecord(name) {
@@ -36,24 +46,26 @@ export async function editRecord(record, kind) {
   /** @type {Draft} */
   const draft = await get("record/draft", record);
   if (!isWaiting()) return;
-  const proposed = draft.origin?.name ?? name;
   const parts = PARTS.flatMap((part) =>
-    draft[part] ? new PartEditor(proposed, part, draft[part]) : [],
+    draft[part] ? new PartEditor(draft.topic, part, draft[part]) : [],
   );
   const tooLarge = [...PARTS, /** @type {const} */ ("headers")].filter((part) => !draft[part]);
   const target = { name: "toPartition", type: "number", min: 0, placeholder: "automatic" };
-  const hint = "The same topic and key keep the partition.";
+  const hint = "The original topic and key keep their partition.";
   openRecordForm(name, {
     title: `Edit and resend partition ${partition}, offset ${offset} of ${name}`,
     action: "Send",
     editors: draft.headers ? [...parts, new HeadersEditor(draft.headers)] : parts,
-    below: [
+    above: [
+      draft.note && notice("info", draft.note),
       h(
         "div.pair.even",
         { key: "target" },
-        field("Target topic", h("input", { name: "to", value: proposed, required: true })),
-        field("Partition", h("input", { ...target, value: draft.origin?.partition ?? "" }), hint),
+        field("Target topic", h("input", { name: "to", value: draft.topic, required: true })),
+        field("Partition", h("input", target), hint),
       ),
+    ],
+    below: [
       tooLarge.length > 0 && notice("info", `Too large to edit here: ${tooLarge.join(", ")}.`),
       kind !== "record" &&
         notice("warn", "This record's transaction is not committed, but consumers see the copy."),
@@ -70,10 +82,11 @@ export async function editRecord(record, kind) {
  * @param {string} form.title
  * @param {string} form.action
  * @param {(PartEditor | HeadersEditor)[]} form.editors
+ * @param {Child} [form.above]
  * @param {Child} form.below
  * @param {(content: object, values: Query) => Promise<Written>} form.send
  */
-function openRecordForm(name, { title, action, editors, below, send }) {
+function openRecordForm(name, { title, action, editors, above, below, send }) {
   const parts = editors.filter((each) => each instanceof PartEditor);
   let wasRefused = false;
   const redraw = openForm({
@@ -83,13 +96,14 @@ function openRecordForm(name, { title, action, editors, below, send }) {
     body: (_, draw) => {
       const lacking = parts.filter((each) => each.lacksSchema).map((each) => each.part);
       const warning = `The topic has a schema for its ${lacking.join(" and ")}, which this record does not use.`;
-      const allow = h("input", { type: "checkbox", name: "withoutSchema" });
+      const problem = parts.find((each) => each.problem)?.problem;
       return [
+        above,
         editors.map((each) => each.draw(draw)),
         below,
+        problem && notice("warn", "The schema could not be looked up. ", problem),
         lacking.length > 0 && notice("warn", warning),
-        (lacking.length > 0 || wasRefused) &&
-          h("label.check", { key: "allow" }, allow, "Allow data without a schema"),
+        (lacking.length > 0 || wasRefused) && skipCheckBox(),
       ];
     },
     submit: async (values) => {
@@ -97,8 +111,8 @@ function openRecordForm(name, { title, action, editors, below, send }) {
       try {
         return await send({ ...content, checkSchema: !("withoutSchema" in values) }, values);
       } catch (error) {
-        // Only the server knows whether another target topic has a schema.
-        wasRefused = Boolean(about()?.registry) && String(error).includes("without a schema");
+        // Only the server knows whether the data matches the target topic's schema.
+        wasRefused ||= failedCheck(error);
         throw error;
       }
     },

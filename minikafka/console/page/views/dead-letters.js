@@ -5,11 +5,13 @@ import { h } from "../core/dom.js";
 import { count, moment, plural } from "../core/format.js";
 import { live, mayChangeTopic, redraw, refresh, repeated } from "../core/live.js";
 import { get, post } from "../core/server.js";
-import { button, entered, field } from "../parts/controls.js";
+import { button, entered, enteredQuery, field } from "../parts/controls.js";
 import { openForm, report } from "../parts/dialog.js";
 import { figure } from "../parts/figures.js";
 import { tally } from "../parts/outage.js";
 import { empty, groupLink, loaded, notice, table } from "../parts/panels.js";
+import { content } from "../parts/record-content.js";
+import { failedCheck, skipCheckBox } from "../parts/record-form.js";
 import { sortedAs } from "../parts/sorting.js";
 import { topicFrame } from "../parts/topic-frame.js";
 
@@ -17,15 +19,18 @@ import { topicFrame } from "../parts/topic-frame.js";
 
 const CRITERIA = { cause: "Cause contains", origin: "Original topic", group: "Group" };
 const LIKELY_NAME = /dead|dlq|dlt/i;
-/** The positions that are ticked in the list that `key` identifies. */
+/** The positions that are ticked on any page of the list that `key` identifies. */
 let ticked = { key: "", places: /** @type {Set<string>} */ (new Set()) };
 
 /** @param {Query} query */
 export function deadLettersView(query) {
   const key = `dead-letters${encode(query)}`;
-  if (ticked.key !== key) ticked = { key, places: new Set() };
+  const listKey = encode({ ...query, cursor: null });
+  if (ticked.key !== listKey) ticked = { key: listKey, places: new Set() };
+  // The previous list stays while the next one loads, because a click on its buttons may have begun.
+  const subject = `dead-letters ${query.name}`;
   /** @type {import("../core/live.js").Live<DeadLetterPage>} */
-  const page = repeated(key, key, Infinity, (signal) => get("dead-letters", query, signal));
+  const page = repeated(key, subject, Infinity, (signal) => get("dead-letters", query, signal));
   const fields = Object.entries(CRITERIA).map(([name, label]) => {
     const onchange = (/** @type {Event} */ event) => {
       location.hash = changed({ [name]: entered(event).trim() || null, cursor: null });
@@ -47,7 +52,10 @@ function list(page, query) {
   const isFiltered = Boolean(cause || origin || group);
   const places = [...ticked.places];
   const some = () => resendForm({ name, places: places.join() });
-  const all = () => resendForm({ name, cause, origin, group });
+  const all = () => {
+    const { cause, origin, group } = enteredQuery();
+    resendForm({ name, cause, origin, group });
+  };
   const actions = [
     button("Refresh", refresh, { class: "quiet small" }),
     mayResend && [
@@ -59,12 +67,13 @@ function list(page, query) {
   const status = [
     h("b", null, tally({ ...page, total }, "dead letter"), page.next && " on this page"),
     page.others > 0 && h("span.muted", null, `${plural(page.others, "other record")} skipped`),
+    places.length > 0 && h("span.muted", null, `${count(places.length)} selected`),
   ];
   const top = h("header", null, h("div.row", null, status), h("div.row", null, actions));
   const titles = ["Position", "Cause", "Original record", "Key", "Group", "#Attempts", "Time"];
   const rows = page.rows.map((letter) => row(name, letter, mayResend));
-  const content = rows.length ? table(titles, rows, "") : whyEmpty(page, name, isFiltered);
-  return h("section.card.letters-list", { key: "letters" }, top, content);
+  const body = rows.length ? table(titles, rows, "") : whyEmpty(page, name, isFiltered);
+  return h("section.card.letters-list", { key: "letters" }, top, body);
 }
 
 /**
@@ -101,8 +110,7 @@ function row(name, letter, mayResend) {
 
 /** @param {DeadLetter} letter */
 function keyCell({ key, hasContent }) {
-  if (!hasContent) return h("span.muted", null, "not copied");
-  return key === null ? h("span.absent", null, "null") : h("span.content", null, key);
+  return hasContent ? content(key) : h("span.muted", null, "not copied");
 }
 
 /** @param {DeadLetterPage} page @param {string} name @param {boolean} isFiltered */
@@ -132,13 +140,21 @@ function pager({ next }, { cursor }) {
   );
 }
 
+/** Say which dead letters a resend includes. @param {Changes} choice */
+function scope(choice) {
+  const given = Object.entries(CRITERIA).filter(([name]) => choice[name]);
+  const criteria = given.map(([name, label]) => `${label}: “${choice[name]}”`).join(", ");
+  const all = criteria ? `Only the matches are resent. ${criteria}.` : "No filter applies.";
+  return h("p", null, choice.places ? "Only the selected dead letters are resent." : all);
+}
+
 /** @param {Changes} choice */
 function resendForm(choice) {
   const target = h("input", { name: "to", placeholder: "each record's original topic" });
   const hint = "Every group that reads the topic receives the records again.";
   openForm({
     title: `Resend dead letters from ${choice.name}`,
-    body: () => field("Target topic", target, hint),
+    body: () => [scope(choice), field("Target topic", target, hint)],
     action: "Preview the resend",
     onlyReads: true,
     submit: ({ to }) => post("dead-letters/plan", { ...choice, to }),
@@ -183,15 +199,26 @@ function confirm(choice, plan) {
       `The original records are read from ${plan.readsFrom.join(", ")}. Any writer of ` +
         `${choice.name} can name a topic in a dead letter's headers.`,
     );
+  const doubt = plan.schemaProblem || plan.schemaWarning;
+  let wasRefused = false;
   openForm({
     title: `${choice.name}: Resend ${plural(plan.total, "dead letter")}?`,
-    body: () => [reads, byTopic(plan.topics), skipped, copies, gaps, h("p.muted", null, warning)],
+    body: () => [
+      [scope(choice), reads, byTopic(plan.topics), skipped, copies, gaps],
+      doubt && notice("warn", doubt),
+      (plan.schemaProblem || wasRefused) && skipCheckBox(),
+      h("p.muted", null, warning),
+    ],
     action: "Resend",
-    submit: async () => {
+    submit: async (values) => {
       // The user may tick other dead letters before the response arrives.
       const { places } = ticked;
       const sent = [...places];
-      const result = await post("dead-letters/resend", choice);
+      const checked = { ...choice, checkSchema: !("withoutSchema" in values) };
+      const result = await post("dead-letters/resend", checked).catch((error) => {
+        wasRefused ||= failedCheck(error);
+        throw error;
+      });
       for (const place of sent) places.delete(place);
       return result;
     },

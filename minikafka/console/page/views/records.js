@@ -1,12 +1,13 @@
 // The record browser, which reads a topic from either end, an offset or a time. It can also search
 // and filter the records, and follow new ones.
 
-import { changed } from "../core/address.js";
+import { changed, encode } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { count, plural } from "../core/format.js";
+import { redraw } from "../core/live.js";
 import { finishLoading, place, readAgain, turnTo } from "../core/position.js";
 import { download } from "../core/server.js";
-import { button } from "../parts/controls.js";
+import { button, enteredQuery } from "../parts/controls.js";
 import { copyButton } from "../parts/copy-button.js";
 import { attempt, openForm, report } from "../parts/dialog.js";
 import { icon } from "../parts/icons.js";
@@ -18,12 +19,40 @@ import { topicFrame } from "../parts/topic-frame.js";
 
 /** @typedef {import("../parts/record-reading.js").Records} Records */
 
+/** @typedef {(page: Records, query: Query) => unknown} Export */
+
 const MAX_TRAIL = 100;
+/** @type {{ key: string, action: Export } | null} An export that waits for its list to load. */
+let awaited = null;
 
 /** @param {Query} query */
 export function recordsView(query) {
-  const records = loaded(readRecords(query), (page) => list(page, query));
-  return [topicFrame(query.name ?? ""), recordToolbar(query), records];
+  const reading = readRecords(query);
+  if (awaited?.key !== encode(query) || reading.error) awaited = null;
+  const records = loaded(reading, (page) => list(page, query));
+  // The button stays while a list loads, because a click on it may have entered the list's filter.
+  const actions = [h("div"), h("div.row", null, exportButton(null, query))];
+  const loading = h("section.card", { key: "records" }, h("header", null, actions), records);
+  const isLoading = !reading.value && !reading.error;
+  return [topicFrame(query.name ?? ""), recordToolbar(query), isLoading ? loading : records];
+}
+
+/**
+ * Run an export on the list that the fields describe, after it has loaded if they have just changed.
+ * @param {Export} action @param {Records | null} page @param {Query} query
+ */
+function exportEntered(action, page, query) {
+  const key = encode(enteredQuery());
+  if (page && key === encode(query)) return action(page, query);
+  awaited = { key, action };
+  return redraw();
+}
+
+/** @param {Records | null} page @param {Query} query */
+function exportButton(page, query) {
+  const save = () => exportEntered(exportPage, page, query);
+  const look = { key: "export", class: "quiet small" };
+  return button([icon("download"), "Export this page"], save, look);
 }
 
 /** @param {Records} page @param {Query} query */
@@ -32,13 +61,18 @@ function list(page, query) {
   const isFollowing = query.order === "follow";
   const hasRecords = page.records.length > 0;
   if (!hasRecords && !page.isBusy) finishLoading();
-  const save = () => exportPage(page, query.name ?? "");
+  if (awaited && !page.isBusy) {
+    const { action } = awaited;
+    awaited = null;
+    if (hasRecords) queueMicrotask(() => action(page, query));
+  }
+  const all = () => exportEntered(exportAll, page, query);
   const newer = page.newer !== "0" && plural(page.newer, "newer offset");
   const actions = [
     newer && h("span.muted", null, newer),
     !isFollowing && button([icon("refresh"), "Refresh"], readAgain, { class: "quiet small" }),
-    hasRecords && button([icon("download"), "Export this page"], save, { class: "quiet small" }),
-    page.command && exportAllButton(page.command, query),
+    page.command && button("Export all matches", all, { class: "quiet small" }),
+    hasRecords && exportButton(page, query),
   ];
   const status = isFollowing ? "Waiting for new records" : progress(page, query);
   const top = h("header", null, h("div.row.status", null, status), h("div.row", null, actions));
@@ -81,8 +115,9 @@ function whyEmpty({ isBusy, next, missing }, { search, filter }) {
   return ["No record matches. ", isCondition && h("a", { href: asFilter }, "Use it as a filter")];
 }
 
-/** @param {string} command @param {Query} query */
-function exportAllButton(command, { name, keyAs, valueAs, headersAs, offset, order }) {
+/** @type {Export} */
+function exportAll({ command }, { name, keyAs, valueAs, headersAs, offset, order }) {
+  if (!command) return;
   let text = "This command prints all committed matches. Add -F if you need credentials.";
   if (keyAs || valueAs || headersAs) {
     text += " It ignores the formats that you chose, so its matches can differ from this list.";
@@ -90,14 +125,21 @@ function exportAllButton(command, { name, keyAs, valueAs, headersAs, offset, ord
   if (offset && order === "newest") text += ` It also prints those after offset ${offset}.`;
   const copy = copyButton("export", "command", () => command);
   const body = () => [h("p", null, text), h("p", null, h("code", null, command)), copy];
-  const title = "Export all matches";
-  return button(title, () => report(`${title} in ${name}`, body), { class: "quiet small" });
+  report(`Export all matches in ${name}`, body);
 }
 
-/** @param {Records} page @param {string} name */
-function exportPage({ records }, name) {
-  const places = records.map(({ partition, offset }) => `${partition}:${offset}`).join();
-  const save = () => download("records/export", { name, places }, `${name}.jsonl`);
+/** @type {Export} */
+function exportPage({ records }, { name }) {
+  const kept = records.filter(({ kind }) => kind === "record");
+  const places = kept.map(({ partition, offset }) => `${partition}:${offset}`).join();
+  async function save() {
+    const asked = { name, places, skipsDeleted: 1 };
+    const text = await (await download("records/export", asked, `${name}.jsonl`)).text();
+    const deleted = kept.length - (text.split("\n").length - 1);
+    if (!deleted) return;
+    const why = `The file lacks ${plural(deleted, "record")}, deleted since the list was read.`;
+    report(`Exported a part of this page of ${name}`, () => notice("warn", why));
+  }
   const omitted = records.filter(({ kind }) => kind === "aborted" || kind === "undecided").length;
   if (!omitted) return attempt(`export records of ${name}`, save());
   const text =
