@@ -16,7 +16,10 @@ OPTIONS = {
     "README": {},
     "producing": {},
     "blocking": {"background": ("gunicorn",)},
-    "serializers": {"background": ("minikafka registry",), "failing": ("minikafka schemas check",)},
+    "serializers": {
+        "background": ("minikafka registry",),
+        "failing": ("minikafka schemas check", "python payments.py new 6"),
+    },
     "transactions": {"background": ("python audit.py",)},
     "queues": {"background": ("python renderer.py",), "any_order": ("python renderer.py",)},
     "admin": {},
@@ -41,7 +44,8 @@ def reader(kafka, tmp_path):
 
 
 def test_every_page_is_followed():
-    followed = set(OPTIONS) | {"consuming", "services", "security"}
+    """`make hosts` follows system.md, which needs PostgreSQL and Django."""
+    followed = set(OPTIONS) | {"consuming", "services", "security", "system"}
     assert {page.stem for page in GUIDE.glob("*.md")} == followed
 
 

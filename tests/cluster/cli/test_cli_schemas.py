@@ -105,6 +105,29 @@ def test_check_gives_reasons_and_follows_the_level(cli):
     cli.run("schemas", "check", "typo", "-", "--type", "avro", stdin=b"{", code=1)
 
 
+def test_the_policy_lets_a_json_schema_gain_a_property_and_keeps_the_level(cli):
+    def schema(*names):
+        return json.dumps({"properties": {name: {"type": "string"} for name in names}})
+
+    cli.register("open", schema("a"), "--type", "json")
+    check, wider = ("schemas", "check", "open", "-", "--type", "json"), schema("a", "b").encode()
+    config = ("schemas", "compatibility", "open")
+    cli.run(*config, "--set", "full")
+    assert "--policy LENIENT" in cli.run(*check, stdin=wider, code=1).err
+    assert cli.run(*config, "--policy", "lenient").out == "FULL (LENIENT)\n"
+    cli.run(*check, stdin=wider)
+    cli.run(*config, "--set", "backward")
+    assert cli.json(*config) == {
+        "subject": "open",
+        "compatibility": "BACKWARD",
+        "policy": "LENIENT",
+    }
+    assert cli.json("schemas", "compatibility")["policy"] is None
+    cli.run(*config, "--policy", "strict")
+    cli.run(*check, stdin=wider, code=1)
+    cli.run(*config, "--policy", "loose", code=2)
+
+
 def test_deletion_is_soft_unless_it_is_confirmed_as_permanent(cli):
     def versions():
         listed = cli.json("schemas", "list", "old", "--deleted")

@@ -6,7 +6,9 @@ Here most topics have one partition on each broker.
 Two examples cannot use this cluster, because they start three brokers of their own: the nodes that
 Getting started runs by hand (`test_shipped_configs.py`), and the simulation in
 docs/testing/services.md (`simulation/kit/test_fixture.py`). web.py needs FastAPI, so
-`make hosts` runs it. migrated.py reads only one list, and customers.py reads like carts.py.
+`make hosts` runs it. That target also runs these on three brokers, because they need PostgreSQL:
+invoices/management/commands/bill.py, invoices/management/commands/repair.py and join.py.
+migrated.py reads only one list, and customers.py and payments.py read like carts.py.
 """
 
 import ast

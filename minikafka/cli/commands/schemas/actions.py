@@ -83,13 +83,17 @@ async def _check(registry: SchemaRegistry, options: Namespace) -> None:
 
 
 async def _compatibility(registry: SchemaRegistry, options: Namespace) -> None:
+    subject, policy = options.subject, options.policy
+    if policy is not None:  # This goes first, because not every registry has policies.
+        await registry.set_compatibility_policy(subject, policy)
     if options.set is not None:
-        await registry.set_compatibility(options.subject, options.set)
-    level = options.set or await registry.get_compatibility(options.subject)
+        await registry.set_compatibility(subject, options.set)
+    level = options.set or await registry.get_compatibility(subject)
     if options.json:
-        print_json({"subject": options.subject, "compatibility": level})
+        policy = policy or await registry.get_compatibility_policy(subject)
+        print_json({"subject": subject, "compatibility": level, "policy": policy})
     else:
-        sys.stdout.write(f"{printable(level)}\n")
+        sys.stdout.write(printable(level) + (f" ({policy})\n" if policy else "\n"))
 
 
 async def _delete(registry: SchemaRegistry, options: Namespace) -> None:

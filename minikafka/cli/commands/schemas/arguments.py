@@ -63,10 +63,12 @@ examples:
 """,
     "compatibility": """\
 Print or set the compatibility level of a subject or of the whole registry.
+--json also shows the policy for JSON schemas.
 
 examples:
   minikafka schemas compatibility
   minikafka schemas compatibility orders-value --set FULL
+  minikafka schemas compatibility orders-value --policy LENIENT
 """,
     "delete": """\
 Delete a subject or one of its versions. Without --permanent, existing records
@@ -126,6 +128,13 @@ def parser() -> ArgumentParser:
     )
     level.add_argument(
         "--set", type=str.upper, choices=_LEVELS, help="the compatibility level to set"
+    )
+    level.add_argument(
+        "--policy",
+        type=str.upper,
+        choices=("STRICT", "LENIENT"),
+        help="the policy to set for JSON schemas; LENIENT lets a new version add and remove "
+        "optional properties (a registry's default is STRICT)",
     )
 
     deleting = actions.add_parser("delete", help="delete a subject or one of its versions")

@@ -150,7 +150,8 @@ class KeywordRules:
                     "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
                     f"The reader adds the property '{name}', but the writer already allows it "
                     'with other values. A writer with "additionalProperties": false would allow '
-                    "the addition, and so would the config compatibilityPolicy=LENIENT",
+                    "the addition, and so would the config compatibilityPolicy=LENIENT "
+                    "(minikafka schemas compatibility SUBJECT --policy LENIENT)",
                 )
             elif name not in reader.properties:
                 yield self._reason(

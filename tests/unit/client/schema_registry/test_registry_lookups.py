@@ -170,9 +170,10 @@ async def test_a_registration_is_cached(server: StandIn, registry: SchemaRegistr
 @pytest.mark.parametrize("subject", ["", ".", ".."])
 async def test_subject_that_would_address_the_whole_registry_is_refused(server, registry, subject):
     for arguments, methods in {
-        (): "get_version list_versions get_compatibility delete_subject",
+        (): "get_version list_versions get_compatibility get_compatibility_policy delete_subject",
         (Schema('"int"'),): "register lookup is_compatible incompatibilities",
         ("NONE",): "set_compatibility",
+        ("STRICT",): "set_compatibility_policy",
         (1,): "delete_version",
     }.items():
         for method in methods.split():
