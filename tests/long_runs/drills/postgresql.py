@@ -1,4 +1,4 @@
-"""Provides the PostgreSQL server and the driver that the guide's database sink needs."""
+"""Provides the PostgreSQL server and the driver that the guides' programs need."""
 
 import os
 import shutil
@@ -22,22 +22,55 @@ def installed_driver(directory):
     return directory
 
 
-@contextmanager
-def running_server(database):
-    """Run a server on loopback that trusts the user `postgres`, and yield its address."""
-    program = max(Path("/usr/lib/postgresql").glob("*/bin/pg_ctl"), default=None)
-    if not (program := program or shutil.which("pg_ctl")):
-        pytest.fail("the drill's guide needs PostgreSQL, as in `apt-get install postgresql`")
-    user, port = "nobody" if os.geteuid() == 0 else None, free_port()  # It refuses to run as root.
-    with tempfile.TemporaryDirectory() as directory:
+class Server:
+    """A server on loopback that trusts the user `postgres`."""
+
+    def __init__(self, directory):
+        program = max(Path("/usr/lib/postgresql").glob("*/bin/pg_ctl"), default=None)
+        if not (program := program or shutil.which("pg_ctl")):
+            pytest.fail("the guides need PostgreSQL, as in `apt-get install postgresql`")
+        user = "nobody" if os.geteuid() == 0 else None  # It refuses to run as root.
         if user:
             shutil.chown(directory, user)
-        run = partial(subprocess.run, check=True, user=user, cwd=directory)
-        control = [program, "--silent", "--pgdata", "data"]
-        run([*control, "initdb", "-o", "--auth=trust --username=postgres --no-sync"])
-        run([*control, "start", "--log", "log", "-o", f"-F -h 127.0.0.1 -p {port} -k ''"])
+        self.port = free_port()
+        self.address = f"127.0.0.1:{self.port}"
+        self._control = [program, "--silent", "--pgdata", "data"]
+        self._run = partial(subprocess.run, check=True, user=user, cwd=directory)
+        self._run([*self._control, "initdb", "-o", "--auth=trust --username=postgres --no-sync"])
+
+    def start(self):
+        options = f"-F -h 127.0.0.1 -p {self.port} -k ''"
+        self._run([*self._control, "start", "--log", "log", "-o", options])
+
+    def stop(self):
+        """End the server as a crash would, without a checkpoint."""
+        self._run([*self._control, "stop", "--mode", "immediate"])
+
+    @contextmanager
+    def down(self):
+        self.stop()
         try:
-            run(["createdb", "-h", "127.0.0.1", "-p", str(port), "-U", "postgres", database])
-            yield f"127.0.0.1:{port}"
+            yield
         finally:
-            run([*control, "stop", "--mode", "immediate"])
+            self.start()
+
+
+@contextmanager
+def started_server(database):
+    """Run a `Server` that has an empty database with this name."""
+    with tempfile.TemporaryDirectory() as directory:
+        server = Server(directory)
+        server.start()
+        try:
+            where = ["-h", "127.0.0.1", "-p", str(server.port), "-U", "postgres"]
+            subprocess.run(["createdb", *where, database], check=True)
+            yield server
+        finally:
+            server.stop()
+
+
+@contextmanager
+def running_server(database):
+    """Run a server that the caller never restarts, and yield its address."""
+    with started_server(database) as server:
+        yield server.address
