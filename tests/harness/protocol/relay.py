@@ -8,7 +8,7 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NamedTuple, Self
+from typing import NamedTuple, Protocol, Self
 
 from harness.brokers.broker import RunningBroker
 from minikafka.protocol.apis import ApiKey
@@ -30,10 +30,17 @@ class Stream(NamedTuple):
         return size + await self.reader.readexactly(int.from_bytes(size))
 
 
+class Endpoint(Protocol):
+    """The address at which a broker listens."""
+
+    host: str
+    port: int
+
+
 class Proxy(ABC):
     """Accepts connections in a broker's place. A subclass decides what it forwards."""
 
-    def __init__(self, broker: RunningBroker) -> None:
+    def __init__(self, broker: Endpoint) -> None:
         self.bootstrap = ""
         self._broker = broker
         self._replacements: dict[bytes, bytes] = {}

@@ -4,7 +4,8 @@
 // heartbeat_ms, and optionally instance, isolation=read_committed and protocol=consumer (KIP-848,
 // where the broker sets the session timeout and the heartbeat interval). A secured listener also
 // needs security (its protocol), ca and certificate (PEM files, the second including its key),
-// mechanism, user and password (the token, for OAUTHBEARER).
+// mechanism, user and password (the token, for OAUTHBEARER). With errors=all, sarama also reports
+// the errors that it would only log.
 //
 // The program consumes the topic and prints one line of JSON for each event:
 //
@@ -13,6 +14,7 @@
 //	{"event":"committed"}               the command `commit` succeeded
 //	{"event":"refused","message":…}     the command `commit` failed because of a rebalance
 //	{"event":"left"}                    the command `leave` finished
+//	{"event":"error","message":…}       the library returned an error to the program
 //
 // Each line of standard input is a command. The end of the input counts as `leave`.
 package main
@@ -56,7 +58,9 @@ func main() {
 }
 
 func runMember(given settings) {
-	start := map[string]func(settings) member{"franz-go": startFranz, "sarama": startSarama}
+	start := map[string]func(settings) member{
+		"franz-go": startFranz, "sarama": startSarama, "kafka-go": startKafkaGo,
+	}
 	started := start[given["library"]](given)
 	commands := bufio.NewScanner(os.Stdin)
 	for commands.Scan() && commands.Text() != "leave" {

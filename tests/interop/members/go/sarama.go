@@ -30,12 +30,18 @@ func startSarama(given settings) member {
 	config.Consumer.Group.Heartbeat.Interval = given.duration("heartbeat_ms")
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	config.Consumer.Offsets.AutoCommit.Enable = false
+	config.Consumer.Return.Errors = given["errors"] == "all"
 	if given["isolation"] == "read_committed" {
 		config.Consumer.IsolationLevel = sarama.ReadCommitted
 	}
 	secureSarama(config, given)
 	group, err := sarama.NewConsumerGroup(strings.Split(given["bootstrap"], ","), given["group"], config)
 	must(err)
+	go func() {
+		for err := range group.Errors() {
+			say(map[string]any{"event": "error", "message": err.Error()})
+		}
+	}()
 	s := &saramaMember{group: group, topic: given["topic"]}
 	var running context.Context
 	running, s.stop = context.WithCancel(context.Background())

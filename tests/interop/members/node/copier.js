@@ -3,7 +3,7 @@
 "use strict";
 
 const { setTimeout: sleep } = require("node:timers/promises");
-const { given, say, fail } = require("./program.js");
+const { given, say, fail, importPlatformatic } = require("./program.js");
 
 const { topic, output, group: groupId, client: clientId } = given;
 const brokers = given.bootstrap.split(",");
@@ -41,14 +41,7 @@ async function copyWithKafkajs() {
 }
 
 async function copyWithPlatformatic() {
-  // The library needs Node.js 22, but this is the only newer function that the copier reaches.
-  Promise.withResolvers ??= () => {
-    const made = {};
-    made.promise = new Promise((resolve, reject) => Object.assign(made, { resolve, reject }));
-    return made;
-  };
-  // Unlike `require`, `import` ignores NODE_PATH.
-  const { Consumer, Producer } = await import(require.resolve("@platformatic/kafka"));
+  const { Consumer, Producer } = await importPlatformatic();
   const common = { clientId, bootstrapBrokers: brokers };
   const producer = new Producer(common);
   const consumer = new Consumer({ ...common, groupId, sessionTimeout, maxWaitTime: 500 });

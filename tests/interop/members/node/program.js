@@ -1,4 +1,4 @@
-// Argument parsing, event output and client setup shared by the kafkajs programs.
+// Argument parsing, event output and client setup shared by the Node.js programs.
 "use strict";
 
 const { readFileSync } = require("node:fs");
@@ -20,6 +20,17 @@ function fail(error) {
   process.exit(1);
 }
 
+function importPlatformatic() {
+  // The library needs Node.js 22, but this is the only newer function that we reach.
+  Promise.withResolvers ??= () => {
+    const made = {};
+    made.promise = new Promise((resolve, reject) => Object.assign(made, { resolve, reject }));
+    return made;
+  };
+  // Unlike `require`, `import` ignores NODE_PATH.
+  return import(require.resolve("@platformatic/kafka"));
+}
+
 const own = given.certificate && readFileSync(given.certificate);
 
 const kafka = new Kafka({
@@ -37,4 +48,4 @@ const kafka = new Kafka({
   retry: { retries: 100, maxRetryTime: 1000 },
 });
 
-module.exports = { given, say, fail, kafka };
+module.exports = { given, say, fail, kafka, importPlatformatic };

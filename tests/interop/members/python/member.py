@@ -105,6 +105,8 @@ def run_confluent(given: dict[str, str], commands: Commands) -> None:
         message = consumer.poll(0.05)
         if message is not None and message.error() is None:
             say_record(message.partition(), message.offset(), message.value())
+        elif message is not None:
+            say("error", message=str(message.error()))
         command = commands.next()
         if command == "commit":
             try:
