@@ -18,6 +18,7 @@ from harness.protocol.relay import Proxy, Stream
 from harness.third_party import apache, copiers, group_queries
 from harness.third_party.client_process import ClientProcess, wait_for_clients
 from harness.third_party.copiers import RECIPES, RecipeProcess
+from harness.waiting import wait_until
 
 from minikafka.protocol import codec, framing
 from minikafka.protocol.apis import ApiKey
@@ -81,7 +82,10 @@ def write(broker: RunningBroker, *values: bytes, is_aborted: bool = False) -> No
         for value in values:
             producer.post("input", value)
         producer.flush()
-        (producer.abort_transaction if is_aborted else producer.commit_transaction)()
+        with Consumer(broker.bootstrap, isolation_level="read_uncommitted") as consumer:
+            ends = consumer.end_offsets([("input", 0)])
+            (producer.abort_transaction if is_aborted else producer.commit_transaction)()
+            wait_until(lambda: consumer.end_offsets([("input", 0)]) != ends, what="the marker")
 
 
 def copies(broker: RunningBroker) -> list[bytes | None]:
@@ -126,6 +130,7 @@ async def assert_copies(
     broker: RunningBroker, library: str, expected: list[bytes], **arguments: str
 ) -> None:
     """Run a new group on existing records, and then a second member where the first has stopped."""
+    arguments["session_ms"] = "45000"  # A lost session would repeat records.
 
     def copy(bootstrap: str) -> None:
         write(broker, b"old")

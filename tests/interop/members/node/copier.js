@@ -16,8 +16,13 @@ function settings(text) {
   return JSON.parse(`{${text.replace(/(\w+):/g, '"$1":')}}`);
 }
 
+let isLeaving = false;
+
 function leaveOnSigterm(leave) {
-  process.on("SIGTERM", () => leave().then(() => process.exit(0), fail));
+  process.on("SIGTERM", () => {
+    isLeaving = true;
+    leave().then(() => process.exit(0), fail);
+  });
 }
 
 async function copyWithKafkajs() {
@@ -60,4 +65,5 @@ async function copyWithPlatformatic() {
 }
 
 const copiers = { kafkajs: copyWithKafkajs, "@platformatic/kafka": copyWithPlatformatic };
-copiers[given.library]().catch(fail);
+// Closing a consumer can fail its loop, which must not end the process before it has left the group.
+copiers[given.library]().catch((error) => isLeaving || fail(error));
