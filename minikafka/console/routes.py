@@ -42,6 +42,8 @@ VIEWS: Final[Mapping[str, Handler]] = {
     "topics/sizes": topic_list.sizes,
     "topic": topics.partitions,
     "topic/configs": topics.configs,
+    "topic/outline": topic_changes.outline,
+    "topic/preview": topic_changes.preview,
     "records": records.page,
     "records/export": records.export,
     "record": records.single,

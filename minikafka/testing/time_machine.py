@@ -56,8 +56,9 @@ class TimeMachine:
         for before_ms, after_ms in pairwise(_step_boundaries(by_ms)):
             step = (self.offset_ms + after_ms, after_ms - before_ms, 0 if before_ms else by_ms)
             nodes.call_all("agent.step", *step, silent)
-        self._set_history((*self._history, (since_ms, self.offset_ms + by_ms)))
-        retry(partial(_require_file_time_after, nodes.directory, since_ms))
+        if by_ms:
+            self._set_history((*self._history, (since_ms, self.offset_ms + by_ms)))
+            retry(partial(_require_file_time_after, nodes.directory, since_ms))
 
     def set_offset(self, offset_ms: int) -> None:
         """Set the clocks of all nodes to `offset_ms` ahead of real time, when the test cluster is

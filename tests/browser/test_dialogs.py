@@ -86,6 +86,7 @@ def test_cancel_returns_after_a_refusal_but_not_after_a_timeout(page, url, clust
     page.goto(f"{url}#/topic?name=stalled")
     click(page, "Empty")
     dialog = page.get_by_role("dialog")
+    expect(dialog.get_by_role("textbox")).to_be_focused()
     page.keyboard.type("stall\n")
     expect(dialog.get_by_role("alert")).to_contain_text("does not match")
     expect(dialog.get_by_role("button").first).to_have_text("Cancel")

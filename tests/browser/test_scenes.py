@@ -7,6 +7,7 @@ import pytest
 from long_runs.console.chromium import PATIENT, PHONE, expect_picture_on_first_screen
 from playwright.sync_api import Page, Route, expect
 
+from minikafka.console import open_console
 from minikafka.testing import Cluster
 
 REMOVED = ".cell.removed"
@@ -122,7 +123,15 @@ def test_offsets_scene_shows_the_lag_and_repeats_uncommitted_work(page, url, clu
     assert "what-if" not in cluster.topics()
 
 
-def test_retention_scene_shows_what_the_broker_removed(page, url):
+@pytest.mark.parametrize("ahead_s", [0, 3600])
+def test_retention_scene_shows_what_the_broker_removed(page, ahead_s):
+    with Cluster(1, config=PATIENT) as cluster, open_console(cluster) as console:
+        cluster.advance(ahead_s)
+        play_retention(page, console.url)
+        assert cluster.advance(0) == (ahead_s and ahead_s + 60)
+
+
+def play_retention(page: Page, url: str) -> None:
     start(page, url, "Retention and compaction")
     removed = []
     for number, more in enumerate(([], ["ann:1", "bob:1"], ["ann:2", "eva:1"], ["eva:2"]), 2):

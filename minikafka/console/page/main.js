@@ -8,7 +8,7 @@ import { about, redraw, start } from "./core/live.js";
 import { noteDrawn } from "./core/position.js";
 import { keepToken } from "./core/server.js";
 import { icon } from "./parts/icons.js";
-import { outageBanner } from "./parts/outage.js";
+import { outageBanner, sceneBanner } from "./parts/outage.js";
 import { badge, heading } from "./parts/panels.js";
 import { accessView } from "./views/access.js";
 import { brokerView } from "./views/broker.js";
@@ -66,7 +66,7 @@ function draw() {
   document.title = [subject, label, "minikafka"].filter(Boolean).join(" · ");
   const focused = document.activeElement;
   if (!focused?.matches("main")) pagerLink = focused?.closest(".pager a")?.textContent ?? "";
-  const main = h("main", { key, tabindex: -1 }, outageBanner(), content);
+  const main = h("main", { key, tabindex: -1 }, sceneBanner(), outageBanner(), content);
   patchKeepingFocus(root, [sidebar(label), main]);
   if (shown && shown !== key) {
     scrollTo(0, 0);

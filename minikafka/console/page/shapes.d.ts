@@ -17,6 +17,7 @@ type About = {
   version: string;
   readOnly: boolean;
   whatIf: boolean;
+  scene: { name: string; title: string; faults: string[] } | null;
   registry: boolean;
   outage: { problem: string; effect: string }[];
   internalTopics: string[];
@@ -32,7 +33,7 @@ type Broker = {
   id: number;
   address: string;
   rack: string | null;
-  state: "up" | "fenced" | "silent";
+  state: "up" | "fenced" | "silent" | "unknown";
   role: string;
   leaders: number;
   replicas: number;
@@ -90,6 +91,8 @@ type Partition = {
   /** Replicas that a reassignment is adding do not count. */
   replicationFactor: number;
   replicas: Replica[];
+  /** Whether the console can no longer see the cluster. */
+  isOutdated?: boolean;
   caption?: string | null;
   /** The records in the leader's log. Only scenes provide them. */
   records?: Label[];
@@ -108,9 +111,10 @@ type Config = {
   source: string;
   isOwn: boolean;
   isSensitive: boolean;
-  fallback: string | null;
   documentation: string | null;
 };
+type ConfigPreview = { value: string | null; effects: { text: string; deletes: boolean }[] };
+type TopicOutline = { partitions: number; whyNotEmptied: string | null };
 type LogDirectory = {
   path: string;
   error: string | null;
@@ -253,6 +257,7 @@ type Member = {
   owns: string[];
   ownsCount: number;
   standbys: string[];
+  standbyCount: number;
 };
 type Position = {
   topic: string;
@@ -263,7 +268,7 @@ type Position = {
   /** The lag, or the length of the log if the group has no committed offset. */
   possibleLag: Long;
   lost: Long | null;
-  owners: string[];
+  owners: string | null;
 };
 type GroupView = Incomplete &
   LagTotals &
@@ -274,7 +279,7 @@ type GroupView = Incomplete &
     members: Member[];
     memberCount: number;
     topics: string[];
-    isMeasuring: boolean;
+    verdict: [tone: Tone, title: string, text: string] | null;
     causes: { title: string; text: string }[];
     lags: Point[];
     timeline: TimelineEvent[];
@@ -301,7 +306,9 @@ type Hold = {
 type Transactions = Incomplete & {
   open: Transaction[];
   total: number | null;
+  openPaging: Omit<Paged<never>, "rows">;
   holds: Hold[];
+  holdPaging: Omit<Paged<never>, "rows">;
   now: number;
 };
 type Listing = Paged<string[]> & { refusal: string | null };
@@ -346,6 +353,7 @@ type Handover = {
 };
 type Picture = {
   brokers: Broker[];
+  isOutdated: boolean;
   quorumEpoch: number | null;
   showsRacks: boolean;
   faults: Record<number, string | undefined>;

@@ -20,8 +20,6 @@ _SOURCES: Final = {
 def config_rows(entries: Mapping[str, ConfigEntry], *own: ConfigSource) -> list[Json]:
     """Return one table row for each config, sorted by name. Configs whose source is listed in
     `own`, such as a topic's overrides, come before all others.
-
-    A row's `fallback` field shows the value that would apply if the current setting were removed.
     """
     return [
         {
@@ -30,7 +28,6 @@ def config_rows(entries: Mapping[str, ConfigEntry], *own: ConfigSource) -> list[
             "source": _SOURCES.get(each.source, "unknown"),
             "isOwn": each.source in own,
             "isSensitive": each.is_sensitive,
-            "fallback": next((f"{value} ({key})" for key, value, _ in each.synonyms[1:]), None),
             "documentation": each.documentation,
         }
         for each in sorted(entries.values(), key=lambda each: (each.source not in own, each.name))

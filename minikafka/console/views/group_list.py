@@ -12,7 +12,7 @@ from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session, describe_gaps, known_total
 from minikafka.operations import GroupLag, list_groups
 from minikafka.operations.groups import lags_of_listed
-from minikafka_client import GroupListing
+from minikafka_client import AuthorizationError, GroupListing
 
 _LISTED_A_SECOND: Final = 500
 _DESCRIBED_A_SECOND: Final = 5
@@ -20,6 +20,10 @@ _BATCHED_A_SECOND: Final = 100
 _PARTITIONS_A_SECOND: Final = 300
 _GROUPS_AT_ONCE: Final = 1000
 _TOPICS_SHOWN: Final = 3
+_HIDDEN: Final = (
+    "The console's user lacks the Describe permission on the cluster, so brokers list only the "
+    "groups that it is authorized to describe."
+)
 _FIGURES: Final = ("members", "topics", "lag", "lost", "cause")
 
 
@@ -50,7 +54,12 @@ def listing_query(session: Session) -> Query[tuple[list[GroupListing], list[str]
 
     async def ask() -> tuple[list[GroupListing], list[str]]:
         survey = await session.survey()
-        return await list_groups(survey), describe_gaps(survey.gaps)
+        groups, topology = await list_groups(survey), session.history.topology
+        # Describing the quorum needs the same permission as listing all groups.
+        is_denied = isinstance(
+            (topology or await session.topology()).quorum_error, AuthorizationError
+        )
+        return groups, describe_gaps(survey.gaps) + ([_HIDDEN] if is_denied else [])
 
     return Query("groups", ask, lambda found: max(1, len(found[0]) / _LISTED_A_SECOND))
 
@@ -71,7 +80,7 @@ async def listing(session: Session, arguments: Arguments) -> Json:
         | {"figures": _figures(summaries.get(each.group_id))}
         for each in groups
     ]
-    missing = paging["missing"] or (found.missing if found else [])
+    missing = list(dict.fromkeys(paging["missing"] + (found.missing if found else [])))
     state = {"isPending": found is None, "isComplete": not paging["missing"], "missing": missing}
     total = known_total(paging["total"], paging["missing"])
     return {"rows": rows, **paging, **state, "total": total}

@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from http import HTTPStatus
 from operator import attrgetter
 from typing import Any, Final
 
 from minikafka.console.arguments import Arguments, Json, RequestError, long
 from minikafka.console.views.group_list import known_lag, listing_query, ttl_of
-from minikafka.console.views.lag_causes import Cause, lag_causes, trend_of
+from minikafka.console.views.lag_causes import OVERDUE_S, lag_causes, trend_of, verdict
 from minikafka.console.watching.logs import leader_offsets
+from minikafka.console.watching.progress import Progress
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.rebalances import GroupHistory, member_names
 from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.doctor.observing.tails import has_no_record
 from minikafka.operations import GroupLag, PartitionProgress, Survey, group_lags
 from minikafka.operations.topics import partition_name
+from minikafka.text.wording import some_of
 from minikafka_client import (
+    AuthorizationError,
     LogMark,
     MemberDescription,
     StreamsGroupDescription,
@@ -26,6 +30,7 @@ from minikafka_client import (
 
 _MEMBERS_SHOWN: Final = 100
 _OWNED_SHOWN: Final = 24
+_TAILS_AT_ONCE: Final = 50
 _SORT_KEYS: Final[Mapping[str, Callable[[PartitionProgress], Any]]] = {
     "partition": attrgetter("topic_partition"),
     "committed": attrgetter("offset"),
@@ -46,7 +51,7 @@ async def single(session: Session, arguments: Arguments) -> Json:
         lambda: _observe(session, name, history),
         lambda found: max(0.3, ttl_of(found[0])),
     )
-    found, causes, missing = await session.cache.get(session.cache.follow(query))
+    found, judgement, missing = await session.cache.get(session.cache.follow(query))
     group, partitions = found.group, found.partitions
     names = member_names(group.members)
     owners: dict[TopicPartition, list[str]] = {}
@@ -73,8 +78,7 @@ async def single(session: Session, arguments: Arguments) -> Json:
         "lag": long(known_lag(found)),
         "lost": long(found.shown_lost),
         "isPartial": found.is_partial,
-        "isMeasuring": trend_of(history.commits.points, history.lags.points) is None,
-        "causes": [each._asdict() for each in causes],
+        **judgement,
         "lags": list(history.lags.points),
         "timeline": history.timeline.shown(),
         "missing": missing,
@@ -83,24 +87,52 @@ async def single(session: Session, arguments: Arguments) -> Json:
 
 async def _observe(
     session: Session, name: str, history: GroupHistory
-) -> tuple[GroupLag, list[Cause], list[str]]:
+) -> tuple[GroupLag, Json, list[str]]:
     """Fetch a group's current state and offsets, and add them to the group's history. Return the
-    group, the likely causes of its lag, and messages about any data that could not be fetched.
+    group, the causes of its lag or else a verdict, and messages about any missing data.
     """
     survey = await session.survey()
     for found in await group_lags(survey, [name]):
-        now_ms, every_s, trend = session.now_ms(), ttl_of(found), None
+        now_ms, every_s, progress = session.now_ms(), ttl_of(found), history.progress
         history.poll(now_ms, found.group, every_s)
-        if any(each.lag is not None for each in found.partitions) and not survey.gaps:
-            history.lags.add(now_ms, found.total_lag, every_s)
-            history.commits.add(now_ms, sum(each.offset or 0 for each in found.partitions), every_s)
-            trend = trend_of(history.commits.points, history.lags.points)
+        progress.poll(now_ms, found)
+        is_known = any(each.lag is not None for each in found.partitions) and not survey.gaps
+        history.lags.add(now_ms, found.total_lag if is_known else None, every_s)
+        history.commits.add(now_ms, sum(each.offset or 0 for each in found.partitions), every_s)
+        trend = trend_of(history.commits.points, history.lags.points, progress.since_ms)
         blocked = await _blocked(session, survey.for_optional_data(), found)
-        return found, list(lag_causes(found, trend, blocked)), describe_gaps(survey.gaps)
+        await _read_tails(survey.for_optional_data(), progress, now_ms, blocked)
+        judged, waits_s = progress.without_markers(found), progress.waits_s(now_ms)
+        causes = [each._asdict() for each in lag_causes(judged, trend, blocked, waits_s)]
+        shown = verdict(judged, trend, waits_s) if found.group.members and not causes else None
+        return found, {"causes": causes, "verdict": shown}, describe_gaps(survey.gaps)
     # Without a response from the coordinator, it is not known whether the group exists.
     is_unknown = any(each.error is not None and each.error.retriable for each in survey.gaps)
     status = HTTPStatus.BAD_GATEWAY if is_unknown else HTTPStatus.NOT_FOUND
     raise RequestError(" ".join(describe_gaps(survey.gaps)), status)
+
+
+async def _read_tails(
+    survey: Survey, progress: Progress, now_ms: int, blocked: Collection[TopicPartition]
+) -> None:
+    """Find out, once for each stalled position, whether a record is waiting there."""
+    stalls = progress.stalls.copy()
+    due = [
+        name
+        for name, wait_s in progress.waits_s(now_ms).items()
+        if wait_s >= OVERDUE_S and stalls[name].has_record is None and name not in blocked
+    ]
+
+    async def read(name: TopicPartition, timeout_ms: float) -> None:
+        stall = stalls[name]
+        try:
+            stall.has_record = not await has_no_record(
+                survey.admin, stall.row, range(0), timeout_ms
+            )
+        except AuthorizationError:
+            stall.has_record = True  # The lag stands, and another attempt would be denied too.
+
+    await survey.each(due[:_TAILS_AT_ONCE], partition_name, read)
 
 
 async def _blocked(session: Session, survey: Survey, group: GroupLag) -> set[TopicPartition]:
@@ -131,7 +163,7 @@ def _position(position: PartitionProgress, owners: list[str]) -> Json:
         "lag": long(position.lag),
         "possibleLag": long(position.possible_lag),
         "lost": long(position.lost),
-        "owners": owners[:_OWNED_SHOWN],
+        "owners": some_of(owners, _OWNED_SHOWN) if owners else None,
     }
 
 
@@ -156,4 +188,5 @@ def _member(member: MemberDescription, name: str, standbys: list[Task]) -> Json:
         "owns": [partition_name(each) for each in sorted(member.assignment)[:_OWNED_SHOWN]],
         "ownsCount": len(member.assignment),
         "standbys": [str(each) for each in standbys[:_OWNED_SHOWN]],
+        "standbyCount": len(standbys),
     }

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.console.watching.history import NAMED
@@ -16,6 +16,8 @@ _WINDOW_MS: Final = 60_000
 _WINDOW_MIN_MS: Final = 12_000
 """Clients commit every five seconds by default, so a shorter period says nothing about speed."""
 _COMMIT_INTERVAL_S: Final = 5
+OVERDUE_S: Final = 7
+"""After this time at one position with lag, a commit is overdue, and progress is in doubt."""
 _SKEWED_SHARE: Final = 0.8
 _SKEWED_LAG_MIN: Final = 100
 _REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
@@ -42,16 +44,18 @@ class Trend(NamedTuple):
     lag: float
 
 
-def trend_of(commits: _Points, lags: _Points) -> Trend | None:
+def trend_of(commits: _Points, lags: _Points, since_ms: int = 0) -> Trend | None:
     """Return how much a group's committed offsets and lag have changed in about the last minute, or
     None if there are too few samples.
 
     `commits` and `lags` are time series that must have been sampled at the same times. Samples from
-    before an unknown value or a backward reset of the offsets are ignored.
+    before `since_ms`, an unknown value or a backward move of the offsets are ignored.
     """
     window: list[tuple[int, float, float]] = []
     for (at_ms, committed), (_, lag) in zip(reversed(commits), reversed(lags), strict=False):
-        if committed is None or lag is None or (window and committed > window[-1][1]):
+        if committed is None or lag is None or at_ms < since_ms:
+            break
+        if window and committed > window[-1][1]:
             break
         window.append((at_ms, committed, lag))
         if window[0][0] - at_ms >= _WINDOW_MS:
@@ -63,11 +67,15 @@ def trend_of(commits: _Points, lags: _Points) -> Trend | None:
 
 
 def lag_causes(
-    group: GroupLag, trend: Trend | None = None, blocked: Collection[TopicPartition] = ()
+    group: GroupLag,
+    trend: Trend | None = None,
+    blocked: Collection[TopicPartition] = (),
+    waits_s: Mapping[TopicPartition, float] = {},
 ) -> Iterator[Cause]:
     """Yield the likely reasons for a consumer group's lag, starting with the most important one.
 
     `blocked` holds the partitions in which the group is waiting for an open transaction to end.
+    `waits_s` says how long it has stood still in each partition that has lag.
     """
     behind = [each for each in group.partitions if each.lag]
     if not group.group.members and (behind or group.without_commit):
@@ -97,7 +105,15 @@ def lag_causes(
             f"The group has reached an open transaction in {_names(waiting)}. With "
             "read_committed, it cannot continue there until the transaction ends.",
         )
-    if trend is not None:
+    # A busy member may work on one partition at a time, so its shortest wait counts.
+    own = [each for each in behind if each.member_id and each.topic_partition not in blocked]
+    idle_s: dict[str | None, float] = {}
+    for each in own:
+        wait_s = waits_s.get(each.topic_partition, 0)
+        idle_s[each.member_id] = min(wait_s, idle_s.get(each.member_id, wait_s))
+    if stuck := [each for each in own if idle_s[each.member_id] * 1000 >= _WINDOW_MIN_MS]:
+        yield _no_progress(group, stuck, min(idle_s[each.member_id] for each in stuck))
+    elif trend and trend.committed and max(idle_s.values(), default=0) < OVERDUE_S:
         yield from _speed(group, trend)
     worst = max(behind, key=lambda each: each.lag or 0)
     share = (worst.lag or 0) / group.total_lag
@@ -115,22 +131,35 @@ def lag_causes(
         )
 
 
+def verdict(
+    group: GroupLag, trend: Trend | None, waits_s: Mapping[TopicPartition, float]
+) -> tuple[str, str, str]:
+    """Return the tone, title and text for a running group for which `lag_causes` finds nothing."""
+    behind = [each.topic_partition for each in group.partitions if each.lag]
+    if group.is_partial or not group.partitions:
+        return "plain", "unknown", "The console cannot tell whether the group keeps up."
+    if not behind:
+        markers = " Its lag consists of transaction markers and aborted records." if waits_s else ""
+        return "good", "keeping up", f"No record is waiting for the group.{markers}"
+    if trend and trend.committed and max(waits_s.get(each, 0) for each in behind) < OVERDUE_S:
+        return "good", "keeping up", "The group commits about as fast as records are written."
+    return "plain", "measuring", "It is not yet known whether the group keeps up."
+
+
+def _no_progress(group: GroupLag, stuck: Sequence[PartitionProgress], seconds: float) -> Cause:
+    is_queue = group.group_type == SHARE
+    other = "its dead-letter topic may be unavailable" if is_queue else "they may commit rarely"
+    return Cause(
+        "no progress",
+        f"The group's offsets in {_names(stuck)} have not moved for "
+        f"{counted(round(seconds), 'second')}. Its members may be stuck on a record or paused, or "
+        f"{other}.",
+    )
+
+
 def _speed(group: GroupLag, trend: Trend) -> Iterator[Cause]:
     period = counted(round(trend.seconds), "second")
     consumed, produced = (n / trend.seconds for n in (trend.committed, trend.committed + trend.lag))
-    if not trend.committed:
-        if group.total_lag > trend.lag:  # Otherwise, the records may have just arrived.
-            other_cause = (
-                "its dead-letter topic may be unavailable"
-                if group.group_type == SHARE
-                else "they may commit rarely"
-            )
-            yield Cause(
-                "no progress",
-                f"The group's offsets have not moved for {period}. Its members may be stuck on a "
-                f"record or paused, or {other_cause}.",
-            )
-        return
     rates = (
         f"In the last {period}, the group consumed {consumed:,.1f} offsets per second, and "
         f"{max(0, produced):,.1f} per second were written."
@@ -143,7 +172,7 @@ def _speed(group: GroupLag, trend: Trend) -> Iterator[Cause]:
         "partitions."
     )
     # The lag rises and falls by this much between two commits.
-    usual = consumed * _COMMIT_INTERVAL_S
+    usual = max(consumed, produced) * _COMMIT_INTERVAL_S
     if trend.lag > usual:
         yield Cause("too slow", f"{rates} {advice}")
     elif trend.lag < -usual:

@@ -68,7 +68,7 @@ async def partitions(session: Session, arguments: Arguments) -> Json:
     topology, name = await session.topology(), arguments.text("name")
     topic_partitions, paging = _shown(topology.topic(name), arguments)
     known = session.cache.peek(sizes_query(session))
-    settings = session.cache.peek(_configs_query(session, name)) or {}
+    settings = session.cache.peek(configs_query(session, name)) or {}
     # Read the group offsets before the partition offsets. Otherwise a group could appear to be past
     # the high watermark.
     readers = await session.cache.get_briefly(_readers_query(session, topic_partitions))
@@ -180,7 +180,7 @@ async def _offsets_of(survey: Survey, groups: Sequence[GroupListing]) -> _Offset
     }
 
 
-def _configs_query(session: Session, name: str) -> Query[dict[str, ConfigEntry]]:
+def configs_query(session: Session, name: str) -> Query[dict[str, ConfigEntry]]:
     async def ask() -> dict[str, ConfigEntry]:
         return await (await session.admin()).describe_configs(ResourceType.TOPIC, name)
 
@@ -191,5 +191,5 @@ async def configs(session: Session, arguments: Arguments) -> list[Json]:
     """Return a topic's configs, with topic-level overrides first."""
     name = arguments.text("name")
     (await session.topology()).topic(name)
-    entries = await session.cache.get(_configs_query(session, name))
+    entries = await session.cache.get(configs_query(session, name))
     return config_rows(entries, ConfigSource.DYNAMIC_TOPIC_CONFIG)

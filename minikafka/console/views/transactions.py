@@ -18,14 +18,14 @@ from minikafka.text.wording import some_of
 from minikafka_client import LogMark, TransactionDescription
 
 _OPEN: Final = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
-_SHOWN: Final = 50
 _PARTITIONS_A_SECOND: Final = 150
 
 
-async def overview(session: Session, _: Arguments) -> Json:
+async def overview(session: Session, arguments: Arguments) -> Json:
     """Return the open transactions, and the producers that hold back a last stable offset.
 
     Every partition is checked, because no coordinator knows about a hanging transaction (KIP-664).
+    The arguments `page` and `openPage` select a page of each list.
     """
     topology = await session.topology()
 
@@ -39,12 +39,14 @@ async def overview(session: Session, _: Arguments) -> Json:
         ):
             survey.record_gap("transactions", why)
         names = {each.producer_id: each.transactional_id for each in listed}
-        described = await describe_transactions(survey, [*names.values()][:_SHOWN], if_exists=True)
+        shown, paging = arguments.page_of(sorted(names.values()), name="openPage")
+        described = await describe_transactions(survey, shown, if_exists=True)
         total = known_total(len(names), describe_gaps(survey.gaps))
         return {
             "open": [_transaction(each) for each in described if each.state in _OPEN],
             "total": total,
-            "holds": await _holds(survey, topology, names),
+            "openPaging": paging,
+            **await _holds(survey, topology, names, arguments),
             "missing": describe_gaps(survey.gaps),
         }
 
@@ -52,7 +54,8 @@ async def overview(session: Session, _: Arguments) -> Json:
         described = len(found["open"]) + len(found["holds"])
         return 0.5 + described / 10 + len(topology.partitions) / _PARTITIONS_A_SECOND
 
-    found = await session.cache.get(Query("transactions", ask, ttl_s))
+    key = "transactions", arguments.text("page", ""), arguments.text("openPage", "")
+    found = await session.cache.get(Query(key, ask, ttl_s))
     return found | {"now": session.now_ms()}
 
 
@@ -70,13 +73,15 @@ def _transaction(transaction: TransactionDescription) -> Json:
     }
 
 
-async def _holds(survey: Survey, topology: Topology, names: dict[int, str]) -> list[Json]:
+async def _holds(
+    survey: Survey, topology: Topology, names: dict[int, str], arguments: Arguments
+) -> Json:
     highs = await leader_offsets(survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
     stables = await leader_offsets(survey, topology, [*highs], LogMark.LAST_STABLE)
     if unknown := [partition_name(each) for each in topology.partitions if each not in stables]:
         survey.record_gap(some_of(unknown, NAMED), "not checked because no leader responded")
     held = sorted((stables[p] - highs[p], p) for p in stables if stables[p] < highs[p])
-    topic_partitions = [topic_partition for _, topic_partition in held[:_SHOWN]]
+    topic_partitions, paging = arguments.page_of([each for _, each in held])
     producers = await survey.each(
         topic_partitions,
         partition_name,
@@ -98,4 +103,4 @@ async def _holds(survey: Survey, topology: Topology, names: dict[int, str]) -> l
                 "transaction": None if holder is None else names.get(holder),
             }
         )
-    return holds
+    return {"holds": holds, "holdPaging": paging}

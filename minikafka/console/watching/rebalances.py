@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from minikafka.console.watching.history import NAMED, Series, Timeline, TimelineEvent
+from minikafka.console.watching.progress import Progress
 from minikafka.operations.topics import partition_name
 from minikafka.text.wording import some_of
 from minikafka_client import GroupDescription, MemberDescription
@@ -37,6 +38,7 @@ class GroupHistory:
         self.lags = Series()
         self.commits = Series()
         """The sum of the committed offsets, sampled at the same times as `lags`."""
+        self.progress = Progress()
         self.timeline = Timeline()
         self._last: GroupDescription | None = None
         self._owned: dict[str, list[str]] = {}

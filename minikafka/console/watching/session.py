@@ -78,6 +78,8 @@ class Session:
         self._last: Topology | None = None
         self.outage: list[Failure] = []
         """What did not work in the cluster at the last poll."""
+        self.is_blind = False
+        """Whether the last poll failed, so that the recorded state of the cluster is outdated."""
         self.topology_query = Query("topology", self.poll, _topology_ttl_s)
 
     def connection(self, client_id: str = "minikafka-console") -> dict[str, Any]:
@@ -131,9 +133,9 @@ class Session:
                 admin, prober = await self.admin("topology"), await self.admin("offsets")
                 new = self._last = await read_topology(admin, prober, self.calls, last)
             except ClientError as error:
-                self.outage = unreachable(error)
+                self.outage, self.is_blind = unreachable(error), True
                 raise
-            self.outage = failures_of(new)
+            self.outage, self.is_blind = failures_of(new), False
             old, self.history.topology = self.history.topology, new
             found = () if old is None else changes_between(old, new)
             self.history.timeline.poll(self.now_ms(), found, _topology_ttl_s(new))

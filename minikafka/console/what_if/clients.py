@@ -157,7 +157,7 @@ class Clients:
         self.probes[topic_partition] = "waiting"
         self._spawn(deliver())
 
-    async def write(self, producer: Producer, *labels: str) -> dict[str, int]:
+    async def write(self, producer: Producer, *labels: str, **more: Any) -> dict[str, int]:
         """Produce one record for each label, in order. A label is `key:value`, or only a value.
         Return a mapping from each label to the partition to which its record was written.
         """
@@ -165,7 +165,7 @@ class Clients:
         for label in labels:
             key, _, text = label.rpartition(":")
             value = None if text == TOMBSTONE else text.encode()
-            sent = await producer.send(self._topic, value, key=key.encode() or None)
+            sent = await producer.send(self._topic, value, key=key.encode() or None, **more)
             partitions[label] = sent.partition
         return partitions
 

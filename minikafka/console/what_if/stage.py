@@ -33,6 +33,7 @@ from minikafka_client import (
     LogMark,
     NewTopic,
     PartitionInfo,
+    Producer,
     ResourceType,
     TopicPartition,
 )
@@ -142,17 +143,21 @@ class Stage:
         self.readers = [{"group": "committed offset", "offsets": by_number}]
         return offsets.get(TopicPartition(self.topic, 0))
 
-    async def advance(self, seconds: float) -> None:
-        """Move the brokers' clocks forward, which also runs retention and compaction."""
-        await in_thread(partial(self._cluster.advance, seconds))
+    async def backdate(self, producer: Producer, age_s: int, *labels: str) -> None:
+        """Write records that retention takes to be `age_s` seconds old."""
+        at_ms = self._session.now_ms() - age_s * 1000
+        await self.clients.write(producer, *labels, timestamp_ms=at_ms)
+        # Once a test has moved the brokers' clocks, they date records by their arrival.
+        if await in_thread(partial(self._cluster.advance, 0)):
+            await in_thread(partial(self._cluster.advance, age_s))
 
-    async def until_removed(self, *labels: str, step_s: float) -> None:
-        """Repeatedly advance the brokers' clocks by `step_s` seconds, until retention or compaction
-        has removed the records with the given labels from partition 0.
+    async def until_removed(self, *labels: str) -> None:
+        """Run retention and compaction, without moving any clock, until they have removed the
+        records with the given labels from partition 0.
         """
 
         async def check() -> bool:
-            await self.advance(step_s)
+            await in_thread(partial(self._cluster.advance, 0))
             records = (await self.picture())["partitions"][0]["records"]
             return {*labels} <= {each["label"] for each in records if each["isRemoved"]}
 
@@ -260,6 +265,7 @@ class Stage:
                 await self._label(each, partition, views)
         return {
             "brokers": describe_brokers(session, topology),
+            "isOutdated": session.is_blind,
             "quorumEpoch": topology.quorum and topology.quorum.leader_epoch,
             "showsRacks": self.shows_racks,
             "faults": dict(self.faults.labels),

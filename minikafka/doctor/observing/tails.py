@@ -34,7 +34,7 @@ async def discount_aborted_tails(survey: Survey, activity: Activity) -> Activity
     async def examine(topic_partition: TopicPartition, timeout_ms: float) -> None:
         invisible = range(0)
         for row in sorted(lagging[topic_partition], key=_position, reverse=True):
-            if not await _has_no_record(survey.admin, row, invisible, timeout_ms):
+            if not await has_no_record(survey.admin, row, invisible, timeout_ms):
                 return  # The same record waits for the groups that are further behind.
             invisible = range(_position(row), row.end_offset or 0)
             finished.add(row)
@@ -52,7 +52,7 @@ async def discount_aborted_tails(survey: Survey, activity: Activity) -> Activity
     return activity._replace(samples=samples, unread_logs=unread)
 
 
-async def _has_no_record(
+async def has_no_record(
     admin: Admin, row: PartitionProgress, invisible: range, timeout_ms: float
 ) -> bool:
     """Return whether no visible record follows a group's position. `invisible` has none."""

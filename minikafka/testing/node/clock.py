@@ -76,7 +76,12 @@ class MovableClock(AgeClock):
         self._date_segments()
         self._roll_old_segments(self.wall.now_ms() + by_ms)
         before = asyncio.all_tasks()
-        self.jump(by_ms)
+        # The test has asked for these checks, so they spare nothing, even if `by_ms` is 0.
+        spares, self.spares_backdated = self.spares_backdated, False
+        try:
+            self.jump(by_ms)
+        finally:
+            self.spares_backdated = spares
         if begun := asyncio.all_tasks() - before:
             await asyncio.wait(begun)
 

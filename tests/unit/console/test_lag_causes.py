@@ -2,7 +2,8 @@
 
 import pytest
 
-from minikafka.console.views.lag_causes import Trend, lag_causes, trend_of
+from minikafka.console.views.lag_causes import Trend, lag_causes, trend_of, verdict
+from minikafka.console.watching.progress import Progress
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka_client import GroupDescription, MemberDescription, TopicPartition
 
@@ -25,7 +26,6 @@ def group(*lags: int, owner: str | None = "m", state: str = "Stable") -> GroupLa
         (group(500, 5, owner=None), None, ["unassigned partitions"]),
         (group(500, 5), None, ["mostly one partition"]),
         (group(3, 0), None, []),
-        (group(50, 50), Trend(30, 0, 20), ["no progress"]),
         (group(50, 50), Trend(30, 0, 100), []),
         (group(500, 500), Trend(30, 300, 200), ["too slow"]),
         (group(500, 500), Trend(30, 300, -200), ["catching up"]),
@@ -43,3 +43,72 @@ def test_trend_starts_again_after_a_gap_or_a_reset(break_off):
     lags = [(at_ms, at_ms / 1000) for at_ms, _ in commits]
     assert trend_of(commits, lags) == Trend(20, 40, 20)
     assert trend_of(commits[:-1], lags[:-1]) is None
+
+
+def at(*positions: tuple[int | None, int], members: str = "m") -> GroupLag:
+    """Return a group at the (offset, end) of each partition. Each letter names a member."""
+    owners = (members * len(positions)) or [None] * len(positions)
+    partitions = [
+        PartitionProgress(TopicPartition("t", n), offset, end, offset and end - offset, owners[n])
+        for n, (offset, end) in enumerate(positions)
+    ]
+    described = [MemberDescription(name, None, "c", "/::1", []) for name in members]
+    return GroupLag(GroupDescription("g", "Stable", "consumer", "", described), partitions, "")
+
+
+def titles_by_second(state_at, seconds: int) -> list[str]:
+    """Poll a group once per second, and return the first line that its page shows each time."""
+    progress, commits, lags, titles = Progress(), [], [], []
+    for second in range(seconds):
+        now, at_ms = state_at(second), second * 1000
+        progress.poll(at_ms, now)
+        commits.append((at_ms, sum(each.offset or 0 for each in now.partitions)))
+        lags.append((at_ms, now.total_lag))
+        trend, waits_s = trend_of(commits, lags, progress.since_ms), progress.waits_s(at_ms)
+        causes = [each.title for each in lag_causes(now, trend, (), waits_s)]
+        titles.append(causes[0] if causes else verdict(now, trend, waits_s)[1])
+    return titles
+
+
+def test_a_consumer_that_hangs_at_lag_zero_is_never_green():
+    titles = titles_by_second(lambda s: at((1, 1 + 50 * max(0, s - 20))), 90)
+    assert titles == ["keeping up"] * 21 + ["measuring"] * 12 + ["no progress"] * 57
+
+
+def test_earlier_commits_do_not_speak_for_a_consumer_that_hangs():
+    titles = titles_by_second(lambda s: at((1 + 50 * min(s, 40), 2 + 50 * s)), 90)
+    assert titles[40] == "keeping up"
+    assert titles[47:] == ["measuring"] * 5 + ["no progress"] * 38
+
+
+def test_a_busy_member_does_not_hide_a_stuck_one():
+    titles = titles_by_second(lambda s: at((1 + 50 * s, 2 + 50 * s), (1, 3), members="ab"), 20)
+    assert titles == ["measuring"] * 12 + ["no progress"] * 8
+
+
+def test_a_member_that_works_through_one_partition_first_is_not_stuck():
+    assert titles_by_second(lambda s: at((1 + 9 * s, 900), (1, 900)), 20)[-1] == "catching up"
+
+
+def test_automatic_commits_stay_green():
+    titles = titles_by_second(lambda s: at((1 + 250 * (s // 5), 2 + 50 * s)), 90)
+    assert set(titles[15:]) == {"keeping up"}
+
+
+@pytest.mark.parametrize(
+    "before", [at((1, 900), members=""), at((1, 900), members="x"), at((None, 900))]
+)
+def test_a_reset_or_a_first_commit_is_not_progress(before):
+    titles = titles_by_second(lambda s: before if s < 20 else at((661, 900)), 40)
+    assert titles[20:] == ["measuring"] * 12 + ["no progress"] * 8
+
+
+def test_markers_are_no_backlog_until_the_log_grows():
+    progress, stalled = Progress(), at((4, 7))
+    progress.poll(0, stalled)
+    progress.stalls["t", 0].has_record = False
+    progress.poll(60_000, stalled)
+    assert progress.without_markers(stalled).total_lag == 0
+    progress.poll(61_000, grown := at((4, 8)))
+    assert progress.without_markers(grown).total_lag == 4
+    assert progress.waits_s(61_000) == {("t", 0): 0}

@@ -34,6 +34,14 @@ export function plural(value, noun) {
   return `${count(value)} ${noun}${String(value) === "1" ? "" : "s"}`;
 }
 
+/**
+ * Format the length of a list that may have been cut, as in `100 of 130 members`.
+ * @param {number} shown @param {number} total @param {string} noun
+ */
+export function partOf(shown, total, noun) {
+  return `${shown < total ? `${count(shown)} of ` : ""}${plural(total, noun)}`;
+}
+
 /** @param {Long | number | null | undefined} value */
 export function bytes(value) {
   if (value === null || value === undefined) return UNKNOWN;
@@ -86,7 +94,7 @@ export function toField(timestamp) {
   return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 }
 
-/** @param {string | undefined} value */
+/** Zeros keep a time in early 1970 from being taken as seconds. @param {string | undefined} value */
 export function fromField(value) {
-  return value ? String(new Date(value).getTime()) : null;
+  return value ? String(new Date(value).getTime()).replace(/^\d{9,10}$/, "00$&") : null;
 }

@@ -5,7 +5,20 @@ import { icon } from "./icons.js";
 import { badge } from "./panels.js";
 
 /** @type {Record<Broker["state"], [Tone, string]>} */
-const STATES = { up: ["good", "up"], fenced: ["bad", "fenced"], silent: ["bad", "no response"] };
+const STATES = {
+  up: ["good", "up"],
+  fenced: ["bad", "fenced"],
+  silent: ["bad", "no response"],
+  unknown: ["plain", "unknown"],
+};
+
+/**
+ * Drop a broker's state and role if the console can no longer see the cluster.
+ * @param {Broker} broker @param {boolean} isOutdated @returns {Broker}
+ */
+export function asKnown(broker, isOutdated) {
+  return isOutdated ? { ...broker, state: "unknown", role: "role unknown" } : broker;
+}
 
 /** @param {Pick<Broker, "state">} broker */
 export function brokerBadge({ state }) {

@@ -5,8 +5,11 @@ import { time } from "../core/format.js";
 
 const SHORTEST_MS = 30_000;
 
-/** @param {string} label @param {Point[]} points @param {(value: number) => string} format */
-export function chart(label, points, format) {
+/**
+ * @param {string} label @param {Point[]} points @param {(value: number) => string} format
+ * @param {import("../core/dom.js").Child} [headline] replaces the latest value
+ */
+export function chart(label, points, format, headline) {
   const [end = Date.now(), latest] = points.at(-1) ?? [];
   const start = Math.min(points[0]?.[0] ?? end, end - SHORTEST_MS);
   const peak = Math.max(0, ...points.map(([, value]) => value ?? 0));
@@ -37,7 +40,7 @@ export function chart(label, points, format) {
   const figure = h(
     "strong",
     null,
-    latest === undefined ? "–" : latest === null ? "unknown" : format(latest),
+    headline ?? (latest === undefined ? "–" : latest === null ? "unknown" : format(latest)),
   );
   const most = shapes.length > 0 && `peak ${format(peak)}`;
   return h(

@@ -58,11 +58,11 @@ export function tabs(...entries) {
   return h("nav.tabs", { "aria-label": "Views" }, links);
 }
 
-/** @param {{ page: number, pages: number }} list */
-export function pager({ page, pages }) {
+/** @param {{ page: number, pages: number }} list @param {string} [name] its URL parameter */
+export function pager({ page, pages }, name = "page") {
   if (pages < 2) return null;
   const link = (/** @type {string} */ text, /** @type {number} */ to) =>
-    h("a.button", { href: to >= 1 && to <= pages && changed({ page: to }) }, text);
+    h("a.button", { href: to >= 1 && to <= pages && changed({ [name]: to }) }, text);
   return h(
     "nav.pager",
     { "aria-label": "Pages" },

@@ -1,5 +1,7 @@
-// The banner that says on every page what does not work, and the wording for incomplete lists.
+// The banners that say on every page what does not work and which scene is running, and the wording
+// for incomplete lists.
 
+import { address, here } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { plural } from "../core/format.js";
 import { about } from "../core/live.js";
@@ -11,6 +13,14 @@ export function outageBanner() {
     h("p", null, h("b", null, problem), " ", effect),
   );
   return lines.length > 0 && h("div.outage", { key: "outage" }, notice("bad", lines));
+}
+
+export function sceneBanner() {
+  const scene = about()?.scene;
+  if (!scene || here().view === "what-if") return null;
+  const link = h("a", { href: address("what-if", { name: scene.name }) }, scene.title);
+  const words = ["The scene ", link, " is running, and its faults stay until it ends. "];
+  return h("div.running", { key: "scene" }, notice("warn", words, scene.faults.join(" ")));
 }
 
 /**

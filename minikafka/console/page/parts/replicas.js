@@ -34,7 +34,8 @@ function axis({ replicas, highWatermark, lastStable, records }) {
 }
 
 /** @param {Partition} partition @param {number | null} minInSync */
-function condition({ leader, replicas, replicationFactor }, minInSync) {
+function condition({ leader, replicas, replicationFactor, isOutdated }, minInSync) {
+  if (isOutdated) return badge("plain", "state unknown");
   const inSync = replicas.filter((each) => each.inSync && !each.isDown).length;
   const text = `${inSync} of ${replicas.length} in sync`;
   if (leader < 0) return badge("bad", "no leader");
@@ -72,7 +73,8 @@ function labels(partition, replica, { at }) {
 }
 
 /** @param {Partition} partition @param {Replica} replica @returns {[role: string, icon: string]} */
-export function roleOf({ leader }, { broker, inSync, isDown, cutOff }) {
+export function roleOf({ leader, isOutdated }, { broker, inSync, isDown, cutOff }) {
+  if (isOutdated) return ["state unknown", "plain"];
   if (cutOff) return cutOff.isLeader ? ["old leader", "leader"] : ["cut off", "warn"];
   if (isDown) return ["down", "bad"];
   if (broker === leader) return ["leader", "leader"];
@@ -166,6 +168,7 @@ export function partitionFigure(partition, minInSync, readers = [], longest = 0)
     `leader epoch ${epoch}`,
     logStart !== null && logStart !== "0" && `starts at ${count(logStart)}`,
     size && bytes(size),
+    positions.length > MAX_READERS && `only ${MAX_READERS} groups are marked`,
     scale.from > 0n && `zoomed in from offset ${count(scale.from)}`,
   ];
   const comparison = longest > 0 && {

@@ -2,7 +2,7 @@
 
 import { h } from "../core/dom.js";
 import { count } from "../core/format.js";
-import { brokerTile } from "./brokers.js";
+import { asKnown, brokerTile } from "./brokers.js";
 import { icon } from "./icons.js";
 import { badge, card, facts, table } from "./panels.js";
 import { legend, partitionFigure, roleOf } from "./replicas.js";
@@ -13,8 +13,9 @@ import { legend, partitionFigure, roleOf } from "./replicas.js";
 const TONES = { acknowledged: "good", waiting: "info", refused: "warn" };
 
 /** @param {Picture} picture @param {(node: number) => Child} controls */
-export function nodes({ brokers, faults, quorumEpoch, showsRacks }, controls) {
-  const tiles = brokers.map((broker) => {
+export function nodes({ brokers, faults, quorumEpoch, showsRacks, isOutdated }, controls) {
+  const tiles = brokers.map((last) => {
+    const broker = asKnown(last, isOutdated);
     const fault = faults[broker.id];
     return brokerTile(
       broker,
@@ -31,7 +32,11 @@ export function nodes({ brokers, faults, quorumEpoch, showsRacks }, controls) {
 export function partitions(picture, caption) {
   if (picture.showsRacks) return placement(picture, caption);
   const figures = picture.partitions.map((each) =>
-    partitionFigure(each, picture.minInSync, picture.readers),
+    partitionFigure(
+      { ...each, isOutdated: picture.isOutdated },
+      picture.minInSync,
+      picture.readers,
+    ),
   );
   const all = h("div.partitions", null, figures);
   return figures.length > 0 && card("Logs", [caption, legend(picture.partitions)], all);
@@ -49,7 +54,7 @@ function replicaBadge(partition, replica) {
  * Show the rack of each replica, with one table per topic.
  * @param {Picture} picture @param {Child} caption
  */
-function placement({ brokers, partitions: all }, caption) {
+function placement({ brokers, partitions: all, isOutdated }, caption) {
   const rackOf = new Map(brokers.map(({ id, rack }) => [id, rack]));
   const racks = [...new Set(rackOf.values())];
   const row = (/** @type {ScenePartition} */ each) => {
@@ -57,7 +62,7 @@ function placement({ brokers, partitions: all }, caption) {
     const cells = racks.map((rack) =>
       replicas
         .filter(({ broker }) => rackOf.get(broker) === rack)
-        .map((r) => replicaBadge(each, r)),
+        .map((r) => replicaBadge({ ...each, isOutdated }, r)),
     );
     const write =
       probe === "refused" ? badge("bad", "failed") : probe && badge(TONES[probe] ?? "plain", probe);

@@ -5,6 +5,9 @@ import { time } from "../core/format.js";
 import { icon } from "./icons.js";
 import { empty } from "./panels.js";
 
+/** The server sends no more events than this. */
+const SHOWN = 60;
+
 /**
  * Return the list of events. Each explanation is shown only where it first appears.
  * @param {TimelineEvent[]} events @param {string} whenEmpty
@@ -16,5 +19,6 @@ export function timeline(events, whenEmpty) {
     const words = h("div", null, h("p", null, text), why && isNew && h("p.muted", null, why));
     return h("li", { key: id, class: tone }, icon(tone), words, h("time.muted", null, time(at)));
   });
-  return h("ol.timeline", { tabindex: 0, "aria-label": "Timeline" }, items);
+  const note = events.length >= SHOWN && empty(`Only the latest ${SHOWN} events are shown.`);
+  return [h("ol.timeline", { tabindex: 0, "aria-label": "Timeline" }, items), note];
 }

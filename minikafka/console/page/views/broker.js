@@ -3,7 +3,7 @@
 import { h } from "../core/dom.js";
 import { bytes, count } from "../core/format.js";
 import { live } from "../core/live.js";
-import { brokerBadge } from "../parts/brokers.js";
+import { asKnown, brokerBadge } from "../parts/brokers.js";
 import { configTable } from "../parts/config-table.js";
 import { figure } from "../parts/figures.js";
 import { badge, card, facts, heading, loaded, table } from "../parts/panels.js";
@@ -13,7 +13,7 @@ export function brokerView(query) {
   const { id = "" } = query;
   /** @type {import("../core/live.js").Live<BrokerView>} */
   const found = live("broker", { id }, 2000);
-  const broker = found.value?.broker;
+  const broker = found.value && asKnown(found.value.broker, Boolean(found.error));
   const rack = broker?.rack && `rack ${broker.rack}`;
   return [
     heading(

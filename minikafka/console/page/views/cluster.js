@@ -4,7 +4,7 @@ import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { bytes, count, plural, short } from "../core/format.js";
 import { live } from "../core/live.js";
-import { brokerTile } from "../parts/brokers.js";
+import { asKnown, brokerTile } from "../parts/brokers.js";
 import { chart } from "../parts/chart.js";
 import { unknown } from "../parts/figures.js";
 import { badge, card, empty, heading, loaded, notice, table } from "../parts/panels.js";
@@ -23,7 +23,7 @@ export function clusterView() {
       value && partitionBadges(value),
     ),
     value && health(),
-    loaded(cluster, overview),
+    loaded(cluster, (last) => overview(last, Boolean(cluster.error))),
   ];
 }
 
@@ -56,12 +56,12 @@ function folded(summary, paragraphs) {
   return h("details.findings", { key: summary }, h("summary", null, summary), more);
 }
 
-/** @param {ClusterView} cluster */
-function overview(cluster) {
+/** @param {ClusterView} cluster @param {boolean} isOutdated */
+function overview(cluster, isOutdated) {
   const rates = /** @type {Live<Rates>} */ (live("rates")).value;
   const tiles = cluster.brokers.map((broker) =>
     brokerTile(
-      broker,
+      asKnown(broker, isOutdated),
       h("p.muted", null, [broker.address, broker.rack].filter(Boolean).join(" · ")),
       h("p.muted", null, holdings(broker, rates?.sizes[broker.id])),
       h("p", null, h("a", { href: address("broker", { id: broker.id }) }, "Configs and disks")),
@@ -81,7 +81,7 @@ function overview(cluster) {
       "div.columns.uneven",
       { key: "history" },
       card("Timeline", null, timeline(cluster.timeline, quiet)),
-      quorumCard(cluster.quorum),
+      quorumCard(isOutdated ? null : cluster.quorum),
     ),
   ];
 }

@@ -3,7 +3,7 @@
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
-import { count, plural, short } from "../core/format.js";
+import { count, partOf, plural, short } from "../core/format.js";
 import { live, mayChange } from "../core/live.js";
 import { post } from "../core/server.js";
 import { chart } from "../parts/chart.js";
@@ -14,6 +14,9 @@ import { badge, card, facts, heading, loaded, table, topicLink } from "../parts/
 import { deleteOffsets, resetOffsets } from "../parts/reset-form.js";
 import { timeline } from "../parts/timeline.js";
 import { lostCell, stateBadge } from "./groups.js";
+
+/** @type {GroupView["verdict"]} */
+const OUTDATED = ["plain", "unknown", "The console cannot see the group at the moment."];
 
 /** @param {Query} query */
 export function groupView({ id = "", page, sort }) {
@@ -28,7 +31,7 @@ export function groupView({ id = "", page, sort }) {
       kind,
       value && mayChange() && actions(id, value),
     ),
-    loaded(group, (value) => details(id, value)),
+    loaded(group, (value) => details(id, group.error ? { ...value, verdict: OUTDATED } : value)),
   ];
 }
 
@@ -75,7 +78,7 @@ function summary(group, isQueue) {
 }
 
 /** @param {GroupView} group */
-function reasons({ causes, lag, lost, memberCount, isMeasuring, missing }) {
+function reasons({ causes, lost, verdict }) {
   /** @type {(tone: Tone, title: string, text: string) => import("../core/dom.js").Child} */
   const item = (tone, title, text) => h("li", { key: title }, badge(tone, title), text);
   const items = causes.map(({ title, text }) => item("warn", title, text));
@@ -86,19 +89,14 @@ function reasons({ causes, lag, lost, memberCount, isMeasuring, missing }) {
     items.push(item("bad", "records lost", text));
   }
   // A running group keeps this line without lag too, so that the page does not jump.
-  if (memberCount && lag !== null && !missing.length && !causes.length) {
-    items.push(
-      isMeasuring
-        ? item("plain", "measuring", "The group's speed is known after 12 seconds.")
-        : item("good", "keeping up", "The group commits about as fast as records are written."),
-    );
-  }
+  if (verdict) items.push(item(...verdict));
   return items;
 }
 
 /** @param {string} id @param {GroupView} group */
 function details(id, group) {
   const isQueue = group.type === "share";
+  const lag = total(group.lag, group.isPartial);
   const steps = timeline(group.timeline, "The steps of each rebalance will appear here.");
   return [
     summary(group, isQueue),
@@ -108,8 +106,8 @@ function details(id, group) {
       h(
         "div.stack",
         null,
-        chart(isQueue ? "Backlog, in records" : "Lag, in offsets", group.lags, short),
-        card("Members", plural(group.memberCount, "member"), members(group)),
+        chart(isQueue ? "Backlog, in records" : "Lag, in offsets", group.lags, short, lag),
+        card("Members", partOf(group.members.length, group.memberCount, "member"), members(group)),
       ),
       card("Rebalances", null, steps),
     ),
@@ -122,12 +120,14 @@ function details(id, group) {
 function members(group) {
   return table(
     ["Member", "Assigned partitions"],
-    group.members.map(({ id, name, client, host, instance, owns, ownsCount, standbys }) => {
+    group.members.map((member) => {
+      const { id, name, client, host, instance, owns, ownsCount, standbys, standbyCount } = member;
       const chips = owns.map((each) => h("span.badge.plain.arrives", { key: each }, each));
       const more = ownsCount > owns.length && `and ${count(ownsCount - owns.length)} more`;
       const origin = h("p.muted", null, [instance && client, host].filter(Boolean).join(" · "));
       const owned = h("div.row", null, chips, more, !ownsCount && h("span.muted", null, "none"));
-      const spare = standbys.length > 0 && h("p.muted", null, `Standby: ${standbys.join(", ")}`);
+      const tasks = `${partOf(standbys.length, standbyCount, "standby task")}: ${standbys.join(", ")}`;
+      const spare = standbyCount > 0 && h("p.muted", null, tasks);
       return [id, [h("span", { title: id }, name), origin], [owned, spare]];
     }),
     "The group has no members.",
@@ -164,7 +164,7 @@ function positions(id, group, isQueue) {
         committed === null ? none : lostCell(lost),
         committed === null ? none : count(committed),
         figure(end),
-        owners.join(", ") || h("span.muted", null, "unassigned"),
+        owners ?? h("span.muted", null, "unassigned"),
         mayChange() && h("div.row.end", null, reset),
       ];
     }),

@@ -17,16 +17,19 @@ import { topicFrame } from "../parts/topic-frame.js";
 /** @param {Query} query */
 export function topicView({ name = "", page }) {
   const topic = /** @type {Live<TopicView>} */ (live("topic", { name, page }, 700));
-  return [topicFrame(name), loaded(topic, (value) => partitions(name, value))];
+  return [
+    topicFrame(name),
+    loaded(topic, (value) => partitions(name, value, Boolean(topic.error))),
+  ];
 }
 
-/** @param {string} name @param {TopicView} topic */
-function partitions(name, topic) {
+/** @param {string} name @param {TopicView} topic @param {boolean} isOutdated */
+function partitions(name, topic, isOutdated) {
   const { readers } = topic;
   const sizes = /** @type {Live<ByName>} */ (live("topics/sizes", { name }, 3000)).value;
   const longest = topic.rows.length > 1 ? Math.max(...topic.rows.map(highestEnd)) : 0;
   const figures = topic.rows.map((each) =>
-    partitionFigure(each, topic.minInSync, readers?.groups, longest),
+    partitionFigure({ ...each, isOutdated }, topic.minInSync, readers?.groups, longest),
   );
   const isAnyDown = topic.rows.some(({ replicas }) => replicas.some((each) => each.isDown));
   const summary = facts(

@@ -62,7 +62,9 @@ function rows(list, query) {
       topic.policy ?? unknown(isPending("policy")),
       topic.policy === null ? unknown(isPending("policy")) : retention(topic),
     ]),
-    query.filter ? "No topic matches the filter." : "This cluster has no topics yet.",
+    query.filter
+      ? "No topic matches the filter."
+      : "There is no topic that the console's user may see.",
   );
 }
 

@@ -4,22 +4,35 @@ import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { count, duration } from "../core/format.js";
 import { live } from "../core/live.js";
+import { pager } from "../parts/controls.js";
 import { noneOrUnknown, tally } from "../parts/outage.js";
 import { badge, card, heading, loaded, table, topicLink } from "../parts/panels.js";
 import { sortedAs } from "../parts/sorting.js";
 
 const MEANING = "A consumer with read_committed cannot read past the last stable offset.";
 
-export function transactionsView() {
+/** @param {Query} query */
+export function transactionsView({ page, openPage }) {
   /** @type {import("../core/live.js").Live<Transactions>} */
-  const transactions = live("transactions");
+  const transactions = live("transactions", { page, openPage });
   return [
     heading("Transactions", MEANING),
     loaded(transactions, (value) => [
-      card("Blocked partitions", null, holds(value)),
+      card(
+        "Blocked partitions",
+        tally({ ...value, total: blockedCount(value) }, "partition"),
+        holds(value),
+      ),
+      pager(value.holdPaging),
       card("Open transactions", tally(value, "transaction"), open(value)),
+      pager(value.openPaging, "openPage"),
     ]),
   ];
+}
+
+/** @param {Transactions} transactions */
+function blockedCount({ holdPaging, missing }) {
+  return holdPaging.total || (missing.length ? null : 0);
 }
 
 /** @param {Transactions} transactions */

@@ -125,15 +125,16 @@ async def _retention(stage: Stage) -> Steps:
     await stage.create_topic([[stage.controller]], min_in_sync=1)
     await stage.configure({"retention.ms": -1, "segment.ms": 1000, "min.cleanable.dirty.ratio": 0})
     producer = await clients.producer("all")
-    old = [*await clients.write(producer, "ann:1", "bob:1")]
+    old = ["ann:1", "bob:1"]
+    await stage.backdate(producer, _AGE_S, *old)
     yield Step(
         "A log only grows",
         "This topic stores the points of each customer. The cell ann:1 is a record with the key "
         "ann and the value 1. Reading does not remove records, so something else must keep the "
-        "disk from filling up. To save you the wait, we will move the brokers' clocks forward.",
-        "Skip a minute and send more",
+        "disk from filling up. To save you the wait, these records carry a timestamp from a "
+        "minute ago.",
+        "Send new records",
     )
-    await stage.advance(_AGE_S)
     written_at_s = now_s()
     await clients.write(producer, "ann:2", "eva:1", "ann:3", "eva:2", "bob:2")
     yield Step(
@@ -146,7 +147,7 @@ async def _retention(stage: Stage) -> Steps:
     # The limit lies between the two ages, however long the reader has taken.
     retention_s = round(now_s() - written_at_s + _AGE_S * 0.9)
     await stage.configure({"retention.ms": retention_s * 1000})
-    await stage.until_removed(*old, step_s=0.001)
+    await stage.until_removed(*old)
     await stage.configure({"retention.ms": -1})
     yield Step(
         "Retention deletes the oldest segments",
@@ -156,7 +157,7 @@ async def _retention(stage: Stage) -> Steps:
         "Switch to compaction",
     )
     await stage.configure({"cleanup.policy": "compact"})
-    await stage.until_removed("ann:2", "eva:1", step_s=1)
+    await stage.until_removed("ann:2", "eva:1")
     yield Step(
         "Compaction keeps the last record of each key",
         "With cleanup.policy=compact, age no longer matters. The broker removed ann:2 and eva:1, "
@@ -165,7 +166,7 @@ async def _retention(stage: Stage) -> Steps:
         "Delete the customer eva",
     )
     await clients.write(producer, f"eva:{TOMBSTONE}")
-    await stage.until_removed("eva:2", step_s=1)
+    await stage.until_removed("eva:2")
     yield Step(
         "A tombstone deletes a key",
         f"The producer sent the tombstone eva:{TOMBSTONE}, and compaction removed eva:2. The "

@@ -1,0 +1,89 @@
+"""Says what a change of one topic config does to the topic's records."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
+
+_POLICY: Final = "cleanup.policy"
+_LIMITS: Final = ("retention.ms", "retention.bytes")
+_NEEDED_POLICY: Final = {
+    **dict.fromkeys(_LIMITS, "delete"),
+    "delete.retention.ms": "compact",
+    "max.compaction.lag.ms": "compact",
+    "min.cleanable.dirty.ratio": "compact",
+    "min.compaction.lag.ms": "compact",
+}
+
+_Values = Mapping[str, str | None]
+
+
+class Effect(NamedTuple):
+    """A consequence of a change, and whether it is one that deletes records."""
+
+    text: str
+    deletes: bool = False
+
+
+def policies(value: str | None) -> set[str]:
+    """Parse a value of `cleanup.policy`."""
+    return {each.strip() for each in (value or "").split(",")}
+
+
+def effects(now: _Values, key: str, value: str | None, *, is_own: bool) -> Iterator[Effect]:
+    """Yield the consequences of giving `key` a new value, which is None if it is unknown.
+
+    `now` holds the topic's current configs, and `is_own` says whether the topic sets `key` itself.
+    """
+    if key in _NEEDED_POLICY and _NEEDED_POLICY[key] not in policies(now[_POLICY]):
+        yield Effect(
+            f"This has no effect and deletes nothing, because the topic's {_POLICY} does not "
+            f"include {_NEEDED_POLICY[key]}."
+        )
+    elif key.startswith("local.retention.") and now.get("remote.storage.enable") != "true":
+        yield Effect("This has no effect, because the topic does not use tiered storage.")
+    elif value is None:
+        if key in (_POLICY, *_LIMITS):
+            yield Effect("The console cannot read the default, which may delete records.", True)
+    elif key == _POLICY:
+        yield from _of_policy(now, policies(now[_POLICY]), policies(value))
+    elif key in _LIMITS and re.fullmatch(r"[-+]?[0-9]{1,19}", value.strip()):
+        yield _of_limit(key, int(now[key] or -1), int(value), is_own)
+
+
+def _of_limit(key: str, old: int, new: int, is_own: bool) -> Effect:
+    is_age = key == "retention.ms"
+    if new < 0:
+        return Effect(f"Records will not be deleted for their {'age' if is_age else 'total size'}.")
+    if not 0 <= old <= new:
+        which = "with timestamps older than that" if is_age else "beyond that size in a partition"
+        return Effect(
+            f"Records {which} can be deleted within minutes, in whole segments, even if they are "
+            "unread.",
+            True,
+        )
+    if is_age and not is_own:  # See docs/operating/retention.md#importing-old-records.
+        return Effect(
+            "The limit does not shrink, but imported records whose timestamps are already older "
+            "than that can be deleted within minutes.",
+            True,
+        )
+    return Effect("The limit does not shrink, so this deletes no further records.")
+
+
+def _of_policy(now: _Values, old: set[str], new: set[str]) -> Iterator[Effect]:
+    if "compact" in new - old:
+        yield Effect(
+            "Compaction will delete all but the latest record of each key, and every record "
+            "without a key. New records must have a key.",
+            True,
+        )
+    if "compact" in old - new:
+        yield Effect("Compaction stops.")
+    if "delete" in old - new:
+        yield Effect("The retention limits no longer apply.")
+    if "delete" in new - old:
+        limits = " or ".join(f"{key}={now[key]}" for key in _LIMITS if int(now[key] or -1) >= 0)
+        text = f"Records beyond {limits} can be deleted within minutes, even the latest of a key."
+        yield Effect(text, True) if limits else Effect("The retention is unlimited.")

@@ -1,0 +1,60 @@
+"""Tracks how long a group has been waiting at its position in each partition."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from minikafka.operations import GroupLag, PartitionProgress
+from minikafka_client import TopicPartition
+
+
+@dataclass
+class Stall:
+    """A position with lag, which the console first saw at `since_ms`, and last saw as `row`.
+
+    `has_record` says whether a record waits there, rather than only transaction markers and aborted
+    records. It is None until the log has been read.
+    """
+
+    row: PartitionProgress
+    since_ms: int
+    has_record: bool | None = None
+
+    def continues(self, row: PartitionProgress) -> bool:
+        # Whatever follows the markers has only just arrived.
+        is_outdated = self.has_record is False and row.end_offset != self.row.end_offset
+        is_same = (row.offset, row.member_id) == (self.row.offset, self.row.member_id)
+        return is_same and not is_outdated
+
+
+class Progress:
+    """The stalls of one group, and the time since which only consuming has moved its offsets."""
+
+    def __init__(self) -> None:
+        self.stalls: dict[TopicPartition, Stall] = {}
+        self.since_ms = 0
+        self._members: set[str] = set()
+        self._committed: set[TopicPartition] = set()
+
+    def poll(self, at_ms: int, group: GroupLag) -> None:
+        members = {each.member_id for each in group.group.members}
+        committed = {each.topic_partition for each in group.partitions if each.offset is not None}
+        # A reset needs all members to leave. A first commit also makes the sum of the offsets jump.
+        if members.isdisjoint(self._members) or committed != self._committed:
+            self.since_ms = at_ms
+        self._members, self._committed = members, committed
+        before, self.stalls = self.stalls, {}
+        for row in (each for each in group.partitions if each.lag):
+            old = before.get(row.topic_partition)
+            stall = old if old and old.continues(row) else Stall(row, at_ms)
+            stall.row, self.stalls[row.topic_partition] = row, stall
+
+    def waits_s(self, at_ms: int) -> dict[TopicPartition, float]:
+        """Return how long the group has stood still in each partition that has lag."""
+        return {name: (at_ms - each.since_ms) / 1000 for name, each in self.stalls.items()}
+
+    def without_markers(self, group: GroupLag) -> GroupLag:
+        """Return the group without the lag in which there is no record to process."""
+        done = {name for name, each in self.stalls.items() if each.has_record is False}
+        rows = [p._replace(lag=0) if p.topic_partition in done else p for p in group.partitions]
+        return group._replace(partitions=rows)

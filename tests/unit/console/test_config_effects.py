@@ -1,0 +1,51 @@
+"""Tests what the console's preview says about a change of a topic's config."""
+
+import pytest
+
+from minikafka.console.arguments import Arguments
+from minikafka.console.views.config_effects import effects
+
+
+@pytest.mark.parametrize(
+    ("policy", "key", "value", "words", "deletes"),
+    [
+        ("compact", "retention.ms", "1000", "no effect", False),
+        ("", "retention.bytes", "1", "no effect", False),
+        ("delete", "min.compaction.lag.ms", "1", "no effect", False),
+        ("delete", "local.retention.ms", "1", "tiered storage", False),
+        ("compact, delete", "retention.ms", "1000", "timestamps older", True),
+        ("delete", "retention.ms", "9000", "no further records", False),
+        ("delete", "retention.ms", "-1", "not be deleted for their age", False),
+        ("delete", "retention.ms", None, "cannot read the default", True),
+        ("delete", "retention.bytes", "9000", "beyond that size", True),
+        ("delete", "cleanup.policy", "compact", "every record without a key", True),
+        ("compact", "cleanup.policy", "delete", "beyond retention.ms=5000 can be", True),
+        ("compact,delete", "cleanup.policy", "compact", "no longer apply", False),
+    ],
+)
+def test_effect(policy, key, value, words, deletes):
+    now = {"cleanup.policy": policy, "retention.ms": "5000", "retention.bytes": "-1"}
+    found = list(effects(now, key, value, is_own=True))
+    assert words in " ".join(each.text for each in found)
+    assert any(each.deletes for each in found) == deletes
+
+
+def test_a_longer_retention_ends_the_protection_of_imports():
+    now = {"cleanup.policy": "delete", "retention.ms": "604800000"}
+    (effect,) = effects(now, "retention.ms", "904800000", is_own=False)
+    assert "imported records" in effect.text
+    assert effect.deletes
+
+
+@pytest.mark.parametrize("value", ["", "-", "1e3", "9" * 5000], ids=len)
+def test_an_invalid_limit_promises_nothing(value):
+    now = {"cleanup.policy": "delete", "retention.ms": "5000"}
+    assert not list(effects(now, "retention.ms", value, is_own=True))
+
+
+@pytest.mark.parametrize(
+    ("given", "time_ms"),
+    [(1_767_225_600, 1_767_225_600_000), ("002678400000", 2_678_400_000), ("-2678400000", 0)],
+)
+def test_time_is_in_seconds_only_with_nine_or_ten_digits(given, time_ms):
+    assert Arguments({"time": given}).timestamp_ms("time") == time_ms
