@@ -101,7 +101,10 @@ def test_cancel_returns_after_a_refusal_but_not_after_a_timeout(page, url, clust
 def test_a_late_resend_still_reports_its_outcome(page, url):
     visit(page, url, "dead-letters")
     release = hold(page, "dead-letters/resend")
-    for button in ("Resend all", "Preview the resend", "Resend", "Close"):
+    for button in ("Resend all", "Preview the resend"):
+        click(page, button)
+    page.get_by_label("Allow data without a schema check").check()
+    for button in ("Resend", "Close"):
         click(page, button)
     release()
     expect(tray(page)).to_contain_text("dead letters from invoices.dead")
