@@ -1,10 +1,12 @@
 """librdkafka observes the effect of each fault, and the effect disappears when the fault ends."""
 
+import select
 import socket
 import time
 
 import pytest
 from confluent_kafka import KafkaException, TopicPartition
+from harness.protocol.peer import Peer, Topic, fetch_request
 from harness.waiting import wait_until
 from testing.foreign_clients import PATIENCE_S, next_message
 
@@ -203,6 +205,18 @@ def test_partition_error_affects_a_waiting_fetch_but_not_other_partitions(one, c
         assert (seen[0], seen[1].name()) == (None, "TOPIC_AUTHORIZATION_FAILED")
     message = next_message(reader)
     assert (message.partition(), message.offset()) == (1, 1)
+
+
+def test_fetch_that_was_waiting_when_a_fault_began_does_not_wait_again(one, writer):
+    host, port = one.bootstrap.rsplit(":", 1)
+    with Peer(host, int(port)) as peer:
+        request = fetch_request(Topic(peer, "t").fetch_topic({0: 1}), max_wait_ms=1000)
+        peer.send(request, 12)
+        wait_until(lambda: "peer" in one.clients())
+        with one.faults.observe("Fetch") as fetches:
+            wait_until(lambda: fetches.hits or select.select([peer.socket], [], [], 0)[0])
+            writer.send("t")  # A second wait would receive this record.
+            assert not peer.receive().responses[0].partitions[0].records
 
 
 def test_rejected_partition_of_a_commit_is_not_stored(one, clients):
