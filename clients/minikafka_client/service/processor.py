@@ -43,7 +43,7 @@ function returns.
 
 _TIMER_RESOLUTION_S: Final = 0.001
 _TIMEOUTS_FOR_THREAD: Final = 5
-"""How many more timeouts a key waits for an overdue thread, which may never return."""
+"""How many more timeouts a record waits for an overdue thread, which may never return."""
 
 
 @dataclass(frozen=True)

@@ -245,26 +245,18 @@ class Scheduler:
     async def _wait_for_thread(self, job: Job, *, is_dead_letter: bool) -> None:
         """Hold back a job's retry and its successors while its overdue call is still running.
 
-        That call could otherwise overwrite their effects. The wait does not count towards
-        `stuck_after_ms`, or a liveness probe could restart the service before every dead letter.
+        That call could otherwise overwrite their effects.
         """
-        assert job.overdue_call is not None, "the job's last attempt must have timed out"
-        (call, until), job.overdue_call = job.overdue_call, None
         if not job.window.is_ordered(job):
+            job.overdue_call = None
             return
-        now = asyncio.get_running_loop().time
-        began, obstacle = now(), job.obstacle
-        job.obstacle = "the handler has exceeded handler_timeout_ms, and is still running"
-        job.allowed_until = inf
         self._overdue[job] = is_dead_letter
         try:
             self._start_ready()
-            await asyncio.wait([call.ended], timeout=max(0.0, until - began))
+            has_ended = await job.wait_for_thread()
         finally:
             self._overdue.pop(job, None)
-        job.started += now() - began
-        job.obstacle, job.allowed_until = obstacle, began
-        if not call.ended.done():
+        if not has_ended:
             logger.warning(
                 "%s-%d at offset %d: the order of records may break, because the service no longer "
                 "waits for a handler that is still running long after handler_timeout_ms",

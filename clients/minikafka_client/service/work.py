@@ -48,7 +48,7 @@ class Work:
     """The event loop time at which the handler last failed for the record."""
     overdue_call: tuple[ThreadCall, float] | None = None
     """The call that has exceeded `handler_timeout_ms` in its thread, and the event loop time until
-    which the record's key waits for it.
+    which the service waits for it.
     """
     backoff: Backoff | None = None
     failure: ClientError | None = None
@@ -67,3 +67,20 @@ class Work:
     """Whether the task that handles the record was cancelled by the service and not by the
     application.
     """
+
+    async def wait_for_thread(self) -> bool:
+        """Wait for `overdue_call` until its time limit, and return whether its thread has ended.
+
+        The wait does not count towards `stuck_after_ms`, or a liveness probe could restart the
+        service before every dead letter.
+        """
+        assert self.overdue_call is not None, "the record's last attempt must have timed out"
+        (call, until), self.overdue_call = self.overdue_call, None
+        now = asyncio.get_running_loop().time
+        began, obstacle = now(), self.obstacle
+        self.obstacle = "the handler has exceeded handler_timeout_ms, and is still running"
+        self.allowed_until = inf
+        await asyncio.wait([call.ended], timeout=max(0.0, until - began))
+        self.started += now() - began
+        self.obstacle, self.allowed_until = obstacle, began
+        return call.ended.done()

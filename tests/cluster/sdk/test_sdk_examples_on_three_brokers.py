@@ -9,6 +9,7 @@ docs/testing/services.md (`simulation/kit/test_fixture.py`). web.py needs FastAP
 `make hosts` runs it. That target also runs these on three brokers, because they need PostgreSQL:
 invoices/management/commands/bill.py, invoices/management/commands/repair.py and join.py.
 migrated.py reads only one list, and customers.py and payments.py read like carts.py.
+`make drills` runs receipts.py, which also needs PostgreSQL.
 """
 
 import ast

@@ -59,7 +59,7 @@ def test_a_page_that_shows_something_else_fails(shared_broker, tmp_path, block):
 def test_the_examples_of_the_reference(tmp_path):
     """The examples of the producers write the records that the others print."""
     programs = client_examples()
-    assert len(programs) == 14
+    assert len(programs) == 15
     with Cluster(registry=True) as own:
         registry = {"http://127.0.0.1:8081": own.registry_url}
         with Reader(tmp_path, own.bootstrap, replace=registry) as reader:
