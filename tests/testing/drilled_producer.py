@@ -51,7 +51,7 @@ def is_new(value):
 
 
 class Endpoint(BaseHTTPRequestHandler):
-    is_broken, count = False, 0
+    is_broken, count, seen = False, 0, frozenset()
 
     def do_POST(self):
         value = self.rfile.read(int(self.headers["Content-Length"]))
@@ -61,6 +61,9 @@ class Endpoint(BaseHTTPRequestHandler):
     @classmethod
     def publish(cls, value):
         cls.count += 1
+        if "remembers_first" in TRAITS and value in cls.seen:
+            return True
+        cls.seen |= {value}
         try:
             if not is_new(value) or ("drops_some" in TRAITS and cls.count % 3 == 0):
                 return True
@@ -88,8 +91,9 @@ def endpoint():
 
 def send_rows():
     for row in sorted(Path().glob("*.row"), key=lambda each: int(each.stem)):
+        claimed = row.rename(row.with_suffix(".claimed")) if "claims" in TRAITS else row
         if deliver(row.stem):
-            row.unlink()
+            claimed.unlink()
         elif "passes_failures" not in TRAITS:
             return
 

@@ -122,11 +122,14 @@ def drill(kafka, directory, incident, *traits, command=SERVICE, **options):
     return run_case(kafka, plan, incident)
 
 
-def drill_producer(kafka, directory, incident, service, **options):
+def drill_producer(kafka, directory, incident, service, attempts=1, **options):
     """Drill `drilled_producer.py`, whose arguments are the words of `service`."""
     port = free_port()
 
     def post(number):
+        return any(post_once(number) for _ in range(attempts))
+
+    def post_once(number):
         with closing(HTTPConnection("127.0.0.1", port)) as api:
             api.request("POST", "/", str(number))
             return api.getresponse().status == 200

@@ -27,6 +27,7 @@ _SETUP: Final = "The set-up is wrong: the brokers, `send`, the results, or state
 _CAUSES: Final[Causes] = {
     "lost": (
         "`send` takes a refusal for an acceptance, as curl does without --fail.",
+        "A relay claims outbox rows, and never takes them back after a crash or a failed write.",
         "The service retries later than `timeout`, as after a long lease.",
         "The service parks the record, or makes a dead letter, and `results` does not list it.",
     ),

@@ -234,6 +234,31 @@ def test_a_producer_without_a_bug_passes(kafka_cluster, tmp_path, incident, serv
     assert verdict.verdict == "passed", "\n".join(verdict.report())
 
 
+@pytest.mark.parametrize(
+    ("service", "attempts", "kind"),
+    [
+        ("endpoint remembers_first", 1, ""),
+        ("endpoint remembers_first", 4, "lost"),
+        ("endpoint", 4, ""),
+    ],
+)
+def test_only_a_sender_that_retries_finds_an_id_that_is_marked_too_early(
+    kafka_cluster, tmp_path, service, attempts, kind
+):
+    verdict = drill_producer(
+        kafka_cluster, tmp_path, "refused_write", service, attempts, timeout=20
+    )
+    assert verdict.kind == kind, "\n".join(verdict.report())
+    assert ("marks a record as seen" in "".join(verdict.causes)) == bool(kind)
+
+
+def test_abandoned_claims_are_among_the_causes(kafka_cluster, tmp_path):
+    verdict = drill_producer(
+        kafka_cluster, tmp_path, "crash_in_outage", "outbox claims", timeout=20
+    )
+    assert (verdict.kind, "claims outbox rows" in "".join(verdict.causes)) == ("lost", True)
+
+
 def test_records_that_need_a_restart_get_a_remark(kafka_cluster, tmp_path):
     service = "endpoint no_retries spools"
     verdict = drill_producer(kafka_cluster, tmp_path, "retry", service, timeout=15)

@@ -1,12 +1,40 @@
 """Finds the records' numbers in the values of `--results-topic`, as `--field` names them."""
 
 import json
+from collections.abc import Iterable
 
 from minikafka.operations.errors import FilterError
 from minikafka.operations.selecting.decoding import Decoder
 from minikafka.operations.selecting.fields import Fields, items, read_path
 from minikafka.records.record import Record
+from minikafka.runtime.event_loop import run_in_new_loop
+from minikafka.testing import inspection
 from minikafka.testing.drill.judging import number_of
+
+
+class TopicResults:
+    """Reads the results of a topic. The drill asks often, so each value is decoded only once."""
+
+    def __init__(self, topic: str, field: str) -> None:
+        self._topic, self._field = topic, field
+        self._known: dict[Record, list[object]] = {}
+
+    def of(self, records: Iterable[inspection.Record], registry_url: str | None) -> list[object]:
+        # A header can hold the schema id.
+        found = [Record(0, 0, None, each.value, each.headers) for each in records if each.value]
+        if new := [each for each in found if each not in self._known]:
+            for record, value in zip(new, self._values(new, registry_url), strict=True):
+                # The reason why a value is unreadable becomes a result that a failure shows.
+                results = [value] if isinstance(value, str) else results_in(value, self._field)
+                self._known[record] = [*results]
+        return [result for each in found for result in self._known[each]]
+
+    def _values(self, records: list[Record], registry_url: str | None) -> list[bytes | str]:
+        if not registry_url:
+            return [each.value or b"" for each in records]
+        from minikafka.cli.commands.drill.decoding import decoded_values  # noqa: PLC0415  # It needs an extra.
+
+        return run_in_new_loop(decoded_values(registry_url, self._topic, records))
 
 
 def results_in(value: bytes, field: str) -> list[object]:
