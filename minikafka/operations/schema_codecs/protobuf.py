@@ -136,7 +136,7 @@ def _example(kind: type[Message]) -> object:
 
     A message type is filled only where it first occurs, which keeps a recursive type finite.
     """
-    filled = set()
+    filled: set[object] = set()
 
     def fill(message: Any) -> None:
         filled.add(message.DESCRIPTOR)

@@ -78,6 +78,22 @@ def test_record_is_written_through_the_registry_and_found_by_a_field(console, na
     assert len(console.everything(name, filter=f"{field} = 5")) == 1
 
 
+def test_older_version_passes_the_check_and_another_format_does_not(cluster, console):
+    async def add(text: str) -> int:
+        async with SchemaRegistry(cluster.start_registry()) as registry:
+            return await registry.register("evolved-value", Schema(text, "PROTOBUF"))
+
+    old = asyncio.run(add(PROTOBUF))
+    asyncio.run(add(PROTOBUF.replace("}", "string note = 2; }")))
+    console.post("topic/create", name="evolved", partitions=1)
+    console.until(bool, "topic", name="evolved")
+    form = {"name": "evolved", "keyAs": "null", "valueAs": "registry", "checkSchema": True}
+    with pytest.raises(Refused, match="is not in that subject"):
+        console.post("record/write", **form, value='{"id": 5}', valueSchema="avro-value")
+    written = console.post("record/write", **form, value='{"count": 5}', valueSchema=str(old))
+    assert written == {"partition": 0, "offset": "0"}
+
+
 def test_explosive_schemas_do_not_freeze_the_console(cluster, console):
     kind = "null"
     for level in range(30):
