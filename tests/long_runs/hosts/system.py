@@ -92,6 +92,8 @@ def test_the_worker_survives_a_restart_of_postgresql_and_a_killed_broker(shop, k
 def test_only_closing_old_connections_heals_a_thread(shop, kafka, closed_by):
     """One thread and a limit on the attempts give the bug an end that a test can wait for."""
     shop.edit(BILL, "retry=Retry(attempts=None,", "concurrency=1, retry=Retry(attempts=3,")
+    # A failed `atomic` block drops its connection by itself, but a plain query does not.
+    shop.edit(BILL, "    with atomic()", "    Invoice.objects.exists()\n    with atomic()")
     if closed_by != "guide":
         shop.edit(BILL, "    close_old_connections()\n", "")
     if closed_by == "reference":
