@@ -123,19 +123,7 @@ def parser() -> ArgumentParser:
     )
 
     level = actions.add_parser("compatibility", help="print or set a compatibility level")
-    _add_subject(
-        level, "the subject; if it is omitted, print or set the registry's global level", "?"
-    )
-    level.add_argument(
-        "--set", type=str.upper, choices=_LEVELS, help="the compatibility level to set"
-    )
-    level.add_argument(
-        "--policy",
-        type=str.upper,
-        choices=("STRICT", "LENIENT"),
-        help="the policy to set for JSON schemas; LENIENT lets a new version add and remove "
-        "optional properties (a registry's default is STRICT)",
-    )
+    _add_compatibility(level)
 
     deleting = actions.add_parser("delete", help="delete a subject or one of its versions")
     _add_subject(deleting, "the subject")
@@ -160,6 +148,22 @@ def parser() -> ArgumentParser:
 
 def _add_subject(action: ArgumentParser, text: str, count: str | None = None) -> None:
     action.add_argument("subject", nargs=count, metavar="SUBJECT", help=text)
+
+
+def _add_compatibility(action: ArgumentParser) -> None:
+    _add_subject(
+        action, "the subject; if it is omitted, print or set the registry's global level", "?"
+    )
+    action.add_argument(
+        "--set", type=str.upper, choices=_LEVELS, help="the compatibility level to set"
+    )
+    action.add_argument(
+        "--policy",
+        type=str.upper,
+        choices=("STRICT", "LENIENT"),
+        help="the policy to set for JSON schemas; LENIENT lets a new version add and remove "
+        "optional properties (a registry's default is STRICT)",
+    )
 
 
 def _add_schema_file(action: ArgumentParser) -> None:
