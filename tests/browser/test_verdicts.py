@@ -155,6 +155,15 @@ def test_a_user_without_permissions_is_not_told_that_there_are_no_groups(page):
             expect(page.locator("main")).not_to_contain_text("No groups")
 
 
+def test_a_scene_says_that_it_draws_only_some_partitions(page):
+    with Cluster(1, config=PATIENT) as cluster, open_console(cluster) as console:
+        page.goto(f"{console.url}#/what-if?name=free-play")
+        click(page, "Start")
+        expect(page.locator(".partition").first).to_contain_text("1 of 1 in sync")
+        ConsoleClient(console.url).post("topic/grow", name="what-if", partitions=13)
+        expect(page.locator(".picture")).to_contain_text("12 of 13 partitions")
+
+
 def test_a_scene_is_announced_and_protected_and_dead_brokers_are_not_up(page):
     with Cluster(1, config=PATIENT) as cluster, open_console(cluster) as console:
         client = ConsoleClient(console.url)

@@ -30,6 +30,18 @@ def test_records_written_after_an_advance_age_from_then_and_keep_timestamps(one,
     assert one.records("t") == []
 
 
+def test_advance_by_zero_runs_retention_and_moves_no_clock(one, clients):
+    one.create_topic("t")
+    one.create_topic("old", config={"retention.ms": 3_600_000})
+    writer = clients.writer()
+    writer.send("t")
+    for _ in range(2):  # The second record must age from its timestamp too.
+        writer.send("old", timestamp=1234)
+        assert one.advance(0) == 0
+        assert (len(one.records("t")), len(one.records("old"))) == (1, 0)
+    assert [one.advance(each) for each in ("1m", 0, 0.5)] == [60, 60, 60.5]
+
+
 def test_advance_compacts_and_removes_tombstones(one, clients):
     one.create_topic("t", config={"cleanup.policy": "compact"})
     writer = clients.writer()

@@ -226,6 +226,7 @@ type SubjectList = Incomplete &
   Paged<{ subject: string; latest: SchemaVersion | null }> & { isPending: boolean };
 type SchemaView = SchemaVersion & {
   versions: number[];
+  versionCount: number;
   text: string;
   isCut: boolean;
   references: { name: string; subject: string; version: number }[];
@@ -354,6 +355,7 @@ type Handover = {
 type Picture = {
   brokers: Broker[];
   isOutdated: boolean;
+  partitionCount: number;
   quorumEpoch: number | null;
   showsRacks: boolean;
   faults: Record<number, string | undefined>;

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
+from minikafka.server.settings.kinds import parse_list
+
 _POLICY: Final = "cleanup.policy"
-_LIMITS: Final = ("retention.ms", "retention.bytes")
+_AGE: Final = "retention.ms"
+_LIMITS: Final = (_AGE, "retention.bytes")
+_WEEK_MS: Final = "604800000"
 _NEEDED_POLICY: Final = {
     **dict.fromkeys(_LIMITS, "delete"),
     "delete.retention.ms": "compact",
@@ -26,17 +30,22 @@ class Effect(NamedTuple):
     deletes: bool = False
 
 
-def policies(value: str | None) -> set[str]:
-    """Parse a value of `cleanup.policy`."""
-    return {each.strip() for each in (value or "").split(",")}
+_IMPORTS: Final = Effect(
+    "Imported records whose timestamps are already older than the retention can be deleted within "
+    "minutes.",
+    True,
+)
 
 
-def effects(now: _Values, key: str, value: str | None, *, is_own: bool) -> Iterator[Effect]:
+def effects(now: _Values, key: str, value: str | None, own: Collection[str]) -> Iterator[Effect]:
     """Yield the consequences of giving `key` a new value, which is None if it is unknown.
 
-    `now` holds the topic's current configs, and `is_own` says whether the topic sets `key` itself.
+    `now` holds the topic's current configs, and `own` names those that it does not inherit.
     """
-    if key in _NEEDED_POLICY and _NEEDED_POLICY[key] not in policies(now[_POLICY]):
+    policy = set(parse_list(now[_POLICY] or ""))
+    # See docs/operating/retention.md#importing-old-records.
+    keeps_imports = policy == {"delete"} and now[_AGE] == _WEEK_MS and _AGE not in own
+    if key in _NEEDED_POLICY and _NEEDED_POLICY[key] not in policy:
         yield Effect(
             f"This has no effect and deletes nothing, because the topic's {_POLICY} does not "
             f"include {_NEEDED_POLICY[key]}."
@@ -46,14 +55,16 @@ def effects(now: _Values, key: str, value: str | None, *, is_own: bool) -> Itera
     elif value is None:
         if key in (_POLICY, *_LIMITS):
             yield Effect("The console cannot read the default, which may delete records.", True)
-    elif key == _POLICY:
-        yield from _of_policy(now, policies(now[_POLICY]), policies(value))
-    elif key in _LIMITS and re.fullmatch(r"[-+]?[0-9]{1,19}", value.strip()):
-        yield _of_limit(key, int(now[key] or -1), int(value), is_own)
+    elif key == _POLICY and (new := set(parse_list(value))) <= {"compact", "delete"}:
+        yield from _of_policy(now, policy, new)
+        if keeps_imports and new > policy:
+            yield _IMPORTS
+    elif key in _LIMITS and re.fullmatch(r"-1|\+?[0-9]{1,19}", value.strip()):
+        yield _of_limit(key, int(now[key] or -1), int(value), keeps_imports)
 
 
-def _of_limit(key: str, old: int, new: int, is_own: bool) -> Effect:
-    is_age = key == "retention.ms"
+def _of_limit(key: str, old: int, new: int, keeps_imports: bool) -> Effect:
+    is_age = key == _AGE
     if new < 0:
         return Effect(f"Records will not be deleted for their {'age' if is_age else 'total size'}.")
     if not 0 <= old <= new:
@@ -63,12 +74,8 @@ def _of_limit(key: str, old: int, new: int, is_own: bool) -> Effect:
             "unread.",
             True,
         )
-    if is_age and not is_own:  # See docs/operating/retention.md#importing-old-records.
-        return Effect(
-            "The limit does not shrink, but imported records whose timestamps are already older "
-            "than that can be deleted within minutes.",
-            True,
-        )
+    if is_age and keeps_imports:
+        return _IMPORTS
     return Effect("The limit does not shrink, so this deletes no further records.")
 
 

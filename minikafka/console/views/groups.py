@@ -103,7 +103,8 @@ async def _observe(
         blocked = await _blocked(session, survey.for_optional_data(), found)
         await _read_tails(survey.for_optional_data(), progress, now_ms, blocked)
         judged, waits_s = progress.without_markers(found), progress.waits_s(now_ms)
-        causes = [each._asdict() for each in lag_causes(judged, trend, blocked, waits_s)]
+        reasons = lag_causes(judged, trend, blocked, waits_s, progress.patience_s)
+        causes = [each._asdict() for each in reasons]
         shown = verdict(judged, trend, waits_s) if found.group.members and not causes else None
         return found, {"causes": causes, "verdict": shown}, describe_gaps(survey.gaps)
     # Without a response from the coordinator, it is not known whether the group exists.
@@ -116,7 +117,7 @@ async def _read_tails(
     survey: Survey, progress: Progress, now_ms: int, blocked: Collection[TopicPartition]
 ) -> None:
     """Find out, once for each stalled position, whether a record is waiting there."""
-    stalls = progress.stalls.copy()
+    stalls = progress.stalls
     due = [
         name
         for name, wait_s in progress.waits_s(now_ms).items()

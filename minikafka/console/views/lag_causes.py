@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.console.watching.history import NAMED
+from minikafka.console.watching.progress import PATIENCE_S
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka.operations.group_kinds import SHARE
 from minikafka.operations.topics import partition_name
@@ -13,9 +14,6 @@ from minikafka.text.wording import counted, some_of
 from minikafka_client import TopicPartition
 
 _WINDOW_MS: Final = 60_000
-_WINDOW_MIN_MS: Final = 12_000
-"""Clients commit every five seconds by default, so a shorter period says nothing about speed."""
-_COMMIT_INTERVAL_S: Final = 5
 OVERDUE_S: Final = 7
 """After this time at one position with lag, a commit is overdue, and progress is in doubt."""
 _SKEWED_SHARE: Final = 0.8
@@ -60,7 +58,7 @@ def trend_of(commits: _Points, lags: _Points, since_ms: int = 0) -> Trend | None
         window.append((at_ms, committed, lag))
         if window[0][0] - at_ms >= _WINDOW_MS:
             break
-    if not window or window[0][0] - window[-1][0] < _WINDOW_MIN_MS:
+    if not window or window[0][0] - window[-1][0] < PATIENCE_S * 1000:
         return None
     elapsed_ms, committed, lag = (new - old for new, old in zip(window[0], window[-1], strict=True))
     return Trend(elapsed_ms / 1000, committed, lag)
@@ -71,11 +69,13 @@ def lag_causes(
     trend: Trend | None = None,
     blocked: Collection[TopicPartition] = (),
     waits_s: Mapping[TopicPartition, float] = {},
+    patience_s: float = PATIENCE_S,
 ) -> Iterator[Cause]:
     """Yield the likely reasons for a consumer group's lag, starting with the most important one.
 
     `blocked` holds the partitions in which the group is waiting for an open transaction to end.
-    `waits_s` says how long it has stood still in each partition that has lag.
+    `waits_s` says how long it has stood still in each partition that has lag, and
+    `patience_s` how long that may last between two commits.
     """
     behind = [each for each in group.partitions if each.lag]
     if not group.group.members and (behind or group.without_commit):
@@ -111,7 +111,7 @@ def lag_causes(
     for each in own:
         wait_s = waits_s.get(each.topic_partition, 0)
         idle_s[each.member_id] = min(wait_s, idle_s.get(each.member_id, wait_s))
-    if stuck := [each for each in own if idle_s[each.member_id] * 1000 >= _WINDOW_MIN_MS]:
+    if stuck := [each for each in own if idle_s[each.member_id] >= patience_s]:
         yield _no_progress(group, stuck, min(idle_s[each.member_id] for each in stuck))
     elif trend and trend.committed and max(idle_s.values(), default=0) < OVERDUE_S:
         yield from _speed(group, trend)
@@ -143,7 +143,7 @@ def verdict(
         return "good", "keeping up", f"No record is waiting for the group.{markers}"
     if trend and trend.committed and max(waits_s.get(each, 0) for each in behind) < OVERDUE_S:
         return "good", "keeping up", "The group commits about as fast as records are written."
-    return "plain", "measuring", "It is not yet known whether the group keeps up."
+    return "plain", "measuring", "The group's next commits will show whether it keeps up."
 
 
 def _no_progress(group: GroupLag, stuck: Sequence[PartitionProgress], seconds: float) -> Cause:
@@ -171,11 +171,11 @@ def _speed(group: GroupLag, trend: Trend) -> Iterator[Cause]:
         else "Process records faster. Adding members would not help, because they would get no "
         "partitions."
     )
-    # The lag rises and falls by this much between two commits.
-    usual = max(consumed, produced) * _COMMIT_INTERVAL_S
+    # This much lag can have built up since the last commit.
+    usual = max(consumed, produced) * OVERDUE_S
     if trend.lag > usual:
         yield Cause("too slow", f"{rates} {advice}")
-    elif trend.lag < -usual:
+    elif min(-trend.lag, group.total_lag) > usual:
         yield Cause("catching up", rates)
     elif group.total_lag > 2 * usual:
         yield Cause("not catching up", f"{rates} {advice}")

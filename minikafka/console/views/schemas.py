@@ -11,7 +11,7 @@ from typing import Any, Final
 from minikafka.console.arguments import INT32_MAX, Arguments, Json, RequestError
 from minikafka.console.views.differences import differences
 from minikafka.console.watching.query_cache import Query
-from minikafka.console.watching.session import Session
+from minikafka.console.watching.session import Session, first_sentences
 from minikafka.records.json_text import check_json, indented
 from minikafka_client import SchemaRegistryError
 from minikafka_client.schema_registry import RegisteredSchema, Schema, SchemaRegistry
@@ -23,7 +23,7 @@ _SUBJECTS_A_SECOND: Final = 10
 _REQUESTS_AT_ONCE: Final = 4
 _SHOWN_CHARACTERS: Final = 200_000
 _VERSIONS_SHOWN: Final = 500
-_ITEMS_SHOWN: Final = 50
+_REASONS_SHOWN: Final = 50
 _REASON_CHARACTERS: Final = 2000
 _FIGURES: Final = ("type", "version", "schemaId", "compatibility")
 
@@ -72,7 +72,7 @@ def _latest_query(registry: SchemaRegistry, subjects: tuple[str, ...]) -> Query[
                     found[subject] = version | {"compatibility": level}
 
         await asyncio.gather(*(work() for _ in range(_REQUESTS_AT_ONCE)))
-        return found, missing[:1]
+        return found, first_sentences(missing, 1)
 
     return Query(("latest", subjects), ask, lambda _: max(4, len(subjects) / _SUBJECTS_A_SECOND))
 
@@ -100,10 +100,11 @@ async def single(session: Session, arguments: Arguments) -> Json:
     text = _text(shown.schema)
     return _identity(shown) | {
         "versions": sorted({*versions[-_VERSIONS_SHOWN:], shown.version, against or shown.version}),
+        "versionCount": len(versions),
         "compatibility": await _level(registry, subject),
         "text": text[:_SHOWN_CHARACTERS],
         "isCut": len(text) > _SHOWN_CHARACTERS,
-        "references": [each._asdict() for each in shown.schema.references[:_ITEMS_SHOWN]],
+        "references": [each._asdict() for each in shown.schema.references],
         "against": against,
         "changes": [] if other is None else differences(_lines(other.schema), _lines(shown.schema)),
     }
@@ -126,7 +127,8 @@ async def check(session: Session, arguments: Arguments) -> Json:
             raise RequestError(f"The schema cannot be checked, because {error}.") from None
     candidate = Schema(text, model.schema_type, model.references)
     reasons = await registry.incompatibilities(subject, candidate)
-    return {"reasons": [each[:_REASON_CHARACTERS] for each in reasons[:_ITEMS_SHOWN]]}
+    brief = [each[:_REASON_CHARACTERS] + "…" * (len(each) > _REASON_CHARACTERS) for each in reasons]
+    return {"reasons": first_sentences(brief, _REASONS_SHOWN)}
 
 
 async def _level(registry: SchemaRegistry, subject: str) -> str | None:
@@ -178,7 +180,7 @@ def _lines(schema: Schema) -> list[str]:
     """Return a schema as a list of lines for a diff. The list ends with one line for each reference
     to another schema, because two versions may differ in nothing but those references.
     """
-    references = schema.references[:_ITEMS_SHOWN]
     return _text(schema)[:_SHOWN_CHARACTERS].splitlines() + [
-        f"reference {name}: {subject}, version {version}" for name, subject, version in references
+        f"reference {name}: {subject}, version {version}"
+        for name, subject, version in schema.references
     ]

@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka_client import TopicPartition
+
+PATIENCE_S: Final = 12
+"""Clients commit every five seconds by default, so a shorter period says nothing about progress."""
+_PATIENCE_MAX_S: Final = 70
+"""Kafka Streams commits every 30 seconds by default, and Kafka Connect every 60."""
 
 
 @dataclass
@@ -33,6 +39,9 @@ class Progress:
     def __init__(self) -> None:
         self.stalls: dict[TopicPartition, Stall] = {}
         self.since_ms = 0
+        self.patience_s: float = PATIENCE_S
+        """How long a stall must last to be unusual for this group, which may commit rarely."""
+        self._polled_ms = 0
         self._members: set[str] = set()
         self._committed: set[TopicPartition] = set()
 
@@ -41,13 +50,24 @@ class Progress:
         committed = {each.topic_partition for each in group.partitions if each.offset is not None}
         # A reset needs all members to leave. A first commit also makes the sum of the offsets jump.
         if members.isdisjoint(self._members) or committed != self._committed:
-            self.since_ms = at_ms
+            self.since_ms, self.patience_s = at_ms, PATIENCE_S
+        else:
+            self._learn_patience(group)
+        self._polled_ms = at_ms
         self._members, self._committed = members, committed
         before, self.stalls = self.stalls, {}
         for row in (each for each in group.partitions if each.lag):
             old = before.get(row.topic_partition)
             stall = old if old and old.continues(row) else Stall(row, at_ms)
             stall.row, self.stalls[row.topic_partition] = row, stall
+
+    def _learn_patience(self, group: GroupLag) -> None:
+        waits_s = self.waits_s(self._polled_ms)
+        for row in group.partitions:
+            old = self.stalls.get(row.topic_partition)
+            if old and old.has_record is not False and row.offset != old.row.offset:
+                doubled_s = min(2 * waits_s[row.topic_partition], _PATIENCE_MAX_S)
+                self.patience_s = max(self.patience_s, doubled_s)
 
     def waits_s(self, at_ms: int) -> dict[TopicPartition, float]:
         """Return how long the group has stood still in each partition that has lag."""

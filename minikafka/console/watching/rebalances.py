@@ -9,7 +9,7 @@ from typing import Final
 from minikafka.console.watching.history import NAMED, Series, Timeline, TimelineEvent
 from minikafka.console.watching.progress import Progress
 from minikafka.operations.topics import partition_name
-from minikafka.text.wording import some_of
+from minikafka.text.wording import counted, some_of
 from minikafka_client import GroupDescription, MemberDescription
 
 _STATES: Final = {
@@ -77,6 +77,8 @@ class GroupHistory:
                 if topic_partitions
             ]
             yield from (TimelineEvent("info", text) for text in texts[:_MEMBERS_SHOWN])
+            if more := len(texts[_MEMBERS_SHOWN:]):
+                yield TimelineEvent("info", f"The same happened to {counted(more, 'more member')}.")
         if new.state == "Stable" != old.state:
             yield state._replace(tone="good")
 

@@ -198,9 +198,13 @@ class SessionManager:
 
 def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
     """Return sentences that tell the user which data could not be fetched, and why."""
-    texts = [f"{str(gap).rstrip('.')}." for gap in gaps]
-    more = len(texts) - _GAPS_SHOWN
-    return texts[:_GAPS_SHOWN] + ([f"And {more:,} more."] if more > 0 else [])
+    return first_sentences([f"{str(gap).rstrip('.')}." for gap in gaps], _GAPS_SHOWN)
+
+
+def first_sentences(texts: list[str], count: int) -> list[str]:
+    """Return the first `count` texts, and a sentence that says how many were left out."""
+    more = len(texts) - count
+    return texts[:count] + ([f"And {more:,} more."] if more > 0 else [])
 
 
 def known_total(count: int, missing: Sequence[str]) -> int | None:

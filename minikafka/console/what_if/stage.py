@@ -248,9 +248,8 @@ class Stage:
         session.cache.peek(session.topology_query)
         # Do not wait for a fresh topology, because all nodes may be down.
         topology = session.history.topology or self.seen
-        topic_partitions = (
-            [] if self.handovers else self._partitions_of(topology)[:_PARTITIONS_SHOWN]
-        )
+        drawable = [] if self.handovers else self._partitions_of(topology)
+        topic_partitions = drawable[:_PARTITIONS_SHOWN]
         partitions = await describe_partitions(session, topology, topic_partitions, None)
         cut_off = await self._cut_off.views(self.faults.labels, topology.down)
         for each, partition in zip(topic_partitions, partitions, strict=True):
@@ -270,6 +269,7 @@ class Stage:
             "showsRacks": self.shows_racks,
             "faults": dict(self.faults.labels),
             "partitions": partitions,
+            "partitionCount": len(drawable),
             "readers": self.readers,
             "minInSync": self._min_in_sync,
             "letters": [

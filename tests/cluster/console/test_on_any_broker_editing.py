@@ -56,6 +56,14 @@ def test_filter_finds_every_match_however_short_its_steps_are(console, topic, pr
     assert found[0]["columns"] == ["5", None]
 
 
+def test_too_many_partitions_or_records_are_refused_and_not_cut(console, topic):
+    name = topic()
+    with pytest.raises(Refused, match="at most 100 partitions or ranges"):
+        console.get("records", name=name, partitions=",".join("0" * 101))
+    with pytest.raises(Refused, match="At most 500 records"):
+        console.download("records/export", name=name, places=",".join(["0:0"] * 501))
+
+
 def test_start_position_is_included_and_may_be_in_seconds(console, topic, producer, admin):
     name, start_s = topic(configs="retention.ms=-1"), 1_767_225_600
     for hour in range(4):

@@ -56,6 +56,16 @@ def test_subject_with_any_name_is_compared_across_a_deleted_version(console):
         console.get("schema", name="gone")
 
 
+def test_a_cut_list_of_versions_or_reasons_says_so(console, monkeypatch):
+    monkeypatch.setattr("minikafka.console.views.schemas._VERSIONS_SHOWN", 1)
+    monkeypatch.setattr("minikafka.console.views.schemas._REASONS_SHOWN", 0)
+    view = console.get("schema", name=SUBJECT, against=3)
+    assert (view["versions"], view["versionCount"]) == ([3], 2)
+    text = PROTOBUF.replace("int32", "string")
+    (note,) = console.post("schema/check", name="protobuf-value", text=text)["reasons"]
+    assert note.endswith(" more.")
+
+
 def test_check_gives_reasons_and_registers_nothing(console):
     check = partial(console.post, "schema/check", name="protobuf-value")
     assert check(text=PROTOBUF.replace("}", "string note = 2; }")) == {"reasons": []}

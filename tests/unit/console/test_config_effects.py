@@ -4,6 +4,8 @@ import pytest
 
 from minikafka.console.arguments import Arguments
 from minikafka.console.views.config_effects import effects
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.topic import TopicSettings
 
 
 @pytest.mark.parametrize(
@@ -25,22 +27,37 @@ from minikafka.console.views.config_effects import effects
 )
 def test_effect(policy, key, value, words, deletes):
     now = {"cleanup.policy": policy, "retention.ms": "5000", "retention.bytes": "-1"}
-    found = list(effects(now, key, value, is_own=True))
+    found = list(effects(now, key, value, own=now))
     assert words in " ".join(each.text for each in found)
     assert any(each.deletes for each in found) == deletes
 
 
-def test_a_longer_retention_ends_the_protection_of_imports():
-    now = {"cleanup.policy": "delete", "retention.ms": "604800000"}
-    (effect,) = effects(now, "retention.ms", "904800000", is_own=False)
-    assert "imported records" in effect.text
-    assert effect.deletes
+@pytest.mark.parametrize("own", [{}, {"retention.ms": "604800000"}], ids=["inherited", "own"])
+@pytest.mark.parametrize("default_ms", ["604800000", "5000"])
+@pytest.mark.parametrize("policy", ["delete", "compact,delete"])
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("retention.ms", "904800000"),
+        ("retention.bytes", "1"),
+        ("cleanup.policy", "compact,delete"),
+        ("cleanup.policy", "delete"),
+    ],
+)
+def test_imports_are_named_if_the_broker_stops_keeping_them(own, default_ms, policy, key, value):
+    broker = BrokerSettings.parse({"log.retention.ms": default_ms})
+    own = own | {"cleanup.policy": policy}
+    before, after = (TopicSettings.resolve(each, broker) for each in (own, own | {key: value}))
+    now = {"retention.ms": default_ms, "retention.bytes": "-1"} | own
+    is_named = any("Imported" in each.text for each in effects(now, key, value, own))
+    assert is_named == (before.keeps_imports and not after.keeps_imports)
 
 
-@pytest.mark.parametrize("value", ["", "-", "1e3", "9" * 5000], ids=len)
-def test_an_invalid_limit_promises_nothing(value):
+@pytest.mark.parametrize("key", ["retention.ms", "cleanup.policy"])
+@pytest.mark.parametrize("value", ["-", "-5", "1e3", "compac", "9" * 5000], ids=len)
+def test_an_invalid_value_promises_nothing(key, value):
     now = {"cleanup.policy": "delete", "retention.ms": "5000"}
-    assert not list(effects(now, "retention.ms", value, is_own=True))
+    assert not list(effects(now, key, value, own=now))
 
 
 @pytest.mark.parametrize(

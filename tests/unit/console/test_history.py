@@ -74,6 +74,19 @@ def test_members_with_the_same_client_id_get_distinct_names():
     ]
 
 
+def test_a_large_rebalance_counts_the_members_that_it_does_not_name():
+    history = GroupHistory()
+    for topic in "ab":
+        members = [
+            MemberDescription(str(n), None, f"c{n}", "/::1", [TopicPartition(topic, n)])
+            for n in range(23)
+        ]
+        history.poll(0, GroupDescription("g", "Stable", "consumer", "uniform", members), 0)
+    texts = [each["text"] for each in history.timeline.shown()]
+    assert texts[:2] == ["The same happened to 3 more members.", "c19 was assigned b-19."]
+    assert texts[21:23] == ["The same happened to 3 more members.", "c19 released a-19."]
+
+
 def test_a_sample_is_late_by_the_interval_that_the_previous_sample_announced():
     timeline, series, rate = Timeline(), Series(), Rate()
     # The second sample is on time although its own interval is short, and the fourth is late

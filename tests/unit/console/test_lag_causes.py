@@ -65,7 +65,7 @@ def titles_by_second(state_at, seconds: int) -> list[str]:
         commits.append((at_ms, sum(each.offset or 0 for each in now.partitions)))
         lags.append((at_ms, now.total_lag))
         trend, waits_s = trend_of(commits, lags, progress.since_ms), progress.waits_s(at_ms)
-        causes = [each.title for each in lag_causes(now, trend, (), waits_s)]
+        causes = [each.title for each in lag_causes(now, trend, (), waits_s, progress.patience_s)]
         titles.append(causes[0] if causes else verdict(now, trend, waits_s)[1])
     return titles
 
@@ -93,6 +93,18 @@ def test_a_member_that_works_through_one_partition_first_is_not_stuck():
 def test_automatic_commits_stay_green():
     titles = titles_by_second(lambda s: at((1 + 250 * (s // 5), 2 + 50 * s)), 90)
     assert set(titles[15:]) == {"keeping up"}
+
+
+@pytest.mark.parametrize("every_s", [15, 25, 30, 45, 60])
+def test_rare_commits_are_no_stall_until_they_stop(every_s):
+    def state_at(second: int) -> GroupLag:
+        committed_at = min(second, 300) // every_s * every_s
+        return at((1 + 50 * committed_at, 2 + 50 * second))
+
+    titles = titles_by_second(state_at, 380)
+    assert set(titles[every_s:300]) == {"keeping up", "measuring"}
+    assert "keeping up" not in titles[307:]
+    assert set(titles[370:]) == {"no progress"}
 
 
 @pytest.mark.parametrize(

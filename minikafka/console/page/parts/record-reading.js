@@ -14,8 +14,9 @@ import { get } from "../core/server.js";
  */
 
 export const PAGE_RECORDS = 50;
-const MAX_FOLLOWED = 200;
+export const MAX_FOLLOWED = 200;
 const MAX_NOTICES = 5;
+const MORE_NOTICES = "There were further problems.";
 const STEP_MS = 400;
 /** A search pauses after this long, so that a forgotten tab does not read a whole topic. */
 const SEARCH_MS = 120_000;
@@ -62,7 +63,8 @@ function reader(query) {
     before ??= step.ends;
     if (!last) remember({ ends: before });
     const records = [...(last?.records ?? []), ...step.records];
-    const missing = [...new Set([...(last?.missing ?? []), ...step.missing])].slice(0, MAX_NOTICES);
+    const missing = [...new Set([...(last?.missing ?? []), ...step.missing])];
+    if (missing.length > MAX_NOTICES) missing.splice(MAX_NOTICES, Infinity, MORE_NOTICES);
     // A partition that cannot be read would otherwise be retried forever.
     const isStuck = step.missing.length > 0 && step.passed === (last?.passed ?? "0");
     const hasRoom = step.next !== null && records.length < PAGE_RECORDS;

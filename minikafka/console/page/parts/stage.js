@@ -1,7 +1,7 @@
 // The diagram of a guided scene, with its nodes, its partitions and the results of its clients.
 
 import { h } from "../core/dom.js";
-import { count } from "../core/format.js";
+import { count, partOf } from "../core/format.js";
 import { asKnown, brokerTile } from "./brokers.js";
 import { icon } from "./icons.js";
 import { badge, card, facts, table } from "./panels.js";
@@ -28,8 +28,10 @@ export function nodes({ brokers, faults, quorumEpoch, showsRacks, isOutdated }, 
   return h("div.tiles", { key: "nodes" }, tiles);
 }
 
-/** @param {Picture} picture @param {Child} caption */
-export function partitions(picture, caption) {
+/** @param {Picture} picture @param {Child} age whether the picture is live */
+export function partitions(picture, age) {
+  const [shown, total] = [picture.partitions.length, picture.partitionCount];
+  const caption = [age, shown < total && badge("plain", partOf(shown, total, "partition"))];
   if (picture.showsRacks) return placement(picture, caption);
   const figures = picture.partitions.map((each) =>
     partitionFigure(

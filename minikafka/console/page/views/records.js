@@ -12,7 +12,7 @@ import { copyButton } from "../parts/copy-button.js";
 import { attempt, openForm, report } from "../parts/dialog.js";
 import { icon } from "../parts/icons.js";
 import { empty, loaded, notice } from "../parts/panels.js";
-import { PAGE_RECORDS, readRecords } from "../parts/record-reading.js";
+import { MAX_FOLLOWED, PAGE_RECORDS, readRecords } from "../parts/record-reading.js";
 import { recordTable } from "../parts/record-table.js";
 import { recordToolbar } from "../parts/record-toolbar.js";
 import { topicFrame } from "../parts/topic-frame.js";
@@ -74,7 +74,8 @@ function list(page, query) {
     page.command && button("Export all matches", all, { class: "quiet small" }),
     hasRecords && exportButton(page, query),
   ];
-  const status = isFollowing ? "Waiting for new records" : progress(page, query);
+  const cut = page.records.length >= MAX_FOLLOWED ? `, and showing the last ${MAX_FOLLOWED}` : "";
+  const status = isFollowing ? `Waiting for new records${cut}` : progress(page, query);
   const top = h("header", null, h("div.row.status", null, status), h("div.row", null, actions));
   const title = h("h2.unseen", null, "Records");
   const rows = hasRecords ? recordTable(page, query) : empty(whyEmpty(page, query));

@@ -3,7 +3,7 @@
 
 import { address, changed } from "../core/address.js";
 import { h } from "../core/dom.js";
-import { plural } from "../core/format.js";
+import { partOf } from "../core/format.js";
 import { live, mayChange } from "../core/live.js";
 import { post } from "../core/server.js";
 import { button, entered, field, select } from "../parts/controls.js";
@@ -29,7 +29,8 @@ export function schemaView({ name = "", version, against }) {
   const { value } = schema;
   const check = value && mayChange() && button("Check compatibility", () => checkForm(name, value));
   const summary = value && [
-    `${formatName(value.type)} · ${plural(value.versions.length, "version")} · `,
+    `${formatName(value.type)} · `,
+    `${partOf(value.versions.length, value.versionCount, "version")} · `,
     `compatibility ${value.compatibility ?? "unknown"}`,
   ];
   return [heading(name, summary, check), loaded(schema, details)];
