@@ -181,6 +181,8 @@ type Draft = {
   /** The record's topic, or for a dead letter, the topic in which it has failed. */
   topic: string;
   note: string;
+  /** Whether the content was read from the original of a dead letter that a broker wrote. */
+  isRestored: boolean;
 };
 type SchemaChoice = { label: string; messages: string[]; example: string | null };
 

@@ -55,6 +55,7 @@ class Source(NamedTuple):
     topic: str
     partition: int | None
     note: str = ""
+    is_restored: bool = False
 
 
 async def as_resent(session: Session, entry: Entry) -> Source:
@@ -75,7 +76,9 @@ async def as_resent(session: Session, entry: Entry) -> Source:
         letter, note = restored, f"The form shows the original record, read from {origin.topic}."
     elif not letter.has_content:
         raise RequestError("This dead letter has no copy of its original, which cannot be read.")
-    return Source(_failed_record(letter), origin.topic, origin.partition, note)
+    return Source(
+        _failed_record(letter), origin.topic, origin.partition, note, restored is not None
+    )
 
 
 async def listing(session: Session, arguments: Arguments) -> Json:
@@ -96,8 +99,8 @@ async def listing(session: Session, arguments: Arguments) -> Json:
     if not ranges:
         raise RequestError(f"The topic {topic.name} has no partition {partition}.")
     wanted, now_s = _selection(arguments, ()), asyncio.get_running_loop().time
-    decoder = RegistryDecoder(topic.name, session.codecs)
     rows: list[Json] = []
+    keys: list[Record] = []
     others, following, until_s = 0, None, None
     # The criteria are applied here, because the scan would not return until it has a match.
     async with (
@@ -112,7 +115,13 @@ async def listing(session: Session, arguments: Arguments) -> Json:
             if letter.origin is None:
                 others += 1
             elif wanted.matches(letter):
-                rows.append(await _row(letter, decoder))
+                rows.append(_row(letter))
+                keys.append(_failed_record(letter)._replace(value=None))
+    # Schemas are looked up last, so that a slow registry does not end the page early.
+    decoder = RegistryDecoder(topic.name, session.codecs)
+    await decoder.prepare(keys)
+    for row, keyed in zip(rows, keys, strict=True):
+        row["key"] = show(decoder.part(keyed, "key"), keyed.key, _CHARACTERS, "")
     missing = describe_gaps(scan.survey.gaps)
     return {"rows": rows, "next": following, "others": others, "missing": missing}
 
@@ -120,7 +129,7 @@ async def listing(session: Session, arguments: Arguments) -> Json:
 async def plan(session: Session, arguments: Arguments) -> Json:
     """Preview `resend`: count the dead letters that it would send to each topic, without sending
     any. The field `readsFrom` lists the topics from which it would read original records, and
-    `schemaProblem` says why `resend` would refuse them if its argument `checkSchema` were true.
+    `schemaProblem` says why `resend` would refuse them (see `SchemaCheck`).
 
     This handler takes the same arguments as `resend`, except for `before` and `confirmed`. Unless
     `places` lists individual dead letters, the response's `before` field holds the current end
@@ -134,7 +143,7 @@ async def plan(session: Session, arguments: Arguments) -> Json:
         before = {each.partition: found.offset for each, found in ends.items()}
         if not before:
             raise RequestError(" ".join(describe_gaps(survey.gaps)))
-    check = SchemaCheck(session.codecs)
+    check = SchemaCheck(session, arguments)
     async with _scan(session, topic.name, _chosen(arguments, before)) as scan:
         planned = await _plan(scan, arguments, check)
     return {
@@ -168,7 +177,7 @@ async def resend(session: Session, arguments: Arguments) -> Json:
     send them again.
     """
     topic, selection = arguments.text("name"), _chosen(arguments, dict(arguments.places("before")))
-    check = SchemaCheck(session.codecs if arguments.is_true("checkSchema") else None)
+    check = SchemaCheck(session, arguments)
     failure = None
     async with _scan(session, topic, selection) as scan:
         planned = await _plan(scan, arguments, check)
@@ -236,10 +245,9 @@ def _cut(text: str | None) -> str | None:
     return f"{text[:_CHARACTERS]}…" if text and len(text) > _CHARACTERS else text
 
 
-async def _row(letter: DeadLetter, decoder: RegistryDecoder) -> Json:
+def _row(letter: DeadLetter) -> Json:
     record, origin = letter.record, letter.origin
     assert origin is not None, "a listed dead letter must name its original record"
-    await decoder.prepare([keyed := _failed_record(letter)._replace(value=None)])
     return {
         "partition": record.partition,
         "offset": long(record.offset),
@@ -251,7 +259,6 @@ async def _row(letter: DeadLetter, decoder: RegistryDecoder) -> Json:
         },
         "group": _cut(letter.group),
         "attempts": long(letter.attempts),
-        "key": show(decoder.part(keyed, "key"), letter.key, _CHARACTERS, ""),
         "hasContent": letter.has_content,
         "cause": _cut(letter.cause),
     }

@@ -31,7 +31,8 @@ async def draft(session: Session, arguments: Arguments) -> Json:
     record, decoder = source.record, decoder_for(session, arguments, source.topic)
     await decoder.prepare([record])
     parts: Json = {part: _part(decoder, record, part) for part in PARTS}
-    return parts | {"headers": _headers(record), "topic": source.topic, "note": source.note}
+    about = {"topic": source.topic, "note": source.note, "isRestored": source.is_restored}
+    return parts | about | {"headers": _headers(record)}
 
 
 async def schema(session: Session, arguments: Arguments) -> Json:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from http import HTTPStatus
 from typing import Final
 
-from minikafka.console.arguments import RequestError
+from minikafka.console.arguments import Arguments, RequestError
+from minikafka.console.watching.session import Session
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.documents import PARTS, Part
 from minikafka.operations.schema_codecs.records import framed_part, subject_of
@@ -25,10 +27,11 @@ class SchemaCheck:
     If the subject `TOPIC-key` or `TOPIC-value` exists, that part of a record must be null, or be
     encoded with one of the subject's versions. A registry that cannot be asked is a problem too. If
     it denies the lookup, that is only a `warning`, because trying again would never help.
+    Nothing is checked if the request's argument `skipSchemaCheck` is true.
     """
 
-    def __init__(self, codecs: SchemaCodecs | None) -> None:
-        self._codecs = codecs
+    def __init__(self, session: Session, arguments: Arguments) -> None:
+        self._codecs = None if arguments.is_true("skipSchemaCheck") else session.codecs
         self._latest: dict[str, RegisteredSchema | None] = {}
         self._accepted: dict[tuple[SchemaId, str], Codec | None] = {}
         self.problem = ""
@@ -79,6 +82,7 @@ class SchemaCheck:
             except ValueError:  # Consumers may have an extra that the console lacks.
                 self._accepted[schema_id, subject] = None
         if (codec := self._accepted[schema_id, subject]) and len(payload) <= PARSED_MAX_BYTES:
+            await asyncio.sleep(0)  # One batch of dead letters can take seconds to decode.
             try:
                 codec.decode(payload)
             except ValueError as error:

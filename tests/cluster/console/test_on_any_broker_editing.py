@@ -1,6 +1,7 @@
 """Tests finding, correcting and exporting records through the console, with and without schemas."""
 
 import json
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -10,7 +11,9 @@ import pytest
 from harness.brokers.broker import free_port
 from harness.schemas.protobuf_schemas import add_shop_schema
 from harness.schemas.registry_stand_in import StandIn, framed, standing_in_thread
+from harness.tools.commands import Commands
 from harness.tools.console import ConsoleClient, Refused
+from long_runs.console.samples import dead_letter_headers
 
 from minikafka.console import ConsoleOptions, ConsoleThread
 from minikafka.testing import connect
@@ -191,10 +194,13 @@ def test_data_without_a_schema_needs_confirmation_if_the_topic_has_one(console, 
     registry.add(f"{name}-value", PAYMENT)
     write = partial(console.post, "record/write", name=name, key="k", value='{"id": 1}')
     with pytest.raises(Refused, match=r"have a schema \(AVRO"):
-        write(checkSchema=True)
-    assert write(checkSchema=True, valueAs="null")["offset"] == "0"
-    assert write(checkSchema=False) == {"partition": 0, "offset": "1"}
-    copy = console.post("record/resend", name=name, partition=0, offset=1, to=name, keyAs="hex")
+        write()
+    assert write(valueAs="null")["offset"] == "0"
+    assert write(skipSchemaCheck=True) == {"partition": 0, "offset": "1"}
+    resend = partial(console.post, "record/resend", name=name, partition=0, offset=1, to=name)
+    with pytest.raises(Refused, match="have a schema"):
+        resend()
+    copy = resend(keyAs="hex", skipSchemaCheck=True)
     assert stored(console, name, copy, "key") == b"k"
 
 
@@ -203,7 +209,7 @@ def test_data_must_match_a_version_of_the_topics_subject(console, topic, registr
     old = registry.add(f"{name}-value", PAYMENT)
     latest = registry.add(f"{name}-value", {**PAYMENT, "doc": "A later version."})
     foreign = registry.add(f"{name}-other", '"long"')
-    write = partial(console.post, "record/write", name=name, keyAs="null", checkSchema=True)
+    write = partial(console.post, "record/write", name=name, keyAs="null")
     for form, reason in (
         ({"value": "5", "valueAs": "int64"}, "id 0 is not in that subject"),
         ({"value": "5", "valueAs": "registry", "valueSchema": f"{name}-other"}, "not in that"),
@@ -219,7 +225,7 @@ def test_copy_that_loses_its_schema_id_header_is_refused(console, topic, produce
     name = topic()
     head = framed(registry.add(f"{name}-value", PAYMENT), b"")
     producer.send(name, b"\2\0", headers=[("__value_schema_id", head)])
-    copy = {"name": name, "partition": 0, "offset": 0, "to": name, "checkSchema": True}
+    copy = {"name": name, "partition": 0, "offset": 0, "to": name}
     with pytest.raises(Refused, match="no schema id"):
         console.post("record/resend", **copy, headers=[])
     assert console.post("record/resend", **copy)["offset"] == "1"
@@ -229,13 +235,73 @@ def test_copy_that_loses_its_schema_id_header_is_refused(console, topic, produce
 def test_only_a_denied_lookup_lets_a_write_pass(console, topic, registry, monkeypatch, status):
     name = topic()
     monkeypatch.setattr(registry, "status", status)
-    write = partial(console.post, "record/write", name=name, key="k", value="v", checkSchema=True)
+    write = partial(console.post, "record/write", name=name, key="k", value="v")
     if status in (401, 403):
         assert f"HTTP {status}" in write()["warning"]
     else:
         with pytest.raises(Refused, match=f"cannot be checked for a schema: schema .* {status}"):
             write()
         assert console.everything(name) == []
+
+
+def test_hanging_registry_stops_writes_but_no_list(shared_broker, console, topic, producer):
+    name = topic()
+    console.post("topic/create", name=(dead := f"{name}.dead"), partitions=1)
+    for offset in range(3):
+        headers = dead_letter_headers(name, offset, "E")
+        producer.send(dead, b"v", key=offset.to_bytes(8), headers=headers)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+        with ConsoleThread(ConsoleOptions(shared_broker.bootstrap, schema_registry=url)) as running:
+            client = ConsoleClient(running.url)
+            assert len(client.get("dead-letters", name=dead)["rows"]) == 3
+            with pytest.raises(Refused, match=r"timed out.*Nothing was written"):
+                client.post("record/write", name=name, key="k", value="v")
+            resend = partial(client.post, "dead-letters/resend", name=dead, before="0:3")
+            with pytest.raises(Refused, match=r"timed out.*Nothing was written"):
+                resend()
+            assert resend(skipSchemaCheck=True)["total"] == 3
+    assert len(console.everything(name)) == 3
+
+
+def test_each_dead_letter_is_checked_with_few_lookups_but_not_by_commands(
+    shared_broker, console, topic, producer, registry, monkeypatch
+):
+    name = topic()
+    console.post("topic/create", name=(dead := f"{name}.dead"), partitions=1)
+    old = registry.add(f"{name}-value", PAYMENT)
+    registry.add(f"{name}-value", {**PAYMENT, "doc": "A later version."})
+    for offset, value in enumerate([framed(old, b"\2\0")] * 500 + [b"plain"]):
+        producer.post(dead, value, key=b"k", headers=dead_letter_headers(name, offset, "E"))
+    producer.flush()
+    registry.requests.clear()
+    with pytest.raises(Refused, match="cannot read the value of the dead letter 0:500"):
+        console.post("dead-letters/resend", name=dead, before="0:501")
+    assert len(registry.requests) < 10
+    assert offsets(console, name) == []
+    registry.requests.clear()
+    monkeypatch.setenv("MINIKAFKA_SCHEMA_REGISTRY", registry.url)
+    commands = Commands(shared_broker.bootstrap)
+    commands.run("dead-letters", "resend", dead, "0:500", "--yes")
+    commands.run("produce", name, stdin=b"plain")
+    assert registry.requests == []
+    assert [each["value"]["text"] for each in console.everything(name)] == ["plain", "plain"]
+
+
+def test_edit_is_refused_if_the_headers_that_it_showed_are_gone(console, topic, producer, admin):
+    name = topic()
+    console.post("topic/create", name=(dead := f"{name}.dead"), partitions=1)
+    producer.send(name, b"v", headers={"trace": b"1"})
+    facts = {"topic": name.encode(), "partition": b"0", "offset": b"0"}
+    producer.send(dead, b"v", headers={f"__dlq.errors.{k}": v for k, v in facts.items()})
+    source = {"name": dead, "partition": 0, "offset": 0}
+    draft = console.get("record/draft", **source)
+    assert [each["name"] for each in draft["headers"]] == ["trace"]
+    admin.delete_records({TopicPartition(name, 0): 1})
+    resend = partial(console.post, "record/resend", **source, to=name, value="w")
+    with pytest.raises(Refused, match="its headers cannot be copied"):
+        resend(isRestored=draft["isRestored"])
+    assert resend(isRestored=console.get("record/draft", **source)["isRestored"])["offset"] == "1"
 
 
 def test_mistyped_keys_and_partitions_are_explained(console, topic, registry):

@@ -79,7 +79,7 @@ def test_check_gives_reasons_and_registers_nothing(console):
 def test_record_is_written_through_the_registry_and_found_by_a_field(console, name, field):
     console.post("topic/create", name=name, partitions=1)
     console.until(bool, "topic", name=name)
-    write = partial(console.post, "record/write", name=name, keyAs="null", checkSchema=True)
+    write = partial(console.post, "record/write", name=name, keyAs="null")
     write(value=f'{{"{field}": 5}}', valueAs="registry")
     with pytest.raises(Refused, match="have a schema"):
         write(value="plain")
@@ -97,7 +97,7 @@ def test_older_version_passes_the_check_and_another_format_does_not(cluster, con
     asyncio.run(add(PROTOBUF.replace("}", "string note = 2; }")))
     console.post("topic/create", name="evolved", partitions=1)
     console.until(bool, "topic", name="evolved")
-    form = {"name": "evolved", "keyAs": "null", "valueAs": "registry", "checkSchema": True}
+    form = {"name": "evolved", "keyAs": "null", "valueAs": "registry"}
     with pytest.raises(Refused, match="is not in that subject"):
         console.post("record/write", **form, value='{"id": 5}', valueSchema="avro-value")
     written = console.post("record/write", **form, value='{"count": 5}', valueSchema=str(old))

@@ -12,16 +12,16 @@ import { HeadersEditor, PartEditor } from "./record-editors.js";
 /** @typedef {{ partition: number, offset: Long, warning?: string }} Written */
 
 const PARTS = /** @type {const} */ (["key", "value"]);
+const ALLOW = "Allow data without a schema check";
 
-/** Return the checkbox with which the user allows a write that has failed the schema check. */
-export function skipCheckBox() {
-  const box = h("input", { type: "checkbox", name: "withoutSchema" });
-  return h("label.check", { key: "allow" }, box, "Allow data without a schema check");
-}
-
-/** Return whether the server has refused a write that the checkbox allows. @param {unknown} error */
-export function failedCheck(error) {
-  return String(error).includes("without a schema check");
+/**
+ * Return the checkbox that skips the schema check, if it is needed, ticked or advised.
+ * @param {boolean} isNeeded @param {Query} values @param {string} failure
+ */
+export function skipCheckBox(isNeeded, values, failure) {
+  if (!isNeeded && !values.skipSchemaCheck && !failure.includes(ALLOW)) return null;
+  const box = h("input", { type: "checkbox", name: "skipSchemaCheck" });
+  return h("label.check", { key: "allow" }, box, ALLOW);
 }
 
 /** @param {string} name */
@@ -46,6 +46,7 @@ export async function editRecord(record, kind) {
   /** @type {Draft} */
   const draft = await get("record/draft", record);
   if (!isWaiting()) return;
+  const { isRestored } = draft;
   const parts = PARTS.flatMap((part) =>
     draft[part] ? new PartEditor(draft.topic, part, draft[part]) : [],
   );
@@ -72,7 +73,7 @@ export async function editRecord(record, kind) {
       h("p.muted", null, "This appends a new record. What you leave unchanged is copied exactly."),
     ],
     send: (content, { to, toPartition }) =>
-      post("record/resend", { name, partition, offset, to, toPartition, ...content }),
+      post("record/resend", { name, partition, offset, to, toPartition, isRestored, ...content }),
   });
 }
 
@@ -88,12 +89,11 @@ export async function editRecord(record, kind) {
  */
 function openRecordForm(name, { title, action, editors, above, below, send }) {
   const parts = editors.filter((each) => each instanceof PartEditor);
-  let wasRefused = false;
   const redraw = openForm({
     title,
     action,
     isWide: true,
-    body: (_, draw) => {
+    body: (values, draw, failure) => {
       const lacking = parts.filter((each) => each.lacksSchema).map((each) => each.part);
       const warning = `The topic has a schema for its ${lacking.join(" and ")}, which this record does not use.`;
       const problem = parts.find((each) => each.problem)?.problem;
@@ -103,18 +103,12 @@ function openRecordForm(name, { title, action, editors, above, below, send }) {
         below,
         problem && notice("warn", "The schema could not be looked up. ", problem),
         lacking.length > 0 && notice("warn", warning),
-        (lacking.length > 0 || wasRefused) && skipCheckBox(),
+        skipCheckBox(lacking.length > 0, values, failure),
       ];
     },
-    submit: async (values) => {
+    submit: (values) => {
       const content = Object.assign({}, ...editors.map((each) => each.arguments()));
-      try {
-        return await send({ ...content, checkSchema: !("withoutSchema" in values) }, values);
-      } catch (error) {
-        // Only the server knows whether the data matches the target topic's schema.
-        wasRefused ||= failedCheck(error);
-        throw error;
-      }
+      return send({ ...content, skipSchemaCheck: "skipSchemaCheck" in values }, values);
     },
     destination: ({ partition, offset }, { to = name }) =>
       address("record", { name: to, partition, offset }),

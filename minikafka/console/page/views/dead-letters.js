@@ -11,7 +11,7 @@ import { figure } from "../parts/figures.js";
 import { tally } from "../parts/outage.js";
 import { empty, groupLink, loaded, notice, table } from "../parts/panels.js";
 import { content } from "../parts/record-content.js";
-import { failedCheck, skipCheckBox } from "../parts/record-form.js";
+import { skipCheckBox } from "../parts/record-form.js";
 import { sortedAs } from "../parts/sorting.js";
 import { topicFrame } from "../parts/topic-frame.js";
 
@@ -200,13 +200,12 @@ function confirm(choice, plan) {
         `${choice.name} can name a topic in a dead letter's headers.`,
     );
   const doubt = plan.schemaProblem || plan.schemaWarning;
-  let wasRefused = false;
   openForm({
     title: `${choice.name}: Resend ${plural(plan.total, "dead letter")}?`,
-    body: () => [
+    body: (values, _, failure) => [
       [scope(choice), reads, byTopic(plan.topics), skipped, copies, gaps],
       doubt && notice("warn", doubt),
-      (plan.schemaProblem || wasRefused) && skipCheckBox(),
+      skipCheckBox(Boolean(plan.schemaProblem), values, failure),
       h("p.muted", null, warning),
     ],
     action: "Resend",
@@ -214,11 +213,8 @@ function confirm(choice, plan) {
       // The user may tick other dead letters before the response arrives.
       const { places } = ticked;
       const sent = [...places];
-      const checked = { ...choice, checkSchema: !("withoutSchema" in values) };
-      const result = await post("dead-letters/resend", checked).catch((error) => {
-        wasRefused ||= failedCheck(error);
-        throw error;
-      });
+      const skipSchemaCheck = "skipSchemaCheck" in values;
+      const result = await post("dead-letters/resend", { ...choice, skipSchemaCheck });
       for (const place of sent) places.delete(place);
       return result;
     },
