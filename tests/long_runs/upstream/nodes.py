@@ -26,6 +26,7 @@ import minikafka.server
 from long_runs.upstream.probe import Probe
 from minikafka.commands import minikafka_broker
 from minikafka.server.node.broker import Broker
+from minikafka.server.settings.keys.node import NodeSettings
 
 
 def _import_everything() -> None:
@@ -34,6 +35,8 @@ def _import_everything() -> None:
             if not module.name.endswith("__main__"):
                 importlib.import_module(module.name)
     patch("minikafka.server.node.process.pin_modules", lambda *_, **__: None).start()
+    # As a line in the file, this would be one more config than the tests count.
+    patch.object(NodeSettings.minikafka_emulate_kafka, "default", True).start()
     for name in ("source", "types"):
         patch(f"minikafka.protocol.{name}.compile", _compile_once).start()
     gc.freeze()
