@@ -63,9 +63,10 @@ async def as_resent(session: Session, entry: Entry) -> Source:
 
     Raises RequestError if that record is not available, because a tombstone would take its place.
     """
-    letter = parse_dead_letter(ConsumerRecord(*entry.topic_partition, *entry.record))
+    topic, partition = entry.topic_partition
+    letter = parse_dead_letter(ConsumerRecord(topic, partition, *entry.record))
     if (origin := letter.origin) is None:
-        return Source(entry.record, *entry.topic_partition)
+        return Source(entry.record, topic, partition)
     restored, note = None, "The form shows the record that failed, without the dead-letter headers."
     if letter.is_from_broker:
         survey = Survey(await session.admin("records"), _TIMEOUT_S)
