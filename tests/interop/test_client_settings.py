@@ -18,7 +18,7 @@ from harness.protocol.relay import Proxy, Stream
 from harness.third_party import apache, copiers, group_queries
 from harness.third_party.client_process import ClientProcess, wait_for_clients
 from harness.third_party.copiers import RECIPES, RecipeProcess
-from harness.waiting import wait_until
+from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka.protocol import codec, framing
 from minikafka.protocol.apis import ApiKey
@@ -28,6 +28,8 @@ from minikafka_client.blocking import Admin, Consumer, Producer
 
 ADVICE = copiers.advice()
 LIBRARIES = [each for each in ADVICE if each != "minikafka"]
+START_S = 3 * TIMEOUT_S
+"""For waits that include a client's start, which has taken 30 seconds on a crowded machine."""
 FREEZE = {
     "aiokafka": (
         "await asyncio.sleep(0.1)",
@@ -73,6 +75,8 @@ def own_broker(tmp_path: Path) -> Iterator[RunningBroker]:
         with Admin(running.bootstrap) as admin:
             for name in "input", "copies":
                 admin.create_topic(NewTopic(name, 1))
+            # This starts the group coordinator, for which some clients wait only a few seconds.
+            admin.list_group_offsets("copies")
         yield running
 
 
@@ -99,7 +103,14 @@ def committed(broker: RunningBroker) -> int:
 
 
 def wait_for_copy(broker: RunningBroker, copier: ClientProcess, value: bytes) -> None:
-    wait_for_clients([copier], lambda: value in copies(broker), what=f"the copy {value!r}")
+    seen: list[bytes | None] = []
+    with Consumer(broker.bootstrap, "copies", start="earliest") as consumer:
+
+        def has_arrived() -> bool:
+            seen.extend(record.value for record in consumer.poll(timeout_ms=500))
+            return value in seen
+
+        wait_for_clients([copier], has_arrived, what=f"the copy {value!r}", timeout_s=START_S)
 
 
 @pytest.mark.parametrize("library", LIBRARIES)
@@ -179,7 +190,7 @@ def test_only_an_id_per_partition_fences_the_previous_owner(
             return stack.enter_context(process)
 
         first = start("first", edits)
-        first.wait_until(lambda: "frozen" in first.errors)
+        first.wait_until(lambda: "frozen" in first.errors, START_S)
         second = start("second", {})
         wait_for_copy(own_broker, second, b"ORDER")
         second.kill()
