@@ -106,6 +106,15 @@ def test_job_is_released_after_five_more_timeouts(jobs, caplog):
     assert f"{jobs.topic}-0 at offset 0 {MAY_OVERLAP}" in caplog.text
 
 
+def test_last_attempt_that_never_ends_is_rejected_without_a_warning_of_overlap(jobs, caplog):
+    jobs.add(b"slow")
+    with jobs.serving(handler_timeout_ms=500, retry=Retry(1)) as service:
+        wait_until(lambda: service.metrics()["dead-letter-total"])
+        wait_until(lambda: service.health().in_progress == 0)
+    assert (jobs.dead_letters(), jobs.start_offset()) == ([b"slow"], 1)
+    assert MAY_OVERLAP not in caplog.text
+
+
 def test_shutdown_rejects_an_overdue_job_that_has_its_dead_letter(jobs, caplog):
     jobs.add(b"slow")
     with jobs.serving(handler_timeout_ms=2000, drain_timeout_ms=100, retry=Retry(1)) as service:
