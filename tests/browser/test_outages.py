@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 from harness.tools.console import ConsoleClient
-from long_runs.console.chromium import in_other_thread
+from long_runs.console.chromium import PATIENT, in_other_thread
 from playwright.sync_api import expect
 
 from minikafka.testing import Cluster, connect
@@ -30,7 +30,7 @@ PAGES = (
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    with Cluster(3, config={"replica.lag.time.max.ms": 60_000}) as started:
+    with Cluster(3, config=PATIENT) as started:
         yield started
 
 
