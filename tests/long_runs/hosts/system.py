@@ -3,6 +3,8 @@
 `long_runs/drills/outbox.py` tests the relay alone.
 """
 
+import random
+
 import pytest
 from harness.guides import blocks
 
@@ -144,6 +146,9 @@ def test_the_join_follows_late_customers_tombstones_and_a_restart(project, kafka
     with Producer(kafka.bootstrap) as producer:
         producer.send("orders", b"no JSON", key=b"1")
         producer.send("orders", order(0).encode())
+        producer.send("orders", order(0, customer="\0").encode(), key=b"nul")
+        for key in b"\0", random.Random(0).randbytes(5000).hex().encode():
+            producer.send("orders", order(0).encode(), key=key)
         for partition in range(3):
             producer.send("orders", order(0).encode(), key=b"%d" % partition, partition=partition)
         join.expect("stored orders ...")
