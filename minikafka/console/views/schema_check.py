@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from http import HTTPStatus
 from typing import Final
 
@@ -13,6 +12,7 @@ from minikafka.operations.schema_codecs.documents import PARTS, Part
 from minikafka.operations.schema_codecs.records import framed_part, subject_of
 from minikafka.operations.selecting.decoding import PARSED_MAX_BYTES, sentence
 from minikafka.records.record import Record
+from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client import SchemaRegistryError
 from minikafka_client.schema_registry import RegisteredSchema
 from minikafka_client.schema_registry.lag import is_not_found
@@ -82,7 +82,7 @@ class SchemaCheck:
             except ValueError:  # Consumers may have an extra that the console lacks.
                 self._accepted[schema_id, subject] = None
         if (codec := self._accepted[schema_id, subject]) and len(payload) <= PARSED_MAX_BYTES:
-            await asyncio.sleep(0)  # One batch of dead letters can take seconds to decode.
+            await yield_to_loop()  # One batch of dead letters can take seconds to decode.
             try:
                 codec.decode(payload)
             except ValueError as error:
