@@ -8,7 +8,7 @@ import pytest
 from simulation.sdk.test_sdk_commit_races import INPUT, member, write
 from simulation.sdk_world import simulated
 
-from minikafka_client import Consumer, Producer
+from minikafka_client import Consumer, DeserializationError, Producer
 from minikafka_client.consumer import leases
 
 VALUES = [b"%d" % number for number in range(12)]
@@ -29,6 +29,36 @@ async def test_workers_that_stop_at_a_flag_lose_nothing(world):
         await asyncio.gather(*(worker() for _ in range(4)))
     async with member(world, until="end") as restarted:
         assert handled | {each.value async for each in restarted} == set(VALUES)
+
+
+@pytest.mark.parametrize("hook", [None, lambda _: None], ids=["raised", "set aside"])
+@pytest.mark.parametrize("method", ["records", "batches"])
+@simulated(1)
+async def test_a_worker_is_still_known_after_an_unreadable_record(world, method, hook):
+    async def read(iterator):
+        item = await anext(iterator)
+        return item.value if method == "records" else item.values()[0]
+
+    async def quit_with_a_record():
+        assert await read(getattr(consumer, method)()) == 0
+        await may_quit.wait()
+
+    may_quit = asyncio.Event()
+    await world.create([1])
+    async with Producer(world.bootstrap) as producer:
+        await producer.send_many("t", [b"0", b"1", b"unreadable", b"3"])
+    options = {"value_deserializer": int, "on_deserialization_error": hook, "max_poll_records": 1}
+    async with Consumer(world.bootstrap, "t", group="g", until="end", **options) as consumer:
+        quitter, iterator = asyncio.create_task(quit_with_a_record()), getattr(consumer, method)()
+        await asyncio.sleep(10)
+        handled = [await read(iterator)]
+        may_quit.set()
+        await quitter
+        with suppress(StopAsyncIteration):
+            while True:
+                with suppress(DeserializationError):
+                    handled.append(await read(iterator))
+    assert sorted(handled) == [0, 1, 3]
 
 
 @pytest.mark.parametrize(("result", "offset"), [(None, 0), ("the records", 1)])
