@@ -15,7 +15,7 @@ from minikafka.console.watching.progress import Progress
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.rebalances import GroupHistory, member_names
 from minikafka.console.watching.session import Session, describe_gaps
-from minikafka.doctor.observing.tails import has_no_record
+from minikafka.doctor.observing.tails import read_tail
 from minikafka.operations import GroupLag, PartitionProgress, Survey, group_lags
 from minikafka.operations.topics import partition_name
 from minikafka.text.wording import some_of
@@ -100,8 +100,8 @@ async def _observe(
         history.lags.add(now_ms, found.total_lag if is_known else None, every_s)
         history.commits.add(now_ms, sum(each.offset or 0 for each in found.partitions), every_s)
         trend = trend_of(history.commits.points, history.lags.points, progress.since_ms)
-        blocked = await _blocked(session, survey.for_optional_data(), found)
-        await _read_tails(survey.for_optional_data(), progress, now_ms, blocked)
+        blocked = await _blocked(session, survey.for_optional_data(), found, progress)
+        blocked |= await _read_tails(survey.for_optional_data(), progress, now_ms, blocked)
         judged, waits_s = progress.without_markers(found), progress.waits_s(now_ms)
         reasons = lag_causes(judged, trend, blocked, waits_s, progress.patience_s)
         causes = [each._asdict() for each in reasons]
@@ -115,9 +115,13 @@ async def _observe(
 
 async def _read_tails(
     survey: Survey, progress: Progress, now_ms: int, blocked: Collection[TopicPartition]
-) -> None:
-    """Find out, once for each stalled position, whether a record is waiting there."""
+) -> set[TopicPartition]:
+    """Find out, once for each stalled position, whether a record is waiting there.
+
+    Return the partitions in which an open transaction hides that. They are read again when it ends.
+    """
     stalls = progress.stalls
+    undecided: set[TopicPartition] = set()
     due = [
         name
         for name, wait_s in progress.waits_s(now_ms).items()
@@ -127,20 +131,32 @@ async def _read_tails(
     async def read(name: TopicPartition, timeout_ms: float) -> None:
         stall = stalls[name]
         try:
-            stall.has_record = not await has_no_record(
+            is_empty, stall.open_offset = await read_tail(
                 survey.admin, stall.row, range(0), timeout_ms
             )
         except AuthorizationError:
             stall.has_record = True  # The lag stands, and another attempt would be denied too.
+            return
+        if stall.open_offset is None:
+            stall.has_record = not is_empty
+        else:
+            undecided.add(name)
 
     await survey.each(due[:_TAILS_AT_ONCE], partition_name, read)
+    return undecided
 
 
-async def _blocked(session: Session, survey: Survey, group: GroupLag) -> set[TopicPartition]:
+async def _blocked(
+    session: Session, survey: Survey, group: GroupLag, progress: Progress
+) -> set[TopicPartition]:
     """Return the partitions in which a member of the group appears to be blocked by an open
-    transaction, because the group's committed offset has reached the last stable offset.
+    transaction, because no record is left between its committed and the last stable offset.
     """
-    behind = {p.topic_partition: p.offset for p in group.partitions if p.lag and p.member_id}
+    behind = {
+        name: stall.open_offset or stall.row.offset
+        for name, stall in progress.stalls.items()
+        if stall.row.member_id
+    }
     if not behind:
         return set()
     topology = await session.topology()

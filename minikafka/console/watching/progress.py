@@ -19,12 +19,14 @@ class Stall:
     """A position with lag, which the console first saw at `since_ms`, and last saw as `row`.
 
     `has_record` says whether a record waits there, rather than only transaction markers and aborted
-    records. It is None until the log has been read.
+    records. It is None until the log has been read, and while the reading ends at an open
+    transaction, which starts at `open_offset`.
     """
 
     row: PartitionProgress
     since_ms: int
     has_record: bool | None = None
+    open_offset: int | None = None
 
     def continues(self, row: PartitionProgress) -> bool:
         # Whatever follows the markers has only just arrived.

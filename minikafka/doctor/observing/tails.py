@@ -5,7 +5,7 @@ A consumer that commits after each record never commits past the latter, so they
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from minikafka.doctor.judging.groups import stalled_partitions
 from minikafka.doctor.observations import Activity
@@ -16,6 +16,16 @@ from minikafka_client import Admin, AuthorizationError, TopicPartition
 _TAILS_MAX: Final = 200
 _TAIL_READS_BYTES: Final = (1, *[1 << 20] * 8)
 """The first read returns a single batch, which usually shows that a record is waiting."""
+
+
+class Tail(NamedTuple):
+    """What follows a group's position, apart from markers and aborted records.
+
+    `open_offset` is set if that is an open transaction, whose records may still be aborted.
+    """
+
+    is_empty: bool
+    open_offset: int | None = None
 
 
 async def discount_aborted_tails(survey: Survey, activity: Activity) -> Activity:
@@ -34,7 +44,7 @@ async def discount_aborted_tails(survey: Survey, activity: Activity) -> Activity
     async def examine(topic_partition: TopicPartition, timeout_ms: float) -> None:
         invisible = range(0)
         for row in sorted(lagging[topic_partition], key=_position, reverse=True):
-            if not await has_no_record(survey.admin, row, invisible, timeout_ms):
+            if not (await read_tail(survey.admin, row, invisible, timeout_ms)).is_empty:
                 return  # The same record waits for the groups that are further behind.
             invisible = range(_position(row), row.end_offset or 0)
             finished.add(row)
@@ -52,21 +62,24 @@ async def discount_aborted_tails(survey: Survey, activity: Activity) -> Activity
     return activity._replace(samples=samples, unread_logs=unread)
 
 
-async def has_no_record(
+async def read_tail(
     admin: Admin, row: PartitionProgress, invisible: range, timeout_ms: float
-) -> bool:
-    """Return whether no visible record follows a group's position. `invisible` has none."""
+) -> Tail:
+    """Look for the first visible record after a group's position. `invisible` has none."""
     offset, sizes = _position(row), list(_TAIL_READS_BYTES)
     while (offset := invisible.stop if offset in invisible else offset) < (row.end_offset or 0):
         if not sizes:
-            return False
+            return Tail(False)
         batches = await admin.read_batches(
             row.topic_partition, offset, max_bytes=sizes.pop(0), timeout_ms=timeout_ms
         )
-        if not batches or any(each.kind not in ("aborted", "marker") for each in batches):
-            return False
+        first = next((each for each in batches if each.kind not in ("aborted", "marker")), None)
+        if first is not None and first.kind == "undecided":
+            return Tail(False, first.header.base_offset)
+        if first is not None or not batches:
+            return Tail(False)
         offset = batches[-1].header.last_offset + 1
-    return row.end_offset is not None
+    return Tail(row.end_offset is not None)
 
 
 def _position(row: PartitionProgress) -> int:
