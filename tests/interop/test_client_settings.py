@@ -46,6 +46,18 @@ ID_PER_INSTANCE = {
     "aiokafka": {"-{source.topic}-{source.partition}": "-first"},
     "kafkajs": {"-${topic}-${partition}": "-first"},
 }
+FREEZE_WHILE_REJOINING = """
+import kafka, signal
+
+class Freezer(kafka.ConsumerRebalanceListener):
+    def on_partitions_assigned(self, assigned): ...
+    def on_partitions_revoked(self, revoked):
+        if globals().pop("has_copied", False):
+            print("frozen", flush=True)
+            signal.raise_signal(signal.SIGSTOP)
+
+consumer.subscribe(["input"], listener=Freezer())
+"""
 
 
 class AcksRecorder(Proxy):
@@ -171,7 +183,7 @@ def test_the_recipe_has_the_settings_of_the_table(library: str) -> None:
 
 
 @shows("aiokafka and kafkajs commit the offsets", "Use one transactional id per partition.")
-@pytest.mark.parametrize("library", RECIPES)
+@pytest.mark.parametrize("library", ID_PER_INSTANCE)
 @pytest.mark.parametrize("id_per", ["instance", "partition"])
 def test_only_an_id_per_partition_fences_the_previous_owner(
     own_broker: RunningBroker, tmp_path: Path, library: str, id_per: str
@@ -198,6 +210,42 @@ def test_only_an_id_per_partition_fences_the_previous_owner(
         write(own_broker, b"last")
         wait_for_copy(own_broker, first, b"LAST")
     assert copies(own_broker) == [b"ORDER"] * (2 if id_per == "instance" else 1) + [b"LAST"]
+
+
+@shows(
+    "kafka-python keeps its old positions", "Seek to the committed offsets in each new generation."
+)
+@pytest.mark.parametrize("does_seek", [False, True])
+def test_only_a_seek_keeps_kafka_python_from_repeating_another_members_work(
+    own_broker: RunningBroker, tmp_path: Path, does_seek: bool
+) -> None:
+    """The first instance freezes as it begins to rejoin, and returns after the second's copy."""
+    patient = {"TIMEOUT_S * 1000": "600_000", "later(TIMEOUT_S": "later(600"}
+    edits = {
+        'consumer.subscribe(["input"])': FREEZE_WHILE_REJOINING,
+        "    copy(batches, group)": "    copy(batches, group); "
+        "has_copied = any(each[-1].value == b'order' for each in batches.values())",
+    }
+    if not does_seek:
+        edits["group.generation_id != generation"] = "False"
+    write(own_broker, b"order")
+    with ExitStack() as stack:
+
+        def start(name: str, changes: dict[str, str]) -> RecipeProcess:
+            where = own_broker.bootstrap, "copies", tmp_path / f"{name}.py"
+            return stack.enter_context(RecipeProcess("kafka-python", *where, patient | changes))
+
+        first = start("first", edits)
+        wait_for_copy(own_broker, first, b"ORDER")
+        second = start("second", {})
+        first.wait_until(lambda: "frozen" in first.errors, START_S)
+        write(own_broker, b"between")
+        wait_for_copy(own_broker, second, b"BETWEEN")
+        second.kill()
+        first.process.send_signal(signal.SIGCONT)
+        write(own_broker, b"last")
+        wait_for_copy(own_broker, first, b"LAST")
+    assert copies(own_broker) == [b"ORDER", *[b"BETWEEN"] * (1 if does_seek else 2), b"LAST"]
 
 
 def test_kafkajs_leaves_a_stopped_follower_when_its_metadata_expires(tmp_path: Path) -> None:

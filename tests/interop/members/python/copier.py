@@ -1,12 +1,12 @@
 """The copier of go/copier.go, written with each Python client.
 
 With transactions, confluent-kafka handles errors only as librdkafka's manual prescribes, and aborts
-every tenth transaction on purpose. aiokafka's transactions need the manual's recipe instead.
+every tenth transaction on purpose. The transactions of aiokafka and kafka-python need the manual's
+recipes instead.
 """
 
 import ast
 import asyncio
-import faulthandler
 import os
 import signal
 import sys
@@ -137,21 +137,13 @@ class ConfluentCopier(Copier):
 
 class KafkaPythonCopier(Copier):
     def run(self) -> None:
-        from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata
+        from kafka import KafkaConsumer, KafkaProducer
 
         producer = KafkaProducer(**self.producer_options())
-        if self.is_exactly_once:
-            producer.init_transactions()
-        options = self.consumer_options() | {"enable_auto_commit": not self.is_exactly_once}
-        consumer = KafkaConsumer(self.topic, **options)
-        timeout_s = 2 * int(self.given["session_ms"]) / 1000
+        consumer = KafkaConsumer(self.topic, **self.consumer_options())
         while not self.stopping.is_set():
             if not (found := consumer.poll(1000)):
                 continue
-            if self.is_exactly_once:
-                # See "Known bugs in clients" in docs/reference/compatibility.md.
-                faulthandler.dump_traceback_later(timeout_s, exit=True)
-                producer.begin_transaction()
             sent = [
                 producer.send(self.output, each.value.upper(), partition=each.partition)
                 for records in found.values()
@@ -160,14 +152,6 @@ class KafkaPythonCopier(Copier):
             time.sleep(self.work_s)
             for each in sent:
                 each.get()
-            if self.is_exactly_once:
-                offsets = {
-                    partition: OffsetAndMetadata(records[-1].offset + 1, "", -1)
-                    for partition, records in found.items()
-                }
-                producer.send_offsets_to_transaction(offsets, consumer.group_metadata())
-                producer.commit_transaction()
-                faulthandler.cancel_dump_traceback_later()
         consumer.close()
 
 
