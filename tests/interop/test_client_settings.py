@@ -79,6 +79,26 @@ class AcksRecorder(Proxy):
             client.writer.write(self._for_client(api, await broker.read_frame()))
 
 
+class Obstacle(Proxy):
+    """Can keep a member in a rebalance, and can cut the connections on which it fetches."""
+
+    def __init__(self, broker: RunningBroker) -> None:
+        super().__init__(broker)
+        self.holds_joins = self.has_held_join = self.cuts_fetches = False
+
+    async def _forward(self, client: Stream, broker: Stream) -> None:
+        while True:
+            frame = await client.read_frame()
+            api = ApiKey(framing.split_request(frame[4:])[0].request_api_key)
+            if api is ApiKey.FETCH and self.cuts_fetches:
+                return
+            if api is ApiKey.JOIN_GROUP and self.holds_joins:
+                self.has_held_join = True
+                await asyncio.Event().wait()
+            broker.writer.write(frame)
+            client.writer.write(self._for_client(api, await broker.read_frame()))
+
+
 @pytest.fixture
 def own_broker(tmp_path: Path) -> Iterator[RunningBroker]:
     """A broker with the topics `input` and `copies`."""
@@ -246,6 +266,33 @@ def test_only_a_seek_keeps_kafka_python_from_repeating_another_members_work(
         write(own_broker, b"last")
         wait_for_copy(own_broker, first, b"LAST")
     assert copies(own_broker) == [b"ORDER", *[b"BETWEEN"] * (1 if does_seek else 2), b"LAST"]
+
+
+async def test_platformatic_exits_if_its_stream_fails_while_a_commit_waits(
+    own_broker: RunningBroker,
+) -> None:
+    """This is the remedy for a known bug in docs/reference/compatibility.md."""
+
+    def start(bootstrap: str) -> ClientProcess:
+        return copiers.start_copier("@platformatic/kafka", bootstrap, "copies", session_ms="45000")
+
+    def fail_in_a_rebalance(proxy: Obstacle) -> None:
+        # Under another name, Metadata gets a connection on which it does not wait for JoinGroup.
+        alias = proxy.bootstrap.replace(own_broker.host, "localhost")
+        with Producer(own_broker.bootstrap) as producer, start(alias) as first:
+            producer.send("input", b"before")
+            first.wait_until(lambda: committed(own_broker) == 1, START_S)
+            proxy.holds_joins = True
+            with start(own_broker.bootstrap):
+                first.wait_until(lambda: proxy.has_held_join, START_S)
+                producer.send("input", b"during")
+                wait_for_copy(own_broker, first, b"DURING")
+                proxy.cuts_fetches = True
+                assert first.process.wait(TIMEOUT_S) == 1
+        assert "fetch failed" in first.events[-1]["message"]
+
+    async with Obstacle(own_broker) as obstacle:
+        await asyncio.to_thread(fail_in_a_rebalance, obstacle)
 
 
 def test_kafkajs_leaves_a_stopped_follower_when_its_metadata_expires(tmp_path: Path) -> None:

@@ -52,6 +52,8 @@ async function copyWithPlatformatic() {
   const consumer = new Consumer({ ...common, groupId, sessionTimeout, maxWaitTime: 500 });
   leaveOnSigterm(() => consumer.close(true));
   const stream = await consumer.consume({ topics: [topic], ...settings(given.consumer) });
+  // The loop would miss this error while it awaits a commit, which a failed stream never settles.
+  stream.on("error", (error) => isLeaving || fail(error));
   for await (const first of stream) {
     const batch = [first];
     while (stream.readableLength > 0) batch.push(stream.read());
