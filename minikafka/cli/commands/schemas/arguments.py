@@ -68,7 +68,6 @@ Print or set the compatibility level of a subject or of the whole registry.
 examples:
   minikafka schemas compatibility
   minikafka schemas compatibility orders-value --set FULL
-  minikafka schemas compatibility orders-value --policy LENIENT
 """,
     "delete": """\
 Delete a subject or one of its versions. Without --permanent, existing records
