@@ -11,6 +11,8 @@ from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka_client import ConfigError, Retry, blocking
 
+pytestmark = pytest.mark.own_broker
+
 MAY_OVERLAP = "may run twice at once"
 
 
