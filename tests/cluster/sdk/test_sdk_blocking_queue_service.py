@@ -11,8 +11,6 @@ from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka_client import ConfigError, Retry, blocking
 
-pytestmark = pytest.mark.own_broker
-
 MAY_OVERLAP = "may run twice at once"
 
 
@@ -39,9 +37,10 @@ class Jobs(Stage):
         with blocking.Consumer(self.bootstrap, self.dead, until="end") as consumer:
             return [record.value for record in consumer]
 
-    def start_offset(self):
+    def lags(self):
+        """Count the unfinished jobs. Kafka's start offset is one write behind, unlike its lag."""
         with blocking.Admin(self.bootstrap) as admin:
-            return sum(o.start_offset for o in admin.list_share_group_offsets(self.topic).values())
+            return [each.lag for each in admin.list_share_group_offsets(self.topic).values()]
 
     def service(self, handler=None, **options):
         defaults = {"concurrency": 1, "retry": Retry(None, 0), "dead_letter_topic": self.dead}
@@ -82,7 +81,7 @@ def test_jobs_block_side_by_side_and_are_retried_or_dead_lettered(jobs):
         wait_until(lambda: service.metrics()["dead-letter-total"] and ("flaky", 2) in jobs.events)
     attempts = {"good": 1, "flaky": 2, "bad": 4}
     assert sorted(jobs.events) == sorted((v, n + 1) for v in attempts for n in range(attempts[v]))
-    assert (jobs.dead_letters(), jobs.start_offset()) == ([b"bad"], 3)
+    assert (jobs.dead_letters(), jobs.lags()) == ([b"bad"], [0])
 
 
 def test_overdue_job_stays_locked_while_other_jobs_continue(jobs, caplog):
@@ -113,7 +112,7 @@ def test_last_attempt_that_never_ends_is_rejected_without_a_warning_of_overlap(j
     with jobs.serving(handler_timeout_ms=500, retry=Retry(1)) as service:
         wait_until(lambda: service.metrics()["dead-letter-total"])
         wait_until(lambda: service.health().in_progress == 0)
-    assert (jobs.dead_letters(), jobs.start_offset()) == ([b"slow"], 1)
+    assert (jobs.dead_letters(), jobs.lags()) == ([b"slow"], [0])
     assert MAY_OVERLAP not in caplog.text
 
 
@@ -124,7 +123,7 @@ def test_shutdown_rejects_an_overdue_job_that_has_its_dead_letter(jobs, caplog):
         assert service.health().in_progress == 1
         service.stop()
         wait_until(lambda: service.health().state == "stopped")
-    assert (jobs.dead_letters(), jobs.start_offset()) == ([b"slow"], 1)
+    assert (jobs.dead_letters(), jobs.lags()) == ([b"slow"], [0])
     assert "delivered again" not in caplog.text
 
 
