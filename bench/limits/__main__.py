@@ -22,7 +22,11 @@ def _orders(rate: int) -> Load:
 
 
 def _spread(partitions: int) -> Load:
-    client = FranzGo(4, 4, records_per_s=1_000, seconds=_STEP_S, warm_up_s=_WARM_UP_S)
+    rate = 1_000
+    # A partition's first record costs several flushes, but only once. The keys are random, so five
+    # records for each partition reach 99% of them.
+    warm_up_s = max(_WARM_UP_S, 5 * partitions / rate)
+    client = FranzGo(4, 4, records_per_s=rate, seconds=_STEP_S, warm_up_s=warm_up_s)
     return Load(f"spread-{partitions}", client, topic_count=4, partition_count=partitions // 4)
 
 
