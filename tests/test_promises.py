@@ -6,12 +6,16 @@ import sys
 
 import pytest
 from harness.project_files import ROOT, text_files
-from harness.promises import evidence_in, faults, statements
+from harness.promises import evidence_in, faults, statements, unquoted
 
-PAGES = {
-    "docs/reference/guarantees.md": "When records can be lost or skipped",
-    "SECURITY.md": "Known exposures",
-}
+GUARANTEES = "docs/reference/guarantees.md"
+OPENING = "What holds by default"
+TESTS_OF_OPENING = "tests/operating/test_default_promises.py"
+SECTIONS = [
+    (GUARANTEES, OPENING),
+    (GUARANTEES, "When records can be lost or skipped"),
+    ("SECURITY.md", "Known exposures"),
+]
 
 # (the first words of a statement, the words of it that no test shows, why none can)
 UNTESTABLE_LOSSES: list[tuple[str, str, str]] = [
@@ -30,7 +34,7 @@ UNTESTABLE_EXPOSURES: list[tuple[str, str, str]] = []
 def test_every_loss_and_exposure_is_quoted_by_a_test() -> None:
     stated = [
         each
-        for page, heading in PAGES.items()
+        for page, heading in SECTIONS
         for each in statements((ROOT / page).read_text(encoding="utf-8"), heading)
     ]
     evidence = [
@@ -42,6 +46,24 @@ def test_every_loss_and_exposure_is_quoted_by_a_test() -> None:
     untestable = {name: text for name, text, why in UNTESTABLE_LOSSES + UNTESTABLE_EXPOSURES if why}
     found = list(faults(stated, evidence, untestable))
     assert not found, "\n".join(found)
+
+
+def untested_words(page: str) -> str:
+    """Return the words of the opening promise that no test from a plain installation quotes."""
+    assert page.split("\n\n")[1] == f"## {OPENING}", "the page must begin with the promise"
+    (promise,) = statements(page, OPENING)
+    source = (ROOT / TESTS_OF_OPENING).read_text(encoding="utf-8")
+    quotes = [quote for each in evidence_in(TESTS_OF_OPENING, source) for quote in each.quotes]
+    return unquoted(promise.text, quotes)
+
+
+def test_every_word_of_the_opening_promise_is_run() -> None:
+    assert untested_words((ROOT / GUARANTEES).read_text(encoding="utf-8")) == ""
+
+
+def test_a_new_sentence_of_the_opening_promise_is_noticed() -> None:
+    page = (ROOT / GUARANTEES).read_text(encoding="utf-8")
+    assert untested_words(page.replace("\n- ", "\n- **Nodes float.**\n- ", 1)) == "Nodes float."
 
 
 PAGE = """

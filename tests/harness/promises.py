@@ -7,7 +7,8 @@ and quotes what the test shows::
     def test_...
 
 The quotes of a row must together cover its last cell, so that no part of a remedy can change or
-appear unnoticed. A section needs one quote. Links count as their text, and bold type is ignored.
+appear unnoticed. A section needs one quote, but the opening promise of `guarantees.md` must be
+covered like a remedy. Links count as their text, and bold type and bullets are ignored.
 `tests/test_promises.py` checks this from the source, so the tests may belong to any suite.
 
 A test that is skipped or expected to fail shows nothing. That check refuses one if its source says
@@ -89,7 +90,8 @@ def statements(page: str, heading: str) -> Iterator[Statement]:
     chapter = heading + page.split(f"\n## {heading}", 1)[1].split("\n## ")[0]
     for section in chapter.split("\n### "):
         title, *lines = section.splitlines()
-        if prose := plain(" ".join(line for line in lines if not line.startswith("|"))):
+        text = " ".join(line.removeprefix("- ") for line in lines if not line.startswith("|"))
+        if prose := plain(text):
             yield Statement(plain(title), prose, is_row=False)
         without_headers = re.sub(r"(?m)^\|.*\n\|[-:| ]+$", "", section)
         for row in re.findall(r"(?m)^\|.*", without_headers):
@@ -146,11 +148,11 @@ def faults(
     for statement, quotes in quoted.items():
         if not quotes:
             yield f"No test shows {statement.name!r}"
-        elif statement.is_row and (rest := _unquoted(statement.text, quotes)):
+        elif statement.is_row and (rest := unquoted(statement.text, quotes)):
             yield f"No test of {statement.name!r} quotes {rest!r}"
 
 
-def _unquoted(text: str, quotes: Iterable[str]) -> str:
+def unquoted(text: str, quotes: Iterable[str]) -> str:
     """Return the words of `text` that lie outside all quotes."""
     rest = list(text)
     for quote in quotes:
