@@ -85,6 +85,13 @@ Term = Annotated[Sum | Product, pydantic.Field(discriminator="kind")]
 TERM = pydantic.TypeAdapter(Term)
 
 
+async def calls_to_read(deserializer, record):
+    await read(deserializer, record)  # This fetches the schema.
+    with cProfile.Profile() as profile:
+        deserializer.deserialize(record, serializers.SerializationContext("t", "value"))
+    return pstats.Stats(profile).total_calls
+
+
 async def test_work_of_validation_is_linear_in_the_depth(server, registry):
     version = server.add("t-value", TERM.json_schema(), "JSON")
 
@@ -94,16 +101,24 @@ async def test_work_of_validation_is_linear_in_the_depth(server, registry):
             term = {"inner": term, "kind": kind}
         return framed(version, json.dumps(term).encode())
 
-    async def calls(deserializer, depth):
-        await read(deserializer, nested(1))  # This fetches the schema.
-        with cProfile.Profile() as profile:
-            deserializer.deserialize(nested(depth), serializers.SerializationContext("t", "value"))
-        return pstats.Stats(profile).total_calls
-
     validating = JsonSchemaDeserializer(registry)
-    assert await calls(validating, 16) < 3 * await calls(validating, 8)
+    shallow, deep = [await calls_to_read(validating, nested(depth)) for depth in (8, 16)]
+    assert deep < 3 * shallow
     with pytest.raises(ValueError, match="other"):
         await read(validating, nested(30, "other"))
+
+
+async def test_the_other_branches_of_a_union_end_at_their_first_error(server, registry):
+    lines = {"items": {"type": "integer"}}
+    events = {f"e{n}": {"properties": {"kind": {"const": n}, "lines": lines}} for n in range(20)}
+    union = [{"$ref": f"#/$defs/{name}"} for name in events]
+    payload = json.dumps({"kind": 0, "lines": [*range(1000)]}).encode()
+
+    async def calls(branches):
+        version = server.add("t-value", {"oneOf": branches, "$defs": events}, "JSON")
+        return await calls_to_read(JsonSchemaDeserializer(registry), framed(version, payload))
+
+    assert await calls(union) < 2 * await calls(union[:1])
 
 
 @pytest.mark.parametrize(
