@@ -2,7 +2,7 @@
 
 import asyncio
 import gc
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 from simulation.sdk_world import simulated
@@ -10,6 +10,7 @@ from simulation.sdk_world import simulated
 from minikafka_client import (
     Admin,
     BrokerError,
+    ClientError,
     NewTopic,
     Producer,
     RecordsLost,
@@ -216,3 +217,17 @@ async def test_a_record_that_is_posted_through_a_subclasss_send_fails_the_flush(
         producer.post("t", b"small")
         with pytest.raises(RecordsLost, match=r"^1 record"):
             await producer.flush()
+
+
+@pytest.mark.parametrize("fails_again", [False, True])
+@simulated(1)
+async def test_a_producer_can_be_replaced_after_its_check_has_failed(world, fails_again):
+    producer = await started(world)
+    checked = producer.send("t", TOO_LARGE)
+    with pytest.raises(ClientError, match="until you replace the producer"):
+        await producer.flush(check=True)
+    if fails_again:
+        producer.send("t", TOO_LARGE)
+        assert checked.failure is not None  # Examining it must not hide the second failure.
+    with pytest.raises(RecordsLost, match=r"^1 record") if fails_again else nullcontext():
+        await producer.close()
