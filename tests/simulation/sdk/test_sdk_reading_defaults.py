@@ -18,6 +18,7 @@ from minikafka_client import (
     Service,
     Timeout,
     TopicPartition,
+    TransactionAborted,
 )
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -112,6 +113,25 @@ async def test_a_group_cannot_be_reset_to_a_negative_offset(world, offset):
         with pytest.raises(ConfigError, match="the offset for t-1 is negative"):
             await admin.alter_group_offsets("g", {FIRST: 0, SECOND: offset})
         assert await admin.list_group_offsets("g") == {}
+
+
+@simulated(1)
+async def test_a_time_without_a_match_cannot_be_committed(world):
+    """The group would lose its offset, and then replay the partition instead of skipping it."""
+    await world.create([1])
+    async with (
+        Consumer(world.bootstrap, group="g") as consumer,
+        Producer(world.bootstrap, transactional_id="x") as producer,
+    ):
+        await consumer.commit({FIRST: 0})
+        found = await consumer.offsets_for_times({FIRST: WallClock().now_ms()})
+        offsets = {FIRST: found[FIRST].offset}
+        with pytest.raises(ConfigError, match="the offset for t-0 is negative"):
+            await consumer.commit(offsets)
+        with pytest.raises(TransactionAborted, match="the offset for t-0 is negative"):
+            async with producer.transaction() as transaction:
+                await transaction.send_offsets(consumer, offsets)
+        assert await consumer.committed([FIRST]) == {FIRST: 0}
 
 
 @on_three_brokers
