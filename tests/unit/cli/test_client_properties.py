@@ -109,13 +109,19 @@ def test_keys_of_other_tools_are_skipped(
     assert warning.endswith("key.serializer is ignored")
 
 
-@pytest.mark.parametrize("table", [ADMIN, PRODUCER | PARTITIONER, SHARE_CONSUMER])
+@pytest.mark.parametrize("table", [ADMIN, PRODUCER, SHARE_CONSUMER])
 @pytest.mark.parametrize("name", ["murmur2_random", "consistent_random", "murmur2"])
 def test_only_another_partitioner_draws_a_remark(tmp_path, capsys, table, name) -> None:
     (path := tmp_path / "shared").write_text(f"partitioner={name} \nisolation.level=read_committed")
     assert configured_arguments(parser().parse_args(["list", "-F", str(path)]), table) == {}
     remark = f"minikafka: {path}: partitioner is ignored\n"
     assert capsys.readouterr().err == ("" if name == "murmur2_random" else remark)
+
+
+def test_produce_refuses_a_files_partitioner_that_it_lacks(tmp_path: Path) -> None:
+    (path := tmp_path / "shared").write_text("partitioner=fnv1a")
+    with pytest.raises(UsageError, match="fnv1a: expected one of murmur2_random, consistent_r"):
+        configured_arguments(parser().parse_args(["list", "-F", str(path)]), PRODUCER | PARTITIONER)
 
 
 def test_a_brokers_jaas_line_is_accepted(tmp_path: Path) -> None:
