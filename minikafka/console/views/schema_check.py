@@ -84,7 +84,7 @@ class SchemaCheck:
         if (codec := self._accepted[schema_id, subject]) and len(payload) <= PARSED_MAX_BYTES:
             await yield_to_loop()  # One batch of dead letters can take seconds to decode.
             try:
-                codec.decode(payload)
+                codec.check(payload)
             except ValueError as error:
                 raise ValueError(f"it does not match schema {schema_id}: {error}") from None
 

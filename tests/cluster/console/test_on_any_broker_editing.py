@@ -221,6 +221,19 @@ def test_data_must_match_a_version_of_the_topics_subject(console, topic, registr
     assert write(value=framed(old, b"\2\0").hex(), valueAs="hex") == {"partition": 0, "offset": "0"}
 
 
+def test_raw_json_must_match_its_json_schema(console, topic, producer, registry):
+    name = topic()
+    schema = registry.add(f"{name}-value", {"type": "object", "required": ["id"]}, "JSON")
+    write = partial(console.post, "record/write", name=name, keyAs="null", valueAs="hex")
+    assert write(value=framed(schema, b'{"id": 1}').hex())["offset"] == "0"
+    with pytest.raises(Refused, match="'id' is a required property"):
+        write(value=framed(schema, b"{}").hex())
+    producer.send(name, framed(schema, b"{}"))
+    with pytest.raises(Refused, match="'id' is a required property"):
+        console.post("record/resend", name=name, partition=0, offset=1, to=name)
+    assert sorted(offsets(console, name)) == [0, 1]
+
+
 def test_copy_that_loses_its_schema_id_header_is_refused(console, topic, producer, registry):
     name = topic()
     head = framed(registry.add(f"{name}-value", PAYMENT), b"")
