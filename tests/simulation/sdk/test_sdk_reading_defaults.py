@@ -291,3 +291,46 @@ async def test_a_time_without_a_match_replays_nothing_behind_a_transaction(world
         await producer.commit_transaction()
         await write(world, b"new")
         assert await values(consumer, 3000) == [b"new"]
+
+
+async def abort_behind_the_group(world):
+    """Leave the group at offset 1, which only an aborted record and its marker follow."""
+    await world.create([1])
+    await write(world, b"processed")
+    async with Producer(world.bootstrap, transactional_id="x") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"aborted")
+        await producer.abort_transaction()
+    async with Admin(world.bootstrap) as admin:
+        await admin.alter_group_offsets("g", {FIRST: 1})
+
+
+async def committed(world):
+    async with Admin(world.bootstrap) as admin:
+        return await admin.list_group_offsets("g")
+
+
+@pytest.mark.parametrize("until", [None, "end"])
+@simulated(1)
+async def test_a_member_that_finds_only_aborted_records_leaves_no_lag(world, until):
+    await abort_behind_the_group(world)
+    async with Consumer(world.bootstrap, "t", group="g", until=until) as consumer:
+        assert await values(consumer, 20_000) == []
+    assert await committed(world) == {FIRST: 3}
+
+
+@simulated(1)
+async def test_a_service_that_finds_only_aborted_records_leaves_no_lag(world):
+    await abort_behind_the_group(world)
+    async with Service(asyncio.Queue().put, world.bootstrap, "t", group="g"):
+        await asyncio.sleep(20)
+    assert await committed(world) == {FIRST: 3}
+
+
+@simulated(1)
+async def test_passing_aborted_records_does_not_undo_an_explicit_rewind(world):
+    await abort_behind_the_group(world)
+    async with Consumer(world.bootstrap, "t", group="g", auto_commit_ms=60_000) as consumer:
+        assert await values(consumer, 20_000) == []
+        await consumer.commit({FIRST: 0})
+    assert await committed(world) == {FIRST: 0}
