@@ -207,7 +207,8 @@ class ClusterClient:
     ) -> None:
         """Create a topic, and wait until its replicas are in sync and its leaders serve it.
 
-        `assignment` lists the replicas of each partition explicitly.
+        `assignment` lists the replicas of each partition explicitly. With `replicas=-1`, the
+        controller chooses, and must give the topic a replica on each node.
         """
         topic = CreatableTopic(
             name=name,
@@ -232,7 +233,7 @@ class ClusterClient:
 
         self.until(f"{name} to be created", created)
         count = len(assignment[0]) if assignment else replicas
-        self.wait_in_sync(name, count=count)
+        self.wait_in_sync(name, count=len(self.nodes) if count == -1 else count)
         wait_for_leaders_to_serve(self, name)
 
     def elect_preferred(self, topic: str, partitions: int) -> None:

@@ -74,7 +74,7 @@ class Cycle:
             drawn = {"preallocate": random.choice(("true", "false"))}
             if len(rack.nodes) == 1:  # A replica that is away for longer would miss tombstones.
                 drawn["delete.retention.ms"] = "500"
-            rack.create_topic(name, counts[name], len(rack.nodes), drawn | configs)
+            rack.create_topic(name, counts[name], replicas=-1, configs=drawn | configs)
 
     def _round(self, number: int, random: Random) -> None:
         rack = self._rack

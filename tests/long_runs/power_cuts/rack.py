@@ -37,6 +37,13 @@ _SETTINGS = {
     "metadata.max.retention.bytes": "10000",
     "metadata.log.segment.ms": "1000",
 }
+# The manual's promise needs no setting, so the controller chooses how topics are replicated. The
+# other keys only restore the defaults that the harness lowers for a single node.
+_OF_THREE_NODES = {
+    key: value
+    for key, value in cluster.SETTINGS.items()
+    if key not in ("default.replication.factor", "min.insync.replicas")
+}
 
 
 class Layout(NamedTuple):
@@ -122,7 +129,7 @@ class Rack(ClusterClient):
             yield
 
     def _settings_of(self, node: PoweredNode) -> dict[str, str]:
-        settings = _SETTINGS | (cluster.SETTINGS if len(self.nodes) > 1 else {})
+        settings = _SETTINGS | (_OF_THREE_NODES if len(self.nodes) > 1 else {})
         settings["log.dirs"] = ",".join(map(str, node.log_dirs))
         if self.layout.has_metadata_directory:
             settings["metadata.log.dir"] = str(node.disks[-1].path / "metadata")

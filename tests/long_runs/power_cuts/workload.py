@@ -198,7 +198,7 @@ class _Clients:
                 result_of(admin.delete_topics([name]))
         configs = {"retention.bytes": number}
         with self._changing(f"the topic {name}", number):
-            topic = NewTopic(name, 2, len(self._job.log_dirs), config=configs)
+            topic = NewTopic(name, 2, config=configs)
             result_of(admin.create_topics([topic]))
         producer = self._producer(message_timeout_ms=1000)
         _send(producer, self._ledger, Partition(name), number)
