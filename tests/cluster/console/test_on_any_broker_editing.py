@@ -232,6 +232,9 @@ def test_raw_json_must_match_its_json_schema(console, topic, producer, registry)
     with pytest.raises(Refused, match="'id' is a required property"):
         console.post("record/resend", name=name, partition=0, offset=1, to=name)
     assert sorted(offsets(console, name)) == [0, 1]
+    # Validating a large document would block the console for seconds, so it is only parsed.
+    producer.send(name, framed(schema, b'{"a": "%b"}' % (b"a" * (32 << 10))))
+    assert console.post("record/resend", name=name, partition=0, offset=2, to=name)["offset"] == "3"
 
 
 def test_copy_that_loses_its_schema_id_header_is_refused(console, topic, producer, registry):
