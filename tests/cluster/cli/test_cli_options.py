@@ -164,9 +164,13 @@ def test_protobuf_needs_no_registry(cli, name):
     assert "could not decode 2 records" in errors
 
 
-def test_the_command_line_or_a_file_chooses_the_partitioner(cli, name, tmp_path):
+def test_only_the_command_line_chooses_the_partitioner(cli, name, tmp_path):
     (file := tmp_path / "app.properties").write_text(setting := "partitioner=consistent_random")
-    for value, words in (("chosen", ("-X", setting)), ("file", ("-F", file)), ("default", ())):
+    refused = cli.run("produce", name, "-K:", "-F", file, stdin=b"0:refused\n", code=2)
+    assert "-X partitioner=murmur2_random" in refused.err
+    assert cli.run("consume", name, "-e").out == ""
+    kept = ("-F", file, "-X", "partitioner=murmur2_random")
+    for value, words in (("chosen", ("-F", file, "-X", setting)), ("kept", kept), ("default", ())):
         lines = "".join(f"{n}:{value}\n" for n in range(20))
         cli.run("produce", name, "-K:", *words, stdin=lines.encode())
 
@@ -174,4 +178,4 @@ def test_the_command_line_or_a_file_chooses_the_partitioner(cli, name, tmp_path)
         return cli.run("consume", name, "-ep0", "--search", value, "-f", "%k ").out.split()
 
     assert keys("chosen") == [str(n) for n in range(20) if zlib.crc32(b"%d" % n) % 2 == 0]
-    assert keys("chosen") == keys("file") != keys("default")
+    assert keys("chosen") != keys("kept") == keys("default")

@@ -118,10 +118,18 @@ def test_only_another_partitioner_draws_a_remark(tmp_path, capsys, table, name) 
     assert capsys.readouterr().err == ("" if name == "murmur2_random" else remark)
 
 
-def test_produce_refuses_a_files_partitioner_that_it_lacks(tmp_path: Path) -> None:
-    (path := tmp_path / "shared").write_text("partitioner=fnv1a")
-    with pytest.raises(UsageError, match="fnv1a: expected one of murmur2_random, consistent_r"):
-        configured_arguments(parser().parse_args(["list", "-F", str(path)]), PRODUCER | PARTITIONER)
+@pytest.mark.parametrize("name", ["consistent_random", "fnv1a"])
+def test_a_files_partitioner_needs_a_choice(tmp_path: Path, name: str) -> None:
+    def read(*words: str):
+        options = parser().parse_args(["list", "-F", str(path), *words])
+        return configured_arguments(options, PRODUCER | PARTITIONER)
+
+    (path := tmp_path / "shared").write_text(f"partitioner={name}")
+    with pytest.raises(UsageError, match=r"-X partitioner=consistent_r.* -X partitioner=murmur2_r"):
+        read()
+    assert read("-X", "partitioner=murmur2_random") == {"partitioner": "murmur2_random"}
+    path.write_text("partitioner=murmur2_random")
+    assert read() == {}
 
 
 def test_a_brokers_jaas_line_is_accepted(tmp_path: Path) -> None:
