@@ -85,6 +85,15 @@ def test_a_refused_row_is_parked_with_its_successors(shop, kafka, sends_successo
     assert published(kafka) == [2, 4, 0, 1, 3]
 
 
+def test_a_row_that_the_producer_refuses_is_parked_too(shop, kafka):
+    """The producer never sends a record that is larger than a broker's request may be."""
+    giant = insert("ann", "x").replace("'x'", "repeat('x', 101 << 20)")
+    shop.sql(giant + insert("ann", order(1)) + insert("kim", order(2)))
+    shop.reader.start("python relay.py")
+    shop.wait_for(WAITING, "ann|t", "ann|f")
+    assert published(kafka) == [2]
+
+
 def test_more_parked_rows_than_a_round_reads_do_not_delay_other_keys(shop, kafka):
     shop.sql(insert("ann", OVERSIZED) + insert("ann", order(1)) * 600 + insert("kim", order(2)))
     shop.reader.start("python relay.py")

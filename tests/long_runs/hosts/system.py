@@ -90,6 +90,19 @@ def test_the_worker_survives_a_restart_of_postgresql_and_a_killed_broker(shop, k
     assert worker.stop() == 0
 
 
+def test_a_large_dead_letter_needs_the_limit_of_its_topic_raised_too(shop, kafka):
+    raise_limit = "minikafka configs alter topic {} --set max.message.bytes=6000000"
+    shop.reader.run(raise_limit.format("orders"))
+    incompressible = random.Random(0).randbytes(2_000_000).hex()
+    shop.sql(insert("ann", incompressible) + insert("ann", order(1)))
+    shop.wait_for("SELECT count(*) FROM outbox WHERE key = 'ann'", "0")
+    assert shop.reader.start(WORKER).wait() == 1
+    shop.reader.run(raise_limit.format("orders.dead"))
+    shop.reader.start(WORKER)
+    shop.wait_for(TOTALS, "15|1")
+    assert [each.key for each in kafka.records("orders.dead")] == [b"ann"]
+
+
 @pytest.mark.parametrize("closed_by", ["guide", "reference", None])
 def test_only_closing_old_connections_heals_a_thread(shop, kafka, closed_by):
     """One thread and a limit on the attempts give the bug an end that a test can wait for."""
