@@ -251,6 +251,43 @@ def test_acks_1_waits_for_the_leaders_disk_and_acks_0_for_none(check):
     check(scenario)
 
 
+@pytest.mark.parametrize("acks", [1, "all"])
+@pytest.mark.parametrize("is_controlled", ["true", "false"])
+def test_a_graceful_restart_of_the_only_replica_stores_no_record_twice(check, is_controlled, acks):
+    async def scenario(world, only):
+        node = world.nodes[only]
+        async with Producer(
+            world.cluster.bootstrap, acks=acks, enable_idempotence=False
+        ) as producer:
+            hang(node, "t-0", 2)
+            sending = asyncio.ensure_future(producer.send("t", b"once"))
+            await world.until(lambda: world.log(only).log_end_offset > COUNT)
+            await world.stop(only)
+            assert sending.done()
+            assert node.is_record_durable("t-0", (await sending).offset, b"once")
+            await world.start(only)
+        assert await end_offset(world) == COUNT + 1
+
+    check(scenario, {"controlled.shutdown.enable": is_controlled}, ALONE, topology="1")
+
+
+def test_a_stopping_broker_does_not_acknowledge_a_flush_that_fails(check):
+    async def scenario(world, only):
+        node = world.nodes[only]
+        async with Producer(world.cluster.bootstrap) as producer:
+            hang(node, "t-0", 2)
+            node.disk.fail("fsync", f"{LOG_DIR}/t-0")
+            sending = asyncio.ensure_future(producer.send("t", b"retried"))
+            await world.until(lambda: world.log(only).log_end_offset > COUNT)
+            await world.stop(only)
+            assert not sending.done()
+            node.disk.crash(power=True)  # The page cache still has what the disk has lost.
+            await world.start(only)
+            assert node.is_record_durable("t-0", (await sending).offset, b"retried")
+
+    check(scenario, configs=ALONE, topology="1")
+
+
 @planting("no flush after recovery")
 def test_a_log_is_not_shorter_right_after_a_crash(check):
     async def scenario(world, only):
