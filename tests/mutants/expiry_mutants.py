@@ -14,10 +14,19 @@ from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segments import retention
+from minikafka.server.replication import delayed_produce
+from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.storage import log_cleaner
 from minikafka.sim.combined.audit import LAST_VALUE, NOT_DELETED
 from minikafka.sim.combined.ledger import ONLY_COMMITTED
-from minikafka.sim.combined.safeguards import LETTER_WAITS, OFFSETS_KEPT, REMEMBERED, REPLICATED
+from minikafka.sim.combined.safeguards import (
+    LETTER_WAITS,
+    MOVES_FREELY,
+    OFFSETS_KEPT,
+    REMEMBERED,
+    REPLICATED,
+    STOPS_CLEANLY,
+)
 
 SAFEGUARDS = "safeguards, producers expire, fsync"
 
@@ -71,6 +80,17 @@ def skip_old_producers_in_a_snapshot(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ProducerStates, "load", load_recent)
 
 
+def count_replicas_that_are_being_added(patch: pytest.MonkeyPatch) -> None:
+    def limit(self: Partition) -> None:
+        self.effective_min_isr = min(self.log.settings.min_insync_replicas, len(self.replicas)) or 1
+
+    patch.setattr(Partition, "_limit_min_isr", limit)
+
+
+def refuse_unflushed_records_at_a_shutdown(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(delayed_produce, "_is_only_replica", lambda partition: False)
+
+
 def lower_default(name: str) -> Plant:
     return lambda patch: patch.setattr(replication_defaults, name, 1)
 
@@ -100,6 +120,12 @@ MUTANTS = {
         skip_old_producers_in_a_snapshot,
         "writer, old timestamps, fsync, clean stop",
         "the producer state matches the log",
+    ),
+    "move holds up a single replica": mutant(
+        count_replicas_that_are_being_added, SAFEGUARDS, MOVES_FREELY, topology="3"
+    ),
+    "shutdown refuses stored records": mutant(
+        refuse_unflushed_records_at_a_shutdown, SAFEGUARDS, STOPS_CLEANLY
     ),
     "new topic gets one replica": mutant(
         lower_default("_SAFE_FACTOR"), SAFEGUARDS, REPLICATED, topology="3"

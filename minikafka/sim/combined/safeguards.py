@@ -9,9 +9,11 @@ import asyncio
 from contextlib import closing
 from typing import Final
 
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import produce
 from minikafka.records.builder import build_batch
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
+from minikafka.sim.combined.file_actions import stopped
 from minikafka.sim.combined.world import World
 from minikafka.sim.runner import Part
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
@@ -24,6 +26,8 @@ REPLICATED: Final = "a new topic has a replica on up to three brokers, and needs
 REMEMBERED: Final = "a producer that has just written survives the next expiry check"
 LETTER_WAITS: Final = "a dead letter waits for a topic that is created late"
 OFFSETS_KEPT: Final = "a paused group keeps its offsets for as long as its topic keeps records"
+MOVES_FREELY: Final = "a partition with one replica takes records while it is moved"
+STOPS_CLEANLY: Final = "a partition's only replica refuses no record that it has stored"
 BRANCHES: Final = (
     "retry with an old timestamp recognized",
     *(
@@ -33,6 +37,7 @@ BRANCHES: Final = (
     ),
 )
 _TOPIC: Final = "archive"
+_SINGLE: Final = TopicPartition("single", 0)
 _DEAD_LETTERS: Final = f"dlq.{_TOPIC}"
 _WORKERS: Final = "archivists"
 _PAUSE_S: Final = 8 * 86_400
@@ -62,6 +67,7 @@ class Safeguards(Part):
                     await self._retry_an_old_record(client, sequence)
             await self._reject_a_job_too_early(admin)
             await self._pause_a_group(admin)
+            await self._use_a_single_replica(admin)
 
     def _check_replication(self) -> None:
         """Check a new topic. Three voters that do not emulate Kafka have no settings for this."""
@@ -79,10 +85,7 @@ class Safeguards(Part):
         batch = build_batch(
             [(0, None, b"job", ())], producer_id=10**9, producer_epoch=0, base_sequence=sequence
         )
-        data = [produce.PartitionProduceData(index=0, records=batch)]
-        topic = produce.TopicProduceData(name=_TOPIC, partition_data=data)
-        request = produce.ProduceRequest(acks=-1, timeout_ms=500, topic_data=[topic])
-        call = Call(Route(_TOPIC, 0), request, 9, lambda response: _result(response).error_code)
+        call = _produce(_TOPIC, batch)
         began, first = now(), _result(await client.call(call)).base_offset
         await asyncio.sleep(0.6 * CHECK_MS / 1000)
         second = _result(await client.call(call)).base_offset
@@ -117,10 +120,50 @@ class Safeguards(Part):
         is_kept = await admin.list_group_offsets("paused") == offsets
         self._judge("paused offset", OFFSETS_KEPT, is_kept=is_kept)
 
+    async def _use_a_single_replica(self, admin: Admin) -> None:
+        """Restart and move a partition's only replica, while a producer writes to it."""
+        world, source, target = self._world, self._world.brokers[0], self._world.brokers[-1]
+        topic = NewTopic(_SINGLE.topic, assignments={0: [source]})
+        await admin.create_topic(topic, if_not_exists=True)
+        writer = world.loop.create_task(self._write_to_the_single_replica(source))
+        await asyncio.sleep(0.1)
+        async with stopped(world, [source]):
+            pass
+        await world.cluster.until(RECOVERY_TIMEOUT_S, world.describe_unrecovered)
+        await admin.alter_partition_reassignments({_SINGLE: [target]})
+        await asyncio.sleep(0.1)
+        writer.cancel()
+
+    async def _write_to_the_single_replica(self, node_id: int) -> None:
+        world, batch = self._world, build_batch([(-1, None, b"order", ())])
+        with closing(ProtocolClient(world.cluster, "orders")) as client:
+            next_offset = 0
+            while True:
+                try:
+                    response = await client.call_at(node_id, _produce(_SINGLE.topic, batch))
+                except KafkaError as error:
+                    is_held_up = error.code is ErrorCode.NOT_ENOUGH_REPLICAS
+                    world.findings.require(not is_held_up, MOVES_FREELY, str(error))
+                    client.unanswered += error.code is ErrorCode.REQUEST_TIMED_OUT
+                    await asyncio.sleep(0.02)
+                    continue
+                # A request without an answer may have been stored, but a refused one was not.
+                offset = _result(response).base_offset
+                is_expected = offset <= next_offset + client.unanswered
+                world.findings.require(is_expected, STOPS_CLEANLY, f"{offset} follows a refusal")
+                next_offset, client.unanswered = offset + 1, 0
+
     def _judge(self, subject: str, guarantee: str, *, is_kept: bool) -> None:
         findings = self._world.findings
         findings.reach(f"{subject} {'kept' if is_kept else 'lost'}")
         findings.require(is_kept or self._world.emulates_kafka, guarantee, f"a {subject} is lost")
+
+
+def _produce(topic: str, batch: bytes) -> Call:
+    data = [produce.PartitionProduceData(index=0, records=batch)]
+    topics = [produce.TopicProduceData(name=topic, partition_data=data)]
+    request = produce.ProduceRequest(acks=-1, timeout_ms=500, topic_data=topics)
+    return Call(Route(topic, 0), request, 9, lambda response: _result(response).error_code)
 
 
 def _result(response: produce.ProduceResponse) -> produce.PartitionProduceResponse:
