@@ -131,6 +131,28 @@ def test_cluster_faults_are_reported(code: str, state: ClusterState) -> None:
 
 
 @pytest.mark.parametrize(
+    ("change", "is_found"),
+    [
+        ({}, True),
+        ({"stored_min_isr": 1}, False),
+        ({"explicit": frozenset({"default.replication.factor"})}, False),
+        ({"broker_configs": {1: {"minikafka.emulate.kafka": "true"}}}, False),
+        ({"broker_configs": {2: {"minikafka.emulate.kafka": "false"}}}, False),
+    ],
+)
+def test_three_voters_need_three_brokers_by_default(change: dict[str, Any], is_found: bool) -> None:
+    quorum = QuorumDescription(1, 1, 9, [QuorumReplica(each, 9, 0, 0) for each in (1, 2, 3)], [])
+    state = cluster(
+        2,
+        {"overview": cluster(2).health.overview._replace(quorum=quorum)},
+        stored_min_isr=2,
+        explicit=frozenset(),
+        broker_configs={1: {"minikafka.emulate.kafka": "false"}},
+    )
+    assert judged(state._replace(**change)) == ["default-replicas"] * is_found
+
+
+@pytest.mark.parametrize(
     ("total", "usable", "is_found"), [(-1, 0, True), (-1, -1, False), (0, 0, False)]
 )
 def test_disk_without_a_size_is_full_only_if_its_broker_says_so(
