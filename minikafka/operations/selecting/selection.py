@@ -36,7 +36,8 @@ class Selection:
         is_accepted = self._filter.accepts(fields := Fields(self.decoder, record), self._parses_all)
         self._too_large_count += fields.is_too_large
         self.unreadable_count += fields.is_unreadable
-        self.has_read_fields |= fields.has_read_fields and not fields.is_unreadable
+        if not (self.has_read_fields or fields.is_unreadable):
+            self.has_read_fields = fields.has_read_fields
         return is_accepted
 
     def omissions(self) -> list[str]:
