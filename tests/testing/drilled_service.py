@@ -23,6 +23,7 @@ class Service:
             "group.id": "billing",
             "enable.auto.commit": False,
             "heartbeat.interval.ms": 500,
+            "topic.metadata.refresh.interval.ms": 5000,  # Or it can take five minutes to join.
             "auto.offset.reset": "latest" if "latest" in traits else "earliest",
             "isolation.level": "read_uncommitted" if "uncommitted" in traits else "read_committed",
         }

@@ -64,6 +64,7 @@ def work_off(inbox):
 
 def consume(group, topic, handle):
     options = {"auto.offset.reset": "earliest", "heartbeat.interval.ms": 500}
+    options |= {"topic.metadata.refresh.interval.ms": 5000}  # Or it can take five minutes to join.
     options |= {"group.instance.id": os.environ.get("STATIC_ID")}
     is_leisurely = "leisurely" in TRAITS  # It commits every five seconds, and is slow to stop.
     consumer = Consumer(BROKERS | options | {"group.id": group, "enable.auto.commit": is_leisurely})

@@ -41,6 +41,8 @@ _CAUSES: Final[Causes] = {
         "The service or its client library hangs, keeps crashing, or needs a longer timeout.",
         "The service does not commit the offset of its last record plus one.",
         "The service keeps its offsets only in a database, but the drill also needs its commits.",
+        "The service uses librdkafka, which can join its group five minutes late unless you set "
+        "topic.metadata.refresh.interval.ms=5000.",
     ),
     "overcommitted": ("The service adds one to a position that is already the next offset.",),
     "repeated": (

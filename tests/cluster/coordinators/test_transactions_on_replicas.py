@@ -28,6 +28,7 @@ def read_committed(cluster: RunningCluster, count: int) -> list[str]:
         {
             "bootstrap.servers": cluster.bootstrap,
             "group.id": "readers",
+            "topic.metadata.refresh.interval.ms": 5000,  # Or it can take five minutes to join.
             "auto.offset.reset": "earliest",
             "isolation.level": "read_committed",
         }
