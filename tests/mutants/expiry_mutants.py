@@ -14,7 +14,6 @@ from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segments import retention
-from minikafka.server.replication import delayed_produce
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.storage import log_cleaner
 from minikafka.sim.combined.audit import LAST_VALUE, NOT_DELETED
@@ -88,7 +87,7 @@ def count_replicas_that_are_being_added(patch: pytest.MonkeyPatch) -> None:
 
 
 def refuse_unflushed_records_at_a_shutdown(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(delayed_produce, "_is_only_replica", lambda partition: False)
+    patch.setattr(Partition, "is_only_replica", False)
 
 
 def lower_default(name: str) -> Plant:

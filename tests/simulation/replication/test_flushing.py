@@ -12,6 +12,7 @@ from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_S
 from minikafka.server.broker_services.transactions.marker_channel_manager import (
     TransactionMarkerChannelManager,
 )
+from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.node import log_directories
 from minikafka.server.replication.follower import fetcher
 from minikafka.server.replication.storage import log_flusher
@@ -269,6 +270,23 @@ def test_a_graceful_restart_of_the_only_replica_stores_no_record_twice(check, is
         assert await end_offset(world) == COUNT + 1
 
     check(scenario, {"controlled.shutdown.enable": is_controlled}, ALONE, topology="1")
+
+
+def test_a_restart_does_not_refuse_a_stored_record_whose_producer_is_held_back(check, monkeypatch):
+    async def scenario(world, only):
+        def hold_back(log, writer, size):
+            return lambda: asyncio.ensure_future(asyncio.sleep(2))
+
+        async with Producer(world.cluster.bootstrap, enable_idempotence=False) as producer:
+            monkeypatch.setattr(PartitionLog, "write_delay", hold_back)
+            sending = asyncio.ensure_future(producer.send("t", b"once"))
+            await world.until(lambda: world.log(only).log_end_offset > COUNT)
+            await world.stop(only)
+            await world.start(only)
+            await sending
+        assert await end_offset(world) == COUNT + 1
+
+    check(scenario, configs=ALONE, topology="1")
 
 
 def test_a_stopping_broker_does_not_acknowledge_a_flush_that_fails(check):
