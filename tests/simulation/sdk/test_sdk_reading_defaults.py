@@ -334,3 +334,39 @@ async def test_passing_aborted_records_does_not_undo_an_explicit_rewind(world):
         assert await values(consumer, 20_000) == []
         await consumer.commit({FIRST: 0})
     assert await committed(world) == {FIRST: 0}
+
+
+@pytest.mark.parametrize("how", ["seek", "pause", "idle"])
+@simulated(1)
+async def test_passing_aborted_records_commits_no_unread_record(world, how):
+    await abort_behind_the_group(world)
+    async with Consumer(world.bootstrap, "t", group="g", auto_commit_ms=60_000) as consumer:
+        assert await values(consumer, 20_000) == []
+        if how == "pause":
+            consumer.pause(FIRST)
+        await write(world, b"unread")
+        if how == "seek":
+            consumer.seek(FIRST, 4)
+        await asyncio.sleep(70)
+    assert await committed(world) == {FIRST: 1 if how == "seek" else 3}
+
+
+class Interrupt(BaseException):
+    """Stands for Ctrl-C or a signal handler's SystemExit, which would end the test's loop."""
+
+
+@pytest.mark.parametrize("interrupted", [b"first", b"second"])
+@pytest.mark.parametrize("read", ["next_batch", "poll"])
+@simulated(1)
+async def test_an_interrupted_deserializer_leaves_its_batch_uncommitted(world, read, interrupted):
+    def deserialize(value):
+        if value == interrupted:
+            raise Interrupt
+
+    await abort_behind_the_group(world)
+    async with Producer(world.bootstrap) as producer:
+        await producer.send_many("t", [b"first", b"second"])
+    with pytest.raises(Interrupt):
+        async with Consumer(world.bootstrap, "t", group="g", value_deserializer=deserialize) as c:
+            await getattr(c, read)(timeout_ms=20_000)
+    assert (await committed(world))[FIRST] <= 3
