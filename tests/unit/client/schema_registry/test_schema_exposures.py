@@ -139,3 +139,14 @@ async def test_unique_items_are_compared_as_json_values(server, registry, items,
     else:
         with pytest.raises(ValueError, match="non-unique"):
             await read(JsonSchemaDeserializer(registry), record)
+
+
+async def test_remembering_references_costs_no_depth(server, registry):
+    schema = {"properties": {"next": {"anyOf": [{"$ref": "#"}, {"type": "null"}]}}}
+    version = server.add("t-value", schema, "JSON")
+    deserializer = JsonSchemaDeserializer(registry)
+    await read(deserializer, framed(version, b"{}"))  # This fetches the schema.
+    record = framed(version, b'{"next":' * 150 + b"null" + b"}" * 150)
+    context = serializers.SerializationContext("t", "value")
+    # A thread has none of pytest's frames on its stack.
+    assert await asyncio.to_thread(deserializer.deserialize, record, context)
