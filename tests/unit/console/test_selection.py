@@ -190,3 +190,11 @@ def test_filter_warns_about_days_and_early_milliseconds_whose_unit_it_guesses(at
     selection = Selection(Decoder("t"), "", "at > 2026-01-01")
     selection.includes(Record(0, 0, None, b'{"at": %d}' % at))
     assert len(selection.omissions()) == notes
+
+
+def test_one_decoded_record_counts_whatever_surrounds_it():
+    selection, seen = Selection(Decoder("t"), "", "value.id = 1", parses_all=True), []
+    for value in (b"\xff\xfe", None, b'{"id": 2}', None, b"\xff\xfe"):
+        selection.includes(Record(0, 0, None, value, ()))
+        seen.append(selection.has_read_fields)
+    assert (seen, selection.unreadable_count) == ([False, False, True, True, True], 2)

@@ -122,6 +122,19 @@ async def test_the_command_in_the_warning_stores_the_configs(world, caplog):
 
 
 @simulated(1, SETTINGS | ACLS)
+async def test_the_permission_to_describe_a_configured_group_ends_the_warning(world, caplog):
+    await fill(world)
+    await run(
+        world, f"configs alter group g --set {RESET}=earliest --set {ISOLATION}=read_committed"
+    )
+    await run(world, ALLOW)
+    assert await work(world) == [b"early"]
+    await run(world, f"{ALLOW} --operation DescribeConfigs")
+    await work(world)
+    assert caplog.text.count("could not check or store its configs") == 1
+
+
+@simulated(1, SETTINGS | ACLS)
 async def test_only_a_start_that_changes_the_group_needs_the_permission(world):
     await fill(world)
     await run(world, f"configs alter group g --set {RESET}=earliest")
