@@ -80,7 +80,7 @@ def assert_kept_and_working(machine):
 @shows(
     "What holds by default",
     "`minikafka-broker` starts one node, and `minikafka up` three.",
-    "Nodes listen only on 127.0.0.1.",
+    "Nodes listen only on 127.0.0.1, except in the container image.",
 )
 @on_any_cluster
 def test_the_nodes_listen_only_on_loopback(machine):
@@ -91,8 +91,8 @@ def test_the_nodes_listen_only_on_loopback(machine):
 
 @shows(
     "What holds by default",
-    "A new cluster, the SDK and the commands keep these promises without any setting, except in "
-    "the cases below.",
+    "A new cluster, the SDK and the `minikafka` command keep these promises without any setting, "
+    "except in the cases below.",
     "An acknowledged record, offset commit or transaction survives `kill -9` of all nodes.",
     "It also survives a power failure.",
 )
@@ -188,7 +188,7 @@ def test_a_failed_record_reaches_the_program(machine):
 @shows(
     "What holds by default",
     "A consumer group starts at the oldest record, and skips none.",
-    "After a crash, it can receive a record twice.",
+    "After a failure, it can receive a record twice.",
 )
 @on_one_node_and_three
 def test_a_group_skips_no_record(machine):

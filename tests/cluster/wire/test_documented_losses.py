@@ -307,7 +307,11 @@ async def test_the_default_isolation_level_depends_on_the_client(stage, library,
         assert await take(consumer) == first
 
 
-@shows("A share group whose workers", "`share.isolation.level=read_committed` in the group.")
+@shows(
+    "A share group whose workers",
+    "Store `share.auto.offset.reset=earliest` and `share.isolation.level=read_committed` in the "
+    "group.",
+)
 @pytest.mark.parametrize("configs", [{}, {"share.isolation.level": "read_committed"}])
 async def test_librdkafkas_share_consumer_receives_aborted_jobs_by_default(stage, configs):
     await write_aborted_and_committed(stage)

@@ -80,7 +80,7 @@ async def restrict_the_group(world, *, has_configs):
 
 
 @shows(
-    "A share group whose workers",
+    "An SDK worker that cannot store",
     "Store `share.auto.offset.reset=earliest` and `share.isolation.level=read_committed` in the "
     "group.",
 )
@@ -94,7 +94,7 @@ async def test_a_worker_without_permission_for_configs_gets_kafkas_defaults(worl
     assert await work(world) == [b"aborted"] * (not has_configs)
 
 
-@shows("A share group whose workers", "Store `share.auto.offset.reset=earliest`")
+@shows("An SDK worker that cannot store", "Store `share.auto.offset.reset=earliest`")
 @pytest.mark.parametrize("configs", ["none", "by the operator", "by the worker"])
 @with_acls
 async def test_the_first_jobs_of_a_recreated_topic_need_the_groups_configs(world, configs):

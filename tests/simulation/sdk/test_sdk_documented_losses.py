@@ -79,7 +79,7 @@ async def test_closing_during_an_outage_raises_unless_a_flush_has_waited(world, 
     assert await world.stored() == [b"queued"] * is_flushed
 
 
-@shows("A consumer starts at the end", "The SDK does that unless you pass `start`.")
+@shows("A consumer starts at the end", "In a group, the SDK does that unless you pass `start`.")
 @pytest.mark.parametrize("start", ["latest", None])
 @pytest.mark.parametrize("offset", ["missing", "expired", "outside", "of an added partition"])
 @simulated(1, SHORT_RETENTION)
