@@ -370,3 +370,33 @@ async def test_an_interrupted_deserializer_leaves_its_batch_uncommitted(world, r
         async with Consumer(world.bootstrap, "t", group="g", value_deserializer=deserialize) as c:
             await getattr(c, read)(timeout_ms=20_000)
     assert (await committed(world))[FIRST] <= 3
+
+
+async def read_on(consumer, read, received):
+    if read == "records":
+        async for record in consumer.records(timeout_ms=20_000):
+            received.append(record.offset)
+    else:
+        while records := await getattr(consumer, read)(timeout_ms=20_000):
+            received += [record.offset for record in records]
+
+
+@pytest.mark.parametrize("read", ["next_batch", "poll", "records"])
+@simulated(1)
+async def test_a_program_that_catches_the_interrupt_commits_and_skips_nothing(world, read):
+    interrupts, received = [Interrupt()], []
+
+    def deserialize(value):
+        if value == b"second" and interrupts:
+            raise interrupts.pop()
+
+    await world.create([1])
+    async with Producer(world.bootstrap) as producer:
+        await producer.send_many("t", [b"first", b"second", b"third"])
+    async with Consumer(world.bootstrap, "t", group="g", value_deserializer=deserialize) as c:
+        with pytest.raises(Interrupt):
+            await read_on(c, read, received)
+        await c.commit()
+        assert await committed(world) == {FIRST: len(received)}
+        await read_on(c, read, received)
+    assert received == [0, 1, 2]
