@@ -1,6 +1,8 @@
 """Tests the search, the filters and the columns of the record browser."""
 
+import cProfile
 import json
+import pstats
 
 import pytest
 from hypothesis import given
@@ -198,3 +200,16 @@ def test_one_decoded_record_counts_whatever_surrounds_it():
         selection.includes(Record(0, 0, None, value, ()))
         seen.append(selection.has_read_fields)
     assert (seen, selection.unreadable_count) == ([False, False, True, True, True], 2)
+
+
+def test_records_after_the_first_decoded_one_take_less_work():
+    record = Record(0, 0, None, b'{"id": 1}', ())
+
+    def calls(selection):
+        with cProfile.Profile() as profile:
+            selection.includes(record)
+        return pstats.Stats(profile).total_calls
+
+    used, fresh = (Selection(Decoder("t"), "", "value.id = 1") for _ in range(2))
+    used.includes(record)
+    assert calls(used) < calls(fresh)
