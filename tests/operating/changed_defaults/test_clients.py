@@ -133,6 +133,15 @@ def test_isolation_level(row, old, new, node, tmp_path: Path) -> None:
         producer.abort_transaction()
 
 
+@tries("A `Consumer` without a group and without `start`, if it has an `until`")
+def test_start_of_a_read_to_the_end(row, old, new, node) -> None:
+    old.serve(node)
+    old.run("echo existing | minikafka produce orders")
+    assert printed(old.python(export(""))) == []
+    assert printed(new.python(export(""))) == ["existing"]
+    assert printed(new.python(export(row.advises('start="latest"')))) == []
+
+
 @tries("A producer that ignores failed")
 def test_lost_records(row, old, new, node) -> None:
     def sending(statement: str, options: str = "") -> str:
@@ -184,6 +193,34 @@ def test_closing_during_an_upload(row, old, new, node) -> None:
         assert not finishes(old, ending)
         assert finishes(new, ending)
         assert not finishes(new, ending, f"{row.advises('close_timeout_ms')}=1000")
+
+
+@tries("A share worker without")
+def test_worker_that_may_only_read(row, old, new, node) -> None:
+    allow = "minikafka acls add --allow-principal User:ANONYMOUS --group workers --operation"
+    worker = """
+        with ShareConsumer(BOOTSTRAP, "jobs", group="workers") as worker:
+            print(next(iter(worker)).value.decode())
+    """
+
+    def warns(release) -> bool:
+        release.run("echo job | minikafka produce jobs")
+        output = release.python(worker)
+        assert printed(output) == ["job"]
+        return row.is_seen_in(output)
+
+    authorizer = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    old.serve(node, FREQUENT_CHECKS | authorizer)
+    configs = "--set share.auto.offset.reset=earliest --set share.isolation.level=read_committed"
+    old.run(f"minikafka configs alter group workers {configs}; {allow} Read")
+    assert not warns(old)
+    new.serve(node)
+    assert warns(new)
+    new.run(f"{allow} DescribeConfigs")
+    assert not warns(new)
 
 
 @tries("A `ShareService` without")
@@ -279,7 +316,7 @@ def test_health_during_an_open_transaction(row, old, new, node) -> None:
         assert "healthy=True" in new.python(watching(700_000, "service.health().healthy"))
 
 
-@tries("A `Consumer` without a group")
+@tries("A `Consumer` without a group and without `start`, if its position")
 def test_position_outside_the_log(row, old, new, node) -> None:
     def tail(options: str = "") -> str:
         return f"""

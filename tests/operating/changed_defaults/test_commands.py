@@ -60,6 +60,20 @@ def test_lines_for_another_topic(row, old, new, node) -> None:
     assert counts() == [3, 1]
 
 
+@tries("A serializer, `produce` or the console")
+def test_field_that_must_be_encrypted(row, old, new, node, tmp_path: Path) -> None:
+    rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT"}
+    old.serve(node)
+    with RunningRegistry(node.bootstrap, tmp_path / "registry.log") as registry:
+        registry.register("cards-value", {"schema": '"string"', "ruleSet": {"domainRules": [rule]}})
+        produce = f"""echo '"secret"' | minikafka produce cards --schema-registry {registry.url}"""
+        old.run(produce)
+        assert row.is_seen_in(new.run(produce, status=1))
+    new.run("minikafka consume cards -e --json | minikafka produce copy --json --copy")
+    for topic in ("cards", "copy"):
+        assert new.run(f"minikafka consume {topic} -e | grep -ac secret") == "1"
+
+
 @tries("`dead-letters resend` to a topic")
 def test_resending_to_a_compacted_topic(row, old, new, node) -> None:
     old.serve(node)

@@ -1,9 +1,11 @@
 """Tries the rows about a node's data on 0.13.0 and on this version, and follows their advice."""
 
 import json
+import time
 from functools import partial
 from itertools import count
 from pathlib import Path
+from socket import MSG_PEEK
 from tempfile import TemporaryDirectory
 
 import pytest
@@ -28,13 +30,16 @@ from operating.changed_defaults.conditions import (
 from operating.changed_defaults.rows import tries
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
 from minikafka.records.batch import HEADER_BYTES, rewrite_crc
 from minikafka.records.compression import Codec
-from minikafka_client import BrokerError, NewTopic, ResourceType
+from minikafka_client import BrokerError, NewTopic, ResourceType, TopicPartition
 from minikafka_client.blocking import Admin, Consumer, Producer
 
 FLUSH_COUNT = "log.flush.interval.messages"
 CREATION = "minikafka.cluster.creation.enable"
+MINIMUM = "min.insync.replicas"
+SESSION_S = 9
 
 
 def setting(line: str) -> dict[str, str]:
@@ -65,7 +70,7 @@ def protection(cluster: RunningCluster, topic: str) -> tuple[int, int]:
     """Return a topic's number of replicas and its `min.insync.replicas`."""
     with Admin(cluster.bootstrap) as admin:
         describe = partial(admin.describe_configs, ResourceType.TOPIC, topic)
-        minimum = wait_until(describe, tolerate=BrokerError)["min.insync.replicas"].value
+        minimum = wait_until(describe, tolerate=BrokerError)[MINIMUM].value
     return len(cluster.partition(topic).replica_nodes), int(minimum)
 
 
@@ -93,7 +98,7 @@ def test_replicas_of_new_topics(row, old, new, tmp_path: Path) -> None:
     assert create(cluster, "prepared")[0] == 3
 
 
-@tries("A new cluster with three voters")
+@tries("A new cluster with at least three voters")
 def test_minimum_of_a_new_cluster(row, old, new, tmp_path: Path) -> None:
     def write_to_one_of_two(release, name: str, settings: dict[str, str]) -> tuple[bool, int]:
         """Return whether the doctor objects to the topic, and the error code of the write."""
@@ -113,7 +118,52 @@ def test_minimum_of_a_new_cluster(row, old, new, tmp_path: Path) -> None:
     assert write_to_one_of_two(new, "lower", lower) == (False, ErrorCode.NONE)
 
 
-@tries("A new or upgraded cluster with three voters")
+@tries("A new cluster with at least three voters")
+def test_minimum_with_one_voter_and_a_factor_of_three(row, old, new, node, tmp_path: Path) -> None:
+    for release, minimum in ((old, "1"), (new, "2")):
+        directory = str(tmp_path / f"data-{minimum}")
+        release.serve(node, {"log.dirs": directory, "default.replication.factor": "3"})
+        with Admin(node.bootstrap) as admin:
+            assert admin.describe_configs(ResourceType.BROKER, "")[MINIMUM].value == minimum
+
+
+@tries("A lag monitor")
+def test_offset_lookups_at_the_last_node(row, old, new, tmp_path: Path) -> None:
+    def offset_at(node) -> int | None:
+        """Return the group's offset, or None if the node closes the connection."""
+        with node.peer(TIMEOUT_S) as peer:
+            group = OffsetFetchRequestGroup(group_id="billing", topics=None)
+            peer.send(OffsetFetchRequest(groups=[group]), 8)
+            if not peer.socket.recv(1, MSG_PEEK):
+                return None
+            (answer,) = peer.receive().groups
+        return answer.topics[0].partitions[0].committed_offset if answer.topics else -1
+
+    def offset_after_an_outage(release) -> int | None:
+        release.serve_cluster(cluster)
+        with Admin(cluster.bootstrap) as admin:
+            admin.create_topic(NewTopic("orders"), if_not_exists=True)
+            admin.alter_group_offsets("billing", {TopicPartition("orders", 0): 7})
+        cluster.wait_in_sync("__consumer_offsets")
+        survivor = cluster.coordinator("billing")
+        wait_until(lambda: offset_at(survivor) == 7)
+        for node in cluster.others(survivor):
+            node.kill()
+        session_end = time.monotonic() + SESSION_S
+        return wait_until(
+            lambda: (time.monotonic() > session_end, offset_at(survivor)),
+            lambda found: found[0] or found[1] is None,
+        )[1]
+
+    cluster = three_nodes(tmp_path)
+    assert offset_after_an_outage(old) == 7
+    assert offset_after_an_outage(new) is None
+    cluster.others(*cluster.living())[0].spawn()
+    with Admin(cluster.bootstrap) as admin:
+        assert list(admin.list_group_offsets("billing")) == [TopicPartition("orders", 0)]
+
+
+@tries("A new or upgraded cluster with at least three voters")
 def test_fewer_brokers_than_voters(row, old, new, tmp_path: Path) -> None:
     def serve(release, settings: dict[str, str]) -> None:
         release.install_on(controller, *cluster.nodes)
