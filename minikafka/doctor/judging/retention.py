@@ -261,7 +261,7 @@ def _past_times(state: ClusterState, topics: list[_Topic], now_ms: int) -> Itera
 
 def _keeps_imports(state: ClusterState, topic: _Topic) -> bool:
     """Return whether the brokers age a topic's expired segments from their arrival."""
-    # Kafka and earlier releases do not report this setting.
+    # For Kafka and earlier releases, this setting has no value.
     emulations = {each.get(EMULATE_KAFKA) for each in state.broker_configs.values()}
     return (
         emulations == {"false"}

@@ -101,7 +101,7 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
         is_quorum_silent=any(
             gap.subject == "quorum" and isinstance(gap.error, Timeout) for gap in survey.gaps
         ),
-        broker_configs={node_id: _values(each) for node_id, each in of_brokers.items()},
+        broker_configs={node_id: _broker_values(each) for node_id, each in of_brokers.items()},
         explicit=frozenset(
             key
             for configs in of_brokers.values()
@@ -159,6 +159,17 @@ def _missing_logs(
 
 def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
     return {key: entry.value for key, entry in configs.items() if entry.value is not None}
+
+
+def _broker_values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
+    """Return a broker's configs, with `minikafka.emulate.kafka=false` if it has the safe defaults.
+
+    A broker describes that key only if it is set. Its default for flushing, however, tells it from
+    Kafka and from earlier releases.
+    """
+    entry = configs.get(BROKER_FLUSH_COUNT)
+    is_safe = entry and (BROKER_FLUSH_COUNT, "1", ConfigSource.DEFAULT_CONFIG) in entry.synonyms
+    return ({EMULATE_KAFKA: "false"} if is_safe else {}) | _values(configs)
 
 
 def _sets_weak_flushing(configs: Mapping[str, ConfigEntry]) -> bool:

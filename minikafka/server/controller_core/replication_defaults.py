@@ -25,12 +25,15 @@ def default_replication_factor(state: ControllerState) -> int:
     settings, image = state.settings, state.image
     if settings.minikafka_emulate_kafka or _FACTOR.key in settings.originals:
         return settings.default_replication_factor
-    has_safe_minimum = _MIN_ISR.stored_in(image.cluster_configs) == _SAFE_MIN_ISR
-    if has_safe_minimum and state.voter_count() >= _SAFE_FACTOR:
-        return _SAFE_FACTOR  # A topic that comes before the third broker must wait for it.
+    least = least_default_factor(state.voter_count(), _MIN_ISR.stored_in(image.cluster_configs))
     # A fenced broker counts, so that a topic that is created during a restart has all its copies.
     usable_count = sum(not broker.is_cordoned for broker in image.brokers.values())
-    return max(1, min(usable_count, _SAFE_FACTOR))
+    return max(least, min(usable_count, _SAFE_FACTOR))
+
+
+def least_default_factor(voter_count: int, stored_min_isr: int | None) -> int:
+    """Return the replicas that a default topic needs, even if it must wait for more brokers."""
+    return _SAFE_FACTOR if stored_min_isr == _SAFE_MIN_ISR and voter_count >= _SAFE_FACTOR else 1
 
 
 def first_min_insync_replicas(state: ControllerState) -> int:

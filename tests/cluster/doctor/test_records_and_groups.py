@@ -102,14 +102,15 @@ async def test_timestamps_that_break_retention_are_reported(
     assert words in report.summary
 
 
-@pytest.mark.parametrize("emulates", ["false", "true"])
+@pytest.mark.parametrize("emulates", [False, True])
 async def test_an_import_is_only_a_note_if_the_brokers_keep_it(tmp_path, emulates) -> None:
-    settings = {"log.initial.task.delay.ms": "3600000", "minikafka.emulate.kafka": emulates}
+    settings = {"log.initial.task.delay.ms": "3600000"}
+    settings |= {"minikafka.emulate.kafka": "true"} if emulates else {}
     with RunningBroker(tmp_path, settings) as node:
         await write(node, "imported", now_ms() - 30 * DAY_MS)
         report = await examine(node.bootstrap)
-    assert codes(report) == ["expired-timestamps"] * (emulates == "true")
-    fate = "within minutes" if emulates == "true" else "a week after"
+    assert codes(report) == ["expired-timestamps"] * emulates
+    fate = "within minutes" if emulates else "a week after"
     assert fate in found(report, "expired-timestamps").problem
 
 

@@ -6,6 +6,7 @@ import pytest
 from harness.promises import shows
 from harness.security.logins import until_serving
 
+from minikafka.doctor import examine_cluster
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.safeguards import describe_emulation
 from minikafka.sim.cluster.topologies import TOPOLOGIES, NodePlan, make_nodes
@@ -131,6 +132,14 @@ def test_an_early_topic_waits_for_the_third_broker():
         assert await new_topic(admin) == (3, 2)
 
     run(scenario, "3+3", late_count=1)
+
+
+@pytest.mark.parametrize("settings", [{}, {"log.flush.interval.messages": "100"}])
+def test_the_doctor_reports_that_a_default_topic_lacks_a_third_broker(settings):
+    async def scenario(admin, brokers):
+        assert "default-replicas" in [each.code for each in (await examine_cluster(admin)).findings]
+
+    run(scenario, "2 and a third voter", settings)
 
 
 def test_an_existing_cluster_keeps_its_stored_minimum():
