@@ -134,6 +134,21 @@ async def test_a_time_without_a_match_cannot_be_committed(world):
         assert await consumer.committed([FIRST]) == {FIRST: 0}
 
 
+@simulated(1)
+async def test_a_malformed_offset_fails_its_transaction_even_if_the_error_is_caught(world):
+    await world.create([1])
+    async with (
+        Consumer(world.bootstrap, group="g") as consumer,
+        Producer(world.bootstrap, transactional_id="x") as producer,
+    ):
+        await producer.begin_transaction()
+        await producer.send("t", b"output")
+        with pytest.raises(ConfigError, match="None, not an int64"):
+            await producer.send_offsets(consumer, {FIRST: None})
+        with pytest.raises(TransactionAborted, match="None, not an int64"):
+            await producer.commit_transaction()
+
+
 @on_three_brokers
 async def test_the_upgrade_step_keeps_a_group_from_replaying_a_partition(world):
     await create(world)
