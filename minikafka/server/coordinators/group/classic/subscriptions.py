@@ -80,7 +80,7 @@ def subscribed_topics(metadatas: Iterable[bytes]) -> frozenset[str] | None:
     subscription is malformed or if their differing lists together have too many topics.
 
     Like Kafka, this reads only the fields of version 0, whichever version a subscription declares.
-    Some clients, such as @platformatic/kafka, omit the later fields.
+    A client that omits the later fields therefore still works.
     """
     topics: set[str] = set()
     decoded_count, last_list = 0, b""
