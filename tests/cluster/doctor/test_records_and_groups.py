@@ -4,10 +4,9 @@ import asyncio
 import random
 import time
 from collections.abc import AsyncIterator, Iterator
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 from pathlib import Path
 
-import aiokafka
 import pytest
 from harness.brokers.broker import RunningBroker
 from harness.protocol.peer import Peer
@@ -21,7 +20,15 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     Topology,
 )
 from minikafka.runtime.clock import WALL_TIME_NS
-from minikafka_client import Admin, Consumer, NewTopic, Producer, ShareConsumer, TopicPartition
+from minikafka_client import (
+    Admin,
+    Consumer,
+    NewTopic,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+    blocking,
+)
 
 HOUR_MS = 3_600_000
 DAY_MS = 24 * HOUR_MS
@@ -156,22 +163,15 @@ async def test_clock_skew_is_reported(broker: RunningBroker, ahead_ms: int, word
     assert words in report.summary
 
 
-async def too_slow(bootstrap: str, topic: str) -> None:
-    """Run a consumer that takes longer than its max.poll.interval.ms for each record."""
-    consumer = aiokafka.AIOKafkaConsumer(
-        topic,
-        bootstrap_servers=bootstrap,
-        group_id="slow",
-        auto_offset_reset="earliest",
-        enable_auto_commit=False,
-        max_poll_interval_ms=1000,
-        heartbeat_interval_ms=200,
-    )
-    async with consumer:
-        async for _ in consumer:
-            await asyncio.sleep(1.5)
-            with suppress(aiokafka.errors.KafkaError):
-                await consumer.commit()
+def too_slow(consumer: blocking.Consumer) -> None:
+    """Take longer than the consumer's max.poll.interval.ms for each record, until it is stopped.
+
+    aiokafka does not fit here. If it is stopped while it leaves its group for being slow, its
+    `stop` raises CancelledError and leaves its connections open.
+    """
+    with consumer:
+        for _ in consumer:
+            time.sleep(1.5)
 
 
 async def keep_reading(consumer: Consumer) -> None:
@@ -216,7 +216,17 @@ async def test_stalled_groups_are_reported_and_a_healthy_group_is_not(
             )
             spawn(keep_reading(await enter(consumer)))
         spawn(keep_writing(await enter(Producer(at, transactional_id="busy")), "busy"))
-        spawn(too_slow(at, "old"))
+        slow = blocking.Consumer(
+            at,
+            "old",
+            group="slow",
+            start="earliest",
+            auto_commit_ms=None,
+            max_poll_interval_ms=1000,
+        )
+        reading = asyncio.create_task(asyncio.to_thread(too_slow, slow))
+        stack.push_async_callback(asyncio.gather, reading)
+        stack.callback(slow.stop)
 
         async def consult() -> Report:
             return await examine(at, watch_s=WATCH_S)
