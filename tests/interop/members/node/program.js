@@ -21,12 +21,6 @@ function fail(error) {
 }
 
 function importPlatformatic() {
-  // The library needs Node.js 22, but this is the only newer function that we reach.
-  Promise.withResolvers ??= () => {
-    const made = {};
-    made.promise = new Promise((resolve, reject) => Object.assign(made, { resolve, reject }));
-    return made;
-  };
   // Unlike `require`, `import` ignores NODE_PATH.
   return import(require.resolve("@platformatic/kafka"));
 }
