@@ -1,6 +1,6 @@
 # An image that replaces confluentinc/cp-kafka, apache/kafka and bitnami/kafka: docs/getting-started/containers.md.
 # BASE can be any Debian image that has Python 3.11 or later with its venv module.
-ARG BASE=docker.io/library/python:3.13-slim-bookworm
+ARG BASE=docker.io/library/python:3.15-slim-bookworm
 
 FROM ${BASE} AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends binutils

@@ -30,7 +30,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - run: make ${{ matrix.target }}
 
   # The tests that mount a small disk need root, so this job skips them.
@@ -43,19 +43,19 @@ jobs:
           fetch-depth: 0 # The earlier releases come from the history.
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       # The target depends on `make foreign`, which needs these tools and the runner's Maven.
       - uses: actions/setup-java@v4
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: sudo apt-get update && sudo apt-get install --yes kcat zsh fish
       - run: make operating
 
@@ -85,7 +85,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - run: python -m pip install pip-audit uv
       - name: Audit the versions that a new installation gets
         run: |
