@@ -9,26 +9,29 @@ from harness import foreign, guides
 from harness.hosts import namespaces
 from testing.projects import RECIPES, follow_recipe
 
-ACTIONLINT = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.7"
+ACTIONLINT = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"
 POM = """\
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>3.5.6</version>
+    <version>4.2.1</version>
   </parent>
   <groupId>example</groupId>
   <artifactId>billing</artifactId>
   <version>1</version>
+  <properties>
+    <java.version>25</java.version>
+  </properties>
   <dependencies>
     <dependency>
-      <groupId>org.springframework.kafka</groupId>
-      <artifactId>spring-kafka</artifactId>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-starter-kafka</artifactId>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
-      <artifactId>spring-boot-starter-json</artifactId>
+      <artifactId>spring-boot-starter-restclient</artifactId>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
@@ -46,7 +49,7 @@ def require(program, *packages):
 
 
 def test_the_recipe_for_spring(tmp_path):
-    require("javac", "default-jdk-headless")
+    assert shutil.which("javac"), "this recipe needs JDK 25"
     require("mvn", "maven")
     (tmp_path / "pom.xml").write_text(POM)
     follow_recipe(tmp_path, "JUnit with Spring", JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1")
