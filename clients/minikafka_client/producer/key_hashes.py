@@ -71,7 +71,7 @@ def _positive_hashes(keys: list[bytes]) -> tuple[int, ...]:
     table = memoryview(padding.join(keys) + padding).cast("I")
     h = ones * (_SEED ^ length)
     for index in range(width):
-        column = _from_bytes(table[index::width], "little")
+        column = _from_bytes(table[index::width].tobytes(), "little")
         h = _multiply(h) ^ _mix(column) if index < length // 4 else _multiply(h ^ column)
     h = _multiply(h ^ h >> 13 & ones * (_MASK >> 13))
     h = (h ^ h >> 15 & ones * (_MASK >> 15)) & ones * _POSITIVE
