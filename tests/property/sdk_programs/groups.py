@@ -103,6 +103,9 @@ class Group:
         program = self.program
         if program.maybe("recreate", 0.6):  # Otherwise new records follow at once.
             await asyncio.sleep(1)
+            # A coordinator that has not heard of the deletion still answers for the former topic.
+            while self.inputs.is_deletion_spreading():  # noqa: ASYNC110  # The time is virtual.
+                await asyncio.sleep(0.1)
             offsets = await program.admin.list_group_offsets(GROUP)
             stale = {each: at for each, at in offsets.items() if each.topic == topic and at > 0}
             program.check(not stale, f"an empty topic has committed offsets: {stale}")

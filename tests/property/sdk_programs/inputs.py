@@ -60,6 +60,15 @@ class Inputs:
     def _unfinished(self, values):
         return [each for each in values if each not in self.finished and each not in self.deleted]
 
+    def is_deletion_spreading(self):
+        """Return whether a serving broker still has a deleted topic in its metadata."""
+        return any(
+            topic.topic_id in self._deleted_ids
+            for node in self._program.simulation._cluster.nodes.values()
+            if node.is_serving
+            for topic in node.broker._server._services.image.topics.values()
+        )
+
     async def create(self, topic):
         program = self._program
         await program.create_topic(topic, program.pick(1, 2, 3))

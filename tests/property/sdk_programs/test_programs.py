@@ -59,6 +59,12 @@ def test_a_member_does_not_commit_for_a_recreated_topic_that_another_one_owns():
     run_program("pipeline", 292425711, set(features.split()))
 
 
+@pytest.mark.slow
+def test_a_coordinator_that_missed_a_deletion_drops_the_offsets_when_it_catches_up():
+    features = "aborted blocked eager fail faults recreate replicas restart retention small"
+    run_program("pipeline", 367726677, {*features.split(), "timeout", "workers"})
+
+
 @pytest.mark.parametrize(
     ("kind", "bug"),
     [
