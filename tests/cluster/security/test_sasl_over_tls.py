@@ -18,7 +18,8 @@ CHACHA, CCM = "TLS_CHACHA20_POLY1305_SHA256", "TLS_AES_128_CCM_SHA256"
 API_VERSIONS = bytes.fromhex("0000000a 0012 0000 00000001 ffff")
 CLIENT = f"""
 import socket, ssl, sys
-context = ssl.create_default_context(cadata=sys.stdin.read())
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+context.load_verify_locations(cadata=sys.stdin.read())
 plain = socket.create_connection((sys.argv[1], sys.argv[2]), 30)
 with context.wrap_socket(plain, server_hostname="localhost") as tls:
     suite = tls.cipher()[0]
@@ -28,7 +29,7 @@ with context.wrap_socket(plain, server_hostname="localhost") as tls:
 
 
 def openssl_config(path, suites):
-    """Write a file that selects the TLS 1.3 suites, which `ssl` cannot do, and return its path."""
+    """Write a file that selects the TLS 1.3 suites on any Python, and return its path."""
     path.write_text(
         "openssl_conf = init\n[init]\nssl_conf = ssl\n[ssl]\nsystem_default = system\n"
         f"[system]\nCiphersuites = {':'.join(suites)}\n"
@@ -83,6 +84,6 @@ def test_unlisted_suites_close_the_connection(tmp_path, monkeypatch, protocol):
 def test_hosts_first_suite_must_be_listed(tmp_path, monkeypatch, first, ranked, listed):
     with node_on_host(tmp_path / "before", monkeypatch, (first, AES_256), [AES_256]) as done:
         assert done.returncode == 1
-        assert f"ssl.cipher.suites: Python cannot disable {first}" in done.stderr
+        assert f"ssl.cipher.suites: the node cannot disable {first}" in done.stderr
     with node_on_host(tmp_path / "after", monkeypatch, ranked, listed) as (_, agreed):
         assert agreed(first, AES_256) == ranked[0]
