@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import inspect
 import json
+import warnings
 from base64 import b64decode, b64encode
 from typing import Any, Final
 
@@ -46,7 +47,10 @@ def to_json(kind: type[Message], data: bytes) -> tuple[object, list[str], bool]:
 
 def parse_into(message: Message, text: str) -> None:
     value = json.loads(text, object_pairs_hook=_LIBRARY._DuplicateChecker)
-    _Parser(False, message.DESCRIPTOR.file.pool, _MAX_DEPTH).ConvertMessage(value, message, "")
+    parser = _Parser(False, message.DESCRIPTOR.file.pool, _MAX_DEPTH)
+    # The library reads standard base64 with the URL-safe decoder, about which Python 3.15 warns.
+    with warnings.catch_warnings(action="ignore", category=FutureWarning):
+        parser.ConvertMessage(value, message, "")
 
 
 class _Printer(_LIBRARY._Printer):  # type: ignore[misc]  # The stubs omit internal classes.
