@@ -80,6 +80,7 @@ CLUSTERS = {
     "dead_letters": [share_leader.dead_letter_topics],  # It needs the default topic configs.
     "throttles": [replicas.a_leader_throttles, replicas.a_follower_throttles],
     "availability": [connections.connections_in_all, replicas.a_replica_is_out_of_sync],
+    "min_isr": [replicas.too_few_replicas_are_in_sync],
     "outage": [replicas.unclean_elections_are_enabled_during_an_outage],
     "admission": [logs.cordoned_directories, connections.connection_rate],
     "housekeeping": [

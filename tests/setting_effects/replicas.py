@@ -154,10 +154,17 @@ async def unclean_elections_are_enabled_during_an_outage(cluster):
     await cluster.until(lambda: has(cluster, leader_id=1), 2)
 
 
-@probe({"min.insync.replicas": 2, "unclean.leader.election.enable": "true"}, nodes=2)
+@probe({"min.insync.replicas": 2}, nodes=2)
+async def too_few_replicas_are_in_sync(cluster):
+    await cluster.create_topic(replicas=(1, 2))
+    await cluster.stop(2)
+    await cluster.until(lambda: has(cluster, isr_nodes=[1]))
+    assert await cluster.produce(acks=-1) == ErrorCode.NOT_ENOUGH_REPLICAS
+
+
+@probe({"unclean.leader.election.enable": "true"}, nodes=2)
 async def a_replica_is_out_of_sync(cluster):
     await cluster.alter(a_follower_throttles.settings)
     await add_a_throttled_replica(cluster, "follower")
-    assert await cluster.produce(acks=-1, broker=2) == ErrorCode.NOT_ENOUGH_REPLICAS
     await cluster.stop(2)
     await cluster.until(lambda: has(cluster, leader_id=1), 2)
