@@ -116,6 +116,7 @@ def _parsed_by(name: str, main: Callable[[], int]) -> Iterator[Entry]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "argv", [name])
         patch.setattr(ArgumentParser, "parse_known_args", stop)
+        patch.setattr(ArgumentParser, "parse_known_intermixed_args", stop)
         patch.setattr(Syntax, "parse", stop)
         with pytest.raises(_Found) as found:
             captured(main)

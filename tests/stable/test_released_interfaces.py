@@ -1,5 +1,6 @@
 """Checks that the product still offers what the last release did, and that the check can fail."""
 
+import inspect
 import re
 import subprocess
 import sys
@@ -173,7 +174,9 @@ PLANTS = {
     "python minikafka_client.ShareConsumer: value acquire_mode batch_optimized": (
         python_api.python_api,
         lambda patch: patch.setitem(
-            ShareConsumer.__init__.__annotations__, "acquire_mode", 'Literal["batch"]'
+            inspect.unwrap(ShareConsumer.__init__).__annotations__,
+            "acquire_mode",
+            'Literal["batch"]',
         ),
     ),
     "python minikafka_client.Producer: value partitioner consistent_random": (
