@@ -138,7 +138,7 @@ def _unprivileged_user() -> str:
     if os.geteuid() == 0:
         reading = ["test", "-r", __file__]
         for python in (sys.executable, shutil.which("python3") or sys.executable):
-            reading += ["-a", "-x", os.path.realpath(python)]
+            reading += ["-a", "-x", python]  # Each link on the way must be readable too.
         if subprocess.run(reading, user="nobody", check=False).returncode == 0:
             return "nobody"
     return pwd.getpwuid(os.geteuid()).pw_name
