@@ -11,10 +11,10 @@ from contextlib import ExitStack, asynccontextmanager, closing
 
 import confluent_kafka
 import pytest
-from aiokafka import AIOKafkaConsumer
 from harness.brokers.broker import new_id
 from harness.promises import shows
 from harness.schemas.registry_stand_in import standing_in
+from harness.third_party.aio_consumer import AioConsumer
 from harness.tools.commands import Commands
 from harness.waiting import TIMEOUT_S, eventually
 
@@ -78,7 +78,7 @@ class Stage:
     async def member(self, library, **options):
         options = {"auto_offset_reset": "earliest", "auto_commit_interval_ms": 50} | options
         options |= {"bootstrap_servers": self.bootstrap, "group_id": self.name}
-        kind = AIOKafkaConsumer if library == "aiokafka" else Librdkafka
+        kind = AioConsumer if library == "aiokafka" else Librdkafka
         consumer = kind(self.name, **{k: v for k, v in options.items() if v is not None})
         await consumer.start()
         try:
@@ -89,7 +89,7 @@ class Stage:
 
 async def poll(consumer):
     """Return the next value, or None if none arrives soon."""
-    if isinstance(consumer, AIOKafkaConsumer):
+    if isinstance(consumer, AioConsumer):
         fetched = await consumer.getmany(timeout_ms=100, max_records=1)
         return next((records[0].value for records in fetched.values()), None)
     consumer.last = message = await asyncio.to_thread(consumer.client.poll, 0.1)
@@ -219,7 +219,7 @@ async def test_a_running_consumer_keeps_its_position_in_a_recreated_topic(
 
 @asynccontextmanager
 async def paused(consumer):
-    if isinstance(consumer, AIOKafkaConsumer):
+    if isinstance(consumer, AioConsumer):
         consumer.pause(*consumer.assignment())
         yield
         consumer.resume(*consumer.assignment())

@@ -8,9 +8,10 @@ from contextlib import AsyncExitStack
 from functools import partial
 
 import pytest
-from aiokafka import AIOKafkaConsumer, TopicPartition
+from aiokafka import TopicPartition
 from aiokafka.errors import OffsetOutOfRangeError
 from harness.promises import shows
+from harness.third_party.aio_consumer import AioConsumer
 from harness.waiting import TIMEOUT_S, eventually
 
 from minikafka.testing import Cluster
@@ -35,7 +36,7 @@ class Scene:
 
     async def consumer(self, **options):
         """Return a consumer that fetches nothing more until it has read or left offset 1."""
-        consumer = AIOKafkaConsumer(bootstrap_servers=self.kafka.bootstrap, **options)
+        consumer = AioConsumer(bootstrap_servers=self.kafka.bootstrap, **options)
         await self._stack.enter_async_context(consumer)
         consumer.assign([FIRST])
         consumer.seek(FIRST, 0)
