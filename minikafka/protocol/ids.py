@@ -3,8 +3,10 @@
 Kafka writes the ids of clusters, topics and directories as 22 characters of URL-safe base64.
 """
 
-from base64 import urlsafe_b64decode, urlsafe_b64encode
+from base64 import urlsafe_b64encode
 from uuid import UUID
+
+from minikafka.text.base64url import decode_base64url
 
 NO_LEADER = -1
 NO_EPOCH = -1
@@ -27,4 +29,4 @@ def parse_uuid(text: str) -> UUID:
 
 def decode_uuid(text: str) -> UUID:
     """Decode base64 with or without padding. Raises `ValueError` unless it holds 16 bytes."""
-    return UUID(bytes=urlsafe_b64decode(text + "=="))
+    return UUID(bytes=decode_base64url(text))

@@ -135,6 +135,12 @@ def test_standalone_makes_the_node_the_only_voter(tmp_path: Path) -> None:
     ]
 
 
+def test_a_directory_id_may_be_in_standard_base64(tmp_path: Path) -> None:
+    node = Node(tmp_path, DYNAMIC)
+    assert node.format("--initial-controllers", OTHERS.replace("-", "+")) == 0
+    assert node.meta().directory_id == parse_uuid(DIRECTORY)
+
+
 def test_initial_controllers_become_the_voters(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:

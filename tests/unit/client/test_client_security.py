@@ -101,7 +101,7 @@ async def test_reauthentication_keeps_the_connection_and_the_order(
     assert calls == 2
 
 
-@pytest.mark.parametrize("value", ["opaque", "a.b.c", "a.____.c", "a.e30.c", "a.W10.c"])
+@pytest.mark.parametrize("value", ["opaque", "a.b+/c", "a.b.c", "a.____.c", "a.e30.c", "a.W10.c"])
 async def test_token_without_a_readable_expiry_has_its_stated_lifetime(value: str) -> None:
     cache = TokenCache([OAuthToken(value, 3600)].pop)
     assert await cache.get(30) == await cache.get(30)

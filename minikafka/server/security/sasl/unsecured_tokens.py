@@ -7,7 +7,7 @@ Anyone can create such a token with any name, so use them only for development. 
 from __future__ import annotations
 
 import json
-from base64 import urlsafe_b64decode, urlsafe_b64encode
+from base64 import urlsafe_b64encode
 from typing import TYPE_CHECKING, Any
 
 from minikafka.server.security.sasl.oauthbearer import (
@@ -15,6 +15,7 @@ from minikafka.server.security.sasl.oauthbearer import (
     authenticate_claims,
     time_claim_ms,
 )
+from minikafka.text.base64url import decode_base64url
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -84,7 +85,7 @@ def read_token(token: str) -> tuple[dict[str, Any], dict[str, Any], str]:
     try:
         *encoded, signature = token.split(".", 3)
         header, claims = (
-            json.loads(urlsafe_b64decode(part + "=="), object_pairs_hook=_unique_members)
+            json.loads(decode_base64url(part), object_pairs_hook=_unique_members)
             for part in encoded
         )
     except (ValueError, RecursionError):
