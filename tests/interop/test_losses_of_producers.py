@@ -60,18 +60,18 @@ async def test_a_commit_succeeds_after_a_failed_send(tmp_path: Path) -> None:
     "In version 1, a batch that",
     "Check every send before you commit or abort, and replace the producer after a failed one.",
     "With confluent-kafka, `flush()` before `abort_transaction()` is enough.",
+    "sarama 1.63 needs no remedy.",
 )
 async def test_a_late_batch_joins_the_next_transaction(tmp_path: Path) -> None:
     """Java needs its delivery to time out at one moment of its abort, so only its remedy runs."""
     cell = "v1/{}/abort/Produce/late-start+reset".format
     losing = {
         cell("kafka-python"): Failure.ABORTED_VISIBLE,
-        cell("sarama"): Failure.ABORTED_VISIBLE,
         cell("confluent-kafka"): Failure.DISPLACED,
         cell("kafkajs"): Failure.DISPLACED,
     }
     remedied = [f"{name}/replace" for name in (*losing, cell("java"))]
-    await check(tmp_path, losing, [*remedied, f"{cell('confluent-kafka')}/flush"])
+    await check(tmp_path, losing, [*remedied, f"{cell('confluent-kafka')}/flush", cell("sarama")])
 
 
 @shows(

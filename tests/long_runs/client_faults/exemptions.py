@@ -52,7 +52,7 @@ EXEMPTIONS = (
     ),
     Exemption(
         "In version 1, a batch that",
-        r"(confluent-kafka|java|kafkajs|sarama)/abort.*/Produce/late-start\+.*"
+        r"(confluent-kafka|java|kafkajs)/abort.*/Produce/late-start\+.*"
         # On a busy machine, this client can give up a batch without a second fault.
         r"|kafka-python/abort.*/Produce/late-start.*",
         {Failure.ABORTED_VISIBLE, Failure.DISPLACED},
