@@ -104,7 +104,9 @@ class Group:
         if program.maybe("recreate", 0.6):  # Otherwise new records follow at once.
             await asyncio.sleep(1)
             # A coordinator that has not heard of the deletion still answers for the former topic.
-            while self.inputs.is_deletion_spreading():  # noqa: ASYNC110  # The time is virtual.
+            # With `isolated`, one broker hears nothing until the input ends, and is no coordinator.
+            is_waiting = not program.has("isolated")
+            while is_waiting and self.inputs.is_deletion_spreading():  # noqa: ASYNC110  # Virtual.
                 await asyncio.sleep(0.1)
             offsets = await program.admin.list_group_offsets(GROUP)
             stale = {each: at for each, at in offsets.items() if each.topic == topic and at > 0}
