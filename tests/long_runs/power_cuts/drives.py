@@ -28,10 +28,14 @@ DRIVE_BYTES = 1 << 30
 _CLONE_NEWNS = 0x20000
 _MS_REC, _MS_PRIVATE = 1 << 14, 1 << 18
 _MNT_DETACH = 2
+_MFD_CLOEXEC = 1
 
 
 def libc(function: str, *arguments: object) -> int:
-    """Call a function of the C library. Raises OSError if it fails."""
+    """Call a function of the C library. Raises OSError if it fails.
+
+    Portable builds of Python omit the newer system calls from `os` and `signal`.
+    """
     result: int = getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments)
     if result < 0:
         raise OSError(ctypes.get_errno(), f"{function}: {os.strerror(ctypes.get_errno())}")
@@ -116,7 +120,7 @@ class _Server:
 
     def schedule_cut(self, numbers: Sequence[int], pids: Sequence[int], request_count: int) -> None:
         self._victims = [self._drives[number] for number in numbers]
-        self._process_handles = [os.pidfd_open(pid) for pid in pids]
+        self._process_handles = [libc("pidfd_open", pid, 0) for pid in pids]
         self._requests_left = request_count
 
     def _count_request(self, drive: Drive) -> None:
@@ -129,7 +133,7 @@ class _Server:
         for handle in self._process_handles:
             # Unlike a killed process, a suspended one does not close its connections.
             with suppress(ProcessLookupError):
-                signal.pidfd_send_signal(handle, signal.SIGSTOP)
+                libc("pidfd_send_signal", handle, signal.SIGSTOP, None, 0)
             os.close(handle)
         for drive in self._victims:
             drive.power_off()
@@ -188,7 +192,7 @@ def served_drives(directory: Path, count: int) -> Iterator[Drives]:
 
     This forks, so call it before the process has threads.
     """
-    images = [os.memfd_create("drive") for _ in range(count)]
+    images = [libc("memfd_create", b"drive", _MFD_CLOEXEC) for _ in range(count)]
     kernel = os.open("/dev/fuse", os.O_RDWR | os.O_NONBLOCK)
     ours, theirs = multiprocessing.Pipe()
     if os.fork() == 0:
