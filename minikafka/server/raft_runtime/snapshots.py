@@ -178,7 +178,9 @@ class MetadataSnapshots:
         """Enforce the retention limits of the metadata log by deleting the oldest snapshots and the
         log segments that the remaining snapshots cover.
         """
-        present = self._snapshots_on_disk()
+        # A later snapshot has just been fetched from the leader, and the log does not reach it yet.
+        latest = self._quorum_log.latest_snapshot or (0, 0)
+        present = [each for each in self._snapshots_on_disk() if each[:2] <= latest]
         total = self._log.size_bytes + sum(status.size for _, _, status in present)
         old: list[str] = []
         while len(present) > 1 and self._exceeds_retention(total, present[1][2]):
