@@ -29,6 +29,7 @@ _CLONE_NEWNS = 0x20000
 _MS_REC, _MS_PRIVATE = 1 << 14, 1 << 18
 _MNT_DETACH = 2
 _MFD_CLOEXEC = 1
+_PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # glibc has functions for them only since 2.36.
 
 
 def libc(function: str, *arguments: object) -> int:
@@ -120,7 +121,7 @@ class _Server:
 
     def schedule_cut(self, numbers: Sequence[int], pids: Sequence[int], request_count: int) -> None:
         self._victims = [self._drives[number] for number in numbers]
-        self._process_handles = [libc("pidfd_open", pid, 0) for pid in pids]
+        self._process_handles = [libc("syscall", _PIDFD_OPEN, pid, 0) for pid in pids]
         self._requests_left = request_count
 
     def _count_request(self, drive: Drive) -> None:
@@ -133,7 +134,7 @@ class _Server:
         for handle in self._process_handles:
             # Unlike a killed process, a suspended one does not close its connections.
             with suppress(ProcessLookupError):
-                libc("pidfd_send_signal", handle, signal.SIGSTOP, None, 0)
+                libc("syscall", _PIDFD_SEND_SIGNAL, handle, signal.SIGSTOP, None, 0)
             os.close(handle)
         for drive in self._victims:
             drive.power_off()
