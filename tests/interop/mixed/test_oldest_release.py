@@ -41,6 +41,9 @@ class Transactions:
                 "transactional.id": "mover",
                 "transaction.timeout.ms": 600_000,
                 "reconnect.backoff.max.ms": 500,
+                # If Kafka drops the group's coordinator from its metadata, librdkafka hangs until
+                # another connection changes its state (librdkafka issue 5511).
+                "connections.max.idle.ms": 5000,
             }
         )
         consumer = confluent_kafka.Consumer({"group.id": GROUP})
