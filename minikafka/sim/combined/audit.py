@@ -259,6 +259,7 @@ class Audit(Part):
     async def check(self) -> None:
         world = self._world
         await self._audit()
+        world.ledger.check_early_acknowledgements()
         world.ledger.check_transactions()
         await self._wait_while_advancing(self._describe_pending_work)
         world.log_event("all nodes crash before the second audit")

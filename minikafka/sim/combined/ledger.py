@@ -9,13 +9,15 @@ The ledger checks these guarantees:
   expired or its first copy was deleted.
 - At each read: Readers get only committed records, and skip only those that were deleted or may be
   compacted.
-- At the end: A transaction is atomic, with the outcome that the SDK reported.
+- At the end: A transaction is atomic, with the outcome that the SDK reported. A record that an only
+  replica acknowledged after it had stopped leading is committed.
 """
 
 from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
+from minikafka.protocol.ids import NO_LEADER
 from minikafka.records.batch import BatchHeader
 from minikafka.records.limits import STORED_LIMITS
 from minikafka.records.record import Record, decode_batch
@@ -112,6 +114,7 @@ class Ledger:
         self._tombstones_expire = tombstones_expire
         self._logs: dict[TopicIdPartition, Log] = {}
         self._by_id: dict[bytes, list[Entry]] = {}
+        self._acknowledged_early: dict[bytes, int] = {}
         cluster.partitions.on_commit_by_id.append(self._add_batch)
 
     def log(self, key: TopicIdPartition, name: str) -> Log:
@@ -196,6 +199,25 @@ class Ledger:
     def acknowledge(self, record_id: bytes, offset: int) -> None:
         """Check a producer's result. The offset is -1 if the broker only reported a duplicate."""
         self.acknowledged_count += 1
+        if record_id not in self._by_id and self._has_an_only_replica_resigned():
+            self._acknowledged_early[record_id] = offset
+        else:
+            self._check_acknowledged(record_id, offset)
+
+    def _has_an_only_replica_resigned(self) -> bool:
+        """Such a replica acknowledges its flushed records, and commits them when it leads again."""
+        return any(
+            partition.leader == NO_LEADER and len(partition.replicas) == 1
+            for topic in self._cluster.metadata.image.topics.values()
+            for partition in topic.partitions.values()
+        )
+
+    def check_early_acknowledgements(self) -> None:
+        """Check at the end of a run that resigned replicas have committed what they confirmed."""
+        for record_id, offset in self._acknowledged_early.items():
+            self._check_acknowledged(record_id, offset)
+
+    def _check_acknowledged(self, record_id: bytes, offset: int) -> None:
         found = self._by_id.get(record_id, [])
         if not any(offset in (entry.offset, -1) for entry in found):
             self._violate(ACKNOWLEDGED, f"{record_id!r} got offset {offset}, but is at {found}")

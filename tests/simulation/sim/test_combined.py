@@ -306,6 +306,21 @@ def test_only_replica_may_commit_alone_until_it_learns_of_another(monkeypatch) -
     assert run_only(0, "1+3", "one replica, long sessions").violations == ["copies: 1"]
 
 
+def test_what_a_resigned_replica_acknowledges_must_be_committed_in_the_end(monkeypatch) -> None:
+    async def finish(world: World) -> None:
+        with monkeypatch.context() as resigned:
+            partitions = world.image.topics["a"].partitions
+            resigned.setitem(partitions, 0, partitions[0]._replace(leader=-1))
+            world.ledger.acknowledge(b"lost.1", 0)
+        assert not world.findings.violations
+        await usual_finish(world)
+
+    usual_finish = World.finish
+    monkeypatch.setattr(World, "finish", finish)
+    (violation,) = run_only(0, "1", "one replica").violations
+    assert "b'lost.1' got offset 0, but is at []" in violation
+
+
 def test_all_faults_can_be_forced_and_have_different_numbers() -> None:
     schedule = plan(0, topology="3", forced=list(FAULTS)).schedule
     assert {fault.kind for fault in schedule} == FAULTS.keys()
