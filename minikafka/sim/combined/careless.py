@@ -156,7 +156,7 @@ class _CarelessProducer(TransactionalProducer):
                 is_current = client.responder == client.leader_of(call.route)
                 if is_current and not self._chance(_LOST_RESPONSE_SHARE):
                     offset = response.responses[0].partition_responses[0].base_offset
-                    world.ledger.acknowledge(record_id, offset)
+                    world.ledger.acknowledge(record_id, where.topic, where.partition, offset)
                     return True
             if self._chance(0.5):
                 world.log_event(f"{record_id.decode()} is given up")

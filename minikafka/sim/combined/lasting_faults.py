@@ -161,5 +161,5 @@ async def _write_to(world: World, waiting: list[tuple[str, int]]) -> None:
             (topic, index), record_id = waiting[-1], world.unique("probe").encode()
             headers = [(ID_HEADER, record_id)]
             sent = await producer.send(topic, b".", key=record_id, partition=index, headers=headers)
-            world.ledger.acknowledge(record_id, sent.offset)
+            world.ledger.acknowledge(record_id, topic, index, sent.offset)
             waiting.pop()

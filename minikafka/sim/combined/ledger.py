@@ -16,6 +16,7 @@ The ledger checks these guarantees:
 from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
+from uuid import UUID
 
 from minikafka.protocol.ids import NO_LEADER
 from minikafka.records.batch import BatchHeader
@@ -114,7 +115,7 @@ class Ledger:
         self._tombstones_expire = tombstones_expire
         self._logs: dict[TopicIdPartition, Log] = {}
         self._by_id: dict[bytes, list[Entry]] = {}
-        self._acknowledged_early: dict[bytes, int] = {}
+        self._acknowledged_early: list[tuple[UUID, bytes, int]] = []
         cluster.partitions.on_commit_by_id.append(self._add_batch)
 
     def log(self, key: TopicIdPartition, name: str) -> Log:
@@ -196,26 +197,25 @@ class Ledger:
 
     # -- checks -----------------------------------------------------------------------------------
 
-    def acknowledge(self, record_id: bytes, offset: int) -> None:
-        """Check a producer's result. The offset is -1 if the broker only reported a duplicate."""
+    def acknowledge(self, record_id: bytes, topic: str, index: int, offset: int) -> None:
+        """Check a producer's result. The offset is -1 if the broker only reported a duplicate.
+
+        An only replica that has stopped leading still acknowledges its flushed records, and commits
+        them when it leads again. `check_early_acknowledgements` checks those.
+        """
         self.acknowledged_count += 1
-        if record_id not in self._by_id and self._has_an_only_replica_resigned():
-            self._acknowledged_early[record_id] = offset
+        image = self._cluster.metadata.image
+        partition = image.partition(topic, index)
+        if partition and partition.leader == NO_LEADER and len(partition.replicas) == 1:
+            self._acknowledged_early.append((image.topics[topic].topic_id, record_id, offset))
         else:
             self._check_acknowledged(record_id, offset)
 
-    def _has_an_only_replica_resigned(self) -> bool:
-        """Such a replica acknowledges its flushed records, and commits them when it leads again."""
-        return any(
-            partition.leader == NO_LEADER and len(partition.replicas) == 1
-            for topic in self._cluster.metadata.image.topics.values()
-            for partition in topic.partitions.values()
-        )
-
     def check_early_acknowledgements(self) -> None:
         """Check at the end of a run that resigned replicas have committed what they confirmed."""
-        for record_id, offset in self._acknowledged_early.items():
-            self._check_acknowledged(record_id, offset)
+        for topic_id, record_id, offset in self._acknowledged_early:
+            if topic_id in self._cluster.metadata.image.topics_by_id:
+                self._check_acknowledged(record_id, offset)
 
     def _check_acknowledged(self, record_id: bytes, offset: int) -> None:
         found = self._by_id.get(record_id, [])

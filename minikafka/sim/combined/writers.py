@@ -70,7 +70,7 @@ async def _write(
     for record_id, result in zip(deliveries, results, strict=True):
         if isinstance(result, BaseException):
             raise result
-        world.ledger.acknowledge(record_id, result.offset)
+        world.ledger.acknowledge(record_id, result.topic, result.partition, result.offset)
     await world.pause(random)
 
 

@@ -311,7 +311,7 @@ def test_what_a_resigned_replica_acknowledges_must_be_committed_in_the_end(monke
         with monkeypatch.context() as resigned:
             partitions = world.image.topics["a"].partitions
             resigned.setitem(partitions, 0, partitions[0]._replace(leader=-1))
-            world.ledger.acknowledge(b"lost.1", 0)
+            world.ledger.acknowledge(b"lost.1", "a", 0, 0)
         assert not world.findings.violations
         await usual_finish(world)
 
