@@ -195,6 +195,28 @@ def test_closing_during_an_upload(row, old, new, node) -> None:
         assert not finishes(new, ending, f"{row.advises('close_timeout_ms')}=1000")
 
 
+@tries("A thread that sends through the producer")
+def test_thread_that_sends_for_a_block(row, old, new, node) -> None:
+    def sending(through: str, value: str) -> str:
+        return f"""
+            from concurrent.futures import ThreadPoolExecutor
+            with Producer(BOOTSTRAP, transactional_id="t") as producer:
+                with producer.transaction() as handle, ThreadPoolExecutor() as pool:
+                    handle.send("orders", b"{value}")
+                    sent = pool.submit({through}.send, "orders", b"{value}-thread")
+                    print(repr(sent.exception()))
+        """
+
+    old.serve(node, FREQUENT_CHECKS)
+    old.python(sending("producer", "old"))
+    refused = new.python(sending("producer", "refused"), status=1)
+    assert "TransactionStateError(" in refused
+    assert "TransactionAborted: " in refused
+    new.python(sending("handle", "new"))
+    stored = printed(new.run("minikafka consume orders -e"))
+    assert stored == ["old", "old-thread", "new", "new-thread"]
+
+
 @tries("A share worker without")
 def test_worker_that_may_only_read(row, old, new, node) -> None:
     allow = "minikafka acls add --allow-principal User:ANONYMOUS --group workers --operation"

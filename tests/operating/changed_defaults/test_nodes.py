@@ -1,5 +1,6 @@
 """Tries the rows about a node's data on 0.13.0 and on this version, and follows their advice."""
 
+import asyncio
 import json
 import time
 from functools import partial
@@ -7,6 +8,7 @@ from itertools import count
 from pathlib import Path
 from socket import MSG_PEEK
 from tempfile import TemporaryDirectory
+from types import SimpleNamespace
 
 import pytest
 from harness.brokers.broker import Software, listener_settings, wait_for_output
@@ -14,6 +16,7 @@ from harness.brokers.cluster import RunningCluster
 from harness.documents import shell_blocks
 from harness.guides import Command
 from harness.protocol.peer import Topic, batch_of
+from harness.protocol.relay import Proxy, Stream
 from harness.waiting import TIMEOUT_S, wait_until
 from operating.changed_defaults.conditions import (
     FREQUENT_CHECKS,
@@ -161,6 +164,71 @@ def test_offset_lookups_at_the_last_node(row, old, new, tmp_path: Path) -> None:
     cluster.others(*cluster.living())[0].spawn()
     with Admin(cluster.bootstrap) as admin:
         assert list(admin.list_group_offsets("billing")) == [TopicPartition("orders", 0)]
+
+
+class ByteProxy(Proxy):
+    """Forwards both directions unchanged, including their ends, as a load balancer does."""
+
+    async def _forward(self, client: Stream, broker: Stream) -> None:
+        async def copy(source: Stream, sink: Stream) -> None:
+            while data := await source.reader.read(1 << 16):
+                sink.writer.write(data)
+            sink.writer.close()
+
+        await asyncio.gather(copy(client, broker), copy(broker, client))
+
+
+@tries("A broker that reaches its controllers through")
+async def test_crash_behind_a_proxy(row, old, new, tmp_path: Path) -> None:
+    def serve(release, address: str, session_s: int) -> None:
+        release.install_on(*cluster.nodes, controller)
+        for each, voter, roles in (
+            (controller, controller.controller_address, "controller"),
+            (survivor, address, "broker"),
+            (victim, address, "broker"),
+        ):
+            each.configure(
+                {"controller.quorum.voters": f"{controller.node_id}@{voter}"}
+                | {row.advises("broker.session.timeout.ms"): str(session_s * 1000)}
+                | listener_settings(each, roles=roles)
+            )
+        controller.spawn()
+        cluster.start()
+
+    def is_replaced_within(seconds: float, stop) -> bool:
+        # A controller fences a broker early only after it has heard from that process.
+        with Admin(cluster.bootstrap) as admin:
+            topic = NewTopic(f"orders-{next(numbers)}", assignments={0: [2, 1]})
+            admin.create_topic(topic)
+        cluster.wait_in_sync(topic.name, count=2)
+        assert cluster.leader(topic.name) is victim
+        stop()
+        end = time.monotonic() + seconds
+        return wait_until(
+            lambda: (cluster.leader(topic.name) is survivor, time.monotonic() > end),
+            any,
+            timeout_s=seconds + TIMEOUT_S,
+        )[0]
+
+    def try_both(proxied: str) -> None:
+        serve(old, proxied, 600)
+        assert is_replaced_within(TIMEOUT_S, victim.kill)
+        serve(new, proxied, 600)
+        assert is_replaced_within(TIMEOUT_S, victim.stop)
+        serve(new, controller.controller_address, 600)
+        assert is_replaced_within(TIMEOUT_S, victim.kill)
+        serve(new, proxied, SESSION_S)
+        assert is_replaced_within(SESSION_S + TIMEOUT_S, victim.kill)
+        serve(new, proxied, 600)
+        assert not is_replaced_within(SESSION_S, victim.kill)
+        assert row.is_seen_in(controller.output_file.read_text())
+
+    cluster, numbers = three_nodes(tmp_path), count()
+    controller, *cluster.nodes = cluster.nodes
+    survivor, victim = cluster.nodes
+    endpoint = SimpleNamespace(host=controller.host, port=controller.controller_port)
+    async with ByteProxy(endpoint) as proxy:
+        await asyncio.to_thread(try_both, proxy.bootstrap)
 
 
 @tries("A new or upgraded cluster with at least three voters")
