@@ -87,10 +87,22 @@ class MetadataSnapshots:
         self._scope = scope
         self._is_allowed = is_allowed
         self._writing: asyncio.Task[None] | None = None
-        self._end_offset = max((found[0] for found in self._snapshots_on_disk()), default=0)
+        self._image: MetadataImage | None = None
+        self._count_from_latest()
+
+    @property
+    def _latest(self) -> tuple[int, int]:
+        """The (end offset, epoch) of the newest snapshot that the log uses.
+
+        A file with a later name is damaged, or was fetched and is not installed yet.
+        """
+        return self._quorum_log.latest_snapshot or (0, 0)
+
+    def _count_from_latest(self) -> None:
+        """Count the bytes and records for the next snapshot from the end of the newest one."""
+        self._end_offset = self._latest[0]
         self._size_at_snapshot = self._size_below(self._end_offset)
         self._due_offset = self._end_offset + MIN_RECORDS_PER_INTERVAL
-        self._image: MetadataImage | None = None
 
     def start(self) -> None:
         """Start the timer that triggers a metadata snapshot every
@@ -116,6 +128,8 @@ class MetadataSnapshots:
         being written.
         """
         self._image = image
+        if self._latest[0] > self._end_offset:  # The leader's snapshot has replaced the log.
+            self._count_from_latest()
         new_bytes = self._log.size_bytes - self._size_at_snapshot
         settings = self._settings
         is_long = (
@@ -163,7 +177,7 @@ class MetadataSnapshots:
             # A restart skips the batches below the snapshot, so they must be durable and indexed.
             await self._log.snapshotter.take()
             await self._disk.replace_atomically(f"{self._directory}/{name}", data)
-            self._end_offset = end_offset
+            self._end_offset = max(self._end_offset, end_offset)
             self._quorum_log.snapshot_written(end_offset, epoch)
             await self._clean()
         except LogFailedError as error:
@@ -178,9 +192,7 @@ class MetadataSnapshots:
         """Enforce the retention limits of the metadata log by deleting the oldest snapshots and the
         log segments that the remaining snapshots cover.
         """
-        # A later snapshot has just been fetched from the leader, and the log does not reach it yet.
-        latest = self._quorum_log.latest_snapshot or (0, 0)
-        present = [each for each in self._snapshots_on_disk() if each[:2] <= latest]
+        present = [each for each in self._snapshots_on_disk() if each[:2] <= self._latest]
         total = self._log.size_bytes + sum(status.size for _, _, status in present)
         old: list[str] = []
         while len(present) > 1 and self._exceeds_retention(total, present[1][2]):

@@ -70,3 +70,20 @@ def test_a_node_finishes_its_own_snapshot_while_it_installs_the_leaders(monkeypa
 
     run_script(scenario, SETTINGS, voters=1, has_observer=True)
     assert "metadata snapshot failed" not in caplog.text
+
+
+def test_the_bytes_for_the_next_snapshot_are_counted_from_an_installed_one():
+    async def scenario(script):
+        script.start()
+        await script.settle()
+        log = raft(script.observer)._log
+        await fill(script)
+        await until("the observer's own snapshot", lambda: log.latest_snapshot)
+        await make_the_observer_install_a_snapshot(script)
+        installed = log.latest_snapshot
+        await script.settle()
+        assert log.latest_snapshot == installed
+        await fill(script)
+        await until("the next snapshot", lambda: log.latest_snapshot > installed)
+
+    run_script(scenario, SETTINGS, voters=1, has_observer=True)
