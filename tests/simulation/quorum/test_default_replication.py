@@ -142,6 +142,28 @@ def test_the_doctor_reports_that_a_default_topic_lacks_a_third_broker(settings):
     run(scenario, "2 and a third voter", settings)
 
 
+@pytest.mark.parametrize(("layout", "is_refused"), [("3", True), ("2", False), ("1", True)])
+def test_the_doctor_agrees_with_the_controller_about_a_cordoned_broker(layout, is_refused):
+    async def findings(admin):
+        report = await examine_cluster(admin)
+        return [each for each in report.findings if each.code == "default-replicas"]
+
+    async def scenario(admin, brokers):
+        await admin.alter_configs(ResourceType.BROKER, "1", {"cordoned.log.dirs": "*"})
+        await asyncio.sleep(5)
+        if is_refused:
+            with pytest.raises(BrokerError, match="INVALID_REPLICATION_FACTOR"):
+                await new_topic(admin)
+            (finding,) = await findings(admin)
+            assert "cordoned.log.dirs on broker 1" in finding.remedy
+            await admin.alter_configs(ResourceType.BROKER, "1", {"cordoned.log.dirs": None})
+            await asyncio.sleep(5)
+        assert not await findings(admin)
+        await new_topic(admin)
+
+    run(scenario, layout)
+
+
 def test_an_existing_cluster_keeps_its_stored_minimum():
     async def scenario(admin, brokers):
         await stop(*brokers)
