@@ -16,7 +16,6 @@ The ledger checks these guarantees:
 from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
-from uuid import UUID
 
 from minikafka.protocol.ids import NO_LEADER
 from minikafka.records.batch import BatchHeader
@@ -115,7 +114,7 @@ class Ledger:
         self._tombstones_expire = tombstones_expire
         self._logs: dict[TopicIdPartition, Log] = {}
         self._by_id: dict[bytes, list[Entry]] = {}
-        self._acknowledged_early: list[tuple[UUID, bytes, int]] = []
+        self._acknowledged_early: list[tuple[TopicIdPartition, bytes, int]] = []
         cluster.partitions.on_commit_by_id.append(self._add_batch)
 
     def log(self, key: TopicIdPartition, name: str) -> Log:
@@ -207,14 +206,19 @@ class Ledger:
         image = self._cluster.metadata.image
         partition = image.partition(topic, index)
         if partition and partition.leader == NO_LEADER and len(partition.replicas) == 1:
-            self._acknowledged_early.append((image.topics[topic].topic_id, record_id, offset))
+            key = image.topics[topic].topic_id, index
+            self._acknowledged_early.append((key, record_id, offset))
         else:
             self._check_acknowledged(record_id, offset)
 
     def check_early_acknowledgements(self) -> None:
-        """Check at the end of a run that resigned replicas have committed what they confirmed."""
-        for topic_id, record_id, offset in self._acknowledged_early:
-            if topic_id in self._cluster.metadata.image.topics_by_id:
+        """Check at the end of a run that resigned replicas have committed what they confirmed.
+
+        A record is excused only if its topic was deleted before its offset was committed.
+        """
+        for key, record_id, offset in self._acknowledged_early:
+            is_reached = 0 <= offset < self._cluster.partitions.log(key).end_offset
+            if is_reached or key[0] in self._cluster.metadata.image.topics_by_id:
                 self._check_acknowledged(record_id, offset)
 
     def _check_acknowledged(self, record_id: bytes, offset: int) -> None:

@@ -24,6 +24,7 @@ from minikafka.sim.combined import audit, readers, workload
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import FAULTS, PARTS, THEMES
 from minikafka.sim.combined.ledger import ID_HEADER
+from minikafka.sim.combined.operations import recreate_topic
 from minikafka.sim.combined.thresholds import LOWERED
 from minikafka.sim.combined.workload import possible_pairs, run_combined
 from minikafka.sim.combined.world import ENDED_EARLY, NO_FALSE_ALARM, World
@@ -319,6 +320,26 @@ def test_what_a_resigned_replica_acknowledges_must_be_committed_in_the_end(monke
     monkeypatch.setattr(World, "finish", finish)
     (violation,) = run_only(0, "1", "one replica").violations
     assert "b'lost.1' got offset 0, but is at []" in violation
+
+
+def test_deleting_a_topic_excuses_only_the_offsets_that_it_never_committed(monkeypatch) -> None:
+    async def finish(audit: Audit) -> None:
+        await usual_finish(audit)
+        world = audit._world
+        topic = world.image.topics["b"]
+        end_offset = world.cluster.partitions.log((topic.topic_id, 0)).end_offset
+        assert end_offset > 0
+        with monkeypatch.context() as resigned:
+            resigned.setitem(topic.partitions, 0, topic.partitions[0]._replace(leader=-1))
+            world.ledger.acknowledge(b"replaced.1", "b", 0, end_offset - 1)
+            world.ledger.acknowledge(b"waiting.1", "b", 0, end_offset + 100)
+            world.ledger.acknowledge(b"duplicate.1", "b", 0, -1)
+        await recreate_topic(world, lambda: 0.0)
+
+    usual_finish = Audit.finish
+    monkeypatch.setattr(Audit, "finish", finish)
+    (violation,) = run_only(0, "1", "one replica, second topic, writer").violations
+    assert "b'replaced.1' got offset" in violation
 
 
 def test_all_faults_can_be_forced_and_have_different_numbers() -> None:
