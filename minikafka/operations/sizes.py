@@ -45,6 +45,15 @@ async def log_dirs(
     )
 
 
+def cordoned_brokers(directories: LogDirs) -> frozenset[int]:
+    """Return the brokers whose working directories are all cordoned against new replicas."""
+    return frozenset(
+        broker_id
+        for broker_id, of_broker in directories.items()
+        if {each.is_cordoned for each in of_broker if not each.error_code} == {True}
+    )
+
+
 def damaged_replicas(directories: LogDirs) -> dict[TopicPartition, set[int]]:
     """Return the brokers that report their replica as damaged, by partition."""
     damaged: dict[TopicPartition, set[int]] = {}
