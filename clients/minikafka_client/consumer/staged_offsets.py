@@ -13,10 +13,27 @@ from minikafka.runtime.tasks import call_in_loop
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.metadata import UNKNOWN_TOPIC_ERRORS
 from minikafka_client.consumer.deletions import TopicDeleted
-from minikafka_client.consumer.subscription_state import SubscriptionState
-from minikafka_client.errors import Timeout
+from minikafka_client.consumer.subscription_state import SubscriptionState, as_topic_partition
+from minikafka_client.errors import ConfigError, Timeout
 from minikafka_client.fetched import TopicPartition
-from minikafka_client.group_coordinator import GroupCoordinator, GroupMetadata, OffsetAndEpoch
+from minikafka_client.group_coordinator import (
+    GroupCoordinator,
+    GroupMetadata,
+    OffsetAndEpoch,
+    check_committable,
+)
+
+
+def explicit_offsets(offsets: Mapping[TopicPartition, int]) -> dict[TopicPartition, OffsetAndEpoch]:
+    """Convert the offsets that the application passed to `send_offsets`, or raise ConfigError."""
+    if not hasattr(offsets, "items"):
+        raise ConfigError(
+            f"the offsets are a {type(offsets).__name__}: call send_offsets(consumer), or also "
+            "pass {TopicPartition(record.topic, record.partition): record.offset + 1}"
+        )
+    given = {as_topic_partition(each): offset for each, offset in offsets.items()}
+    check_committable(given)
+    return {each: OffsetAndEpoch(offset) for each, offset in given.items()}
 
 
 class StagedOffsets:

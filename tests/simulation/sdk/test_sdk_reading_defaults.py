@@ -135,6 +135,27 @@ async def test_a_time_without_a_match_cannot_be_committed(world):
 
 
 @simulated(1)
+async def test_malformed_arguments_of_send_offsets_fail_the_transaction(world):
+    await world.create([1])
+    async with (
+        Consumer(world.bootstrap, group="g") as consumer,
+        Producer(world.bootstrap, transactional_id="x") as producer,
+    ):
+        for arguments, reason in [
+            ((consumer, [(FIRST, 1)]), "offsets are a list"),
+            ((consumer, {"t": 1}), "'t' is not a .topic, partition."),
+            (([(FIRST, 1)], "g"), "needs a Consumer as its first argument, not a list"),
+        ]:
+            await producer.begin_transaction()
+            await producer.send("t", b"output")
+            with pytest.raises(ConfigError, match=reason):
+                await producer.send_offsets(*arguments)
+            with pytest.raises(TransactionAborted, match=reason):
+                await producer.commit_transaction()
+            await producer.abort_transaction()
+
+
+@simulated(1)
 async def test_a_malformed_offset_fails_its_transaction_even_if_the_error_is_caught(world):
     await world.create([1])
     async with (
