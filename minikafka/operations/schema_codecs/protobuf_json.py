@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import inspect
 import json
-import warnings
 from base64 import b64decode, b64encode
 from typing import Any, Final
 
@@ -23,6 +22,7 @@ with requires_extra("protobuf"):
 
 _LIBRARY: Final[Any] = json_format
 _ANY: Final = "google.protobuf.Any"
+_BYTES_VALUE: Final = "google.protobuf.BytesValue"
 _MAX_DEPTH: Final = 100
 # Protobuf 5.26 renamed this option.
 _WITH_DEFAULTS: Final = (
@@ -47,10 +47,7 @@ def to_json(kind: type[Message], data: bytes) -> tuple[object, list[str], bool]:
 
 def parse_into(message: Message, text: str) -> None:
     value = json.loads(text, object_pairs_hook=_LIBRARY._DuplicateChecker)
-    parser = _Parser(False, message.DESCRIPTOR.file.pool, _MAX_DEPTH)
-    # The library reads standard base64 with the URL-safe decoder, about which Python 3.15 warns.
-    with warnings.catch_warnings(action="ignore", category=FutureWarning):
-        parser.ConvertMessage(value, message, "")
+    _Parser(False, message.DESCRIPTOR.file.pool, _MAX_DEPTH).ConvertMessage(value, message, "")
 
 
 class _Printer(_LIBRARY._Printer):  # type: ignore[misc]  # The stubs omit internal classes.
@@ -93,3 +90,48 @@ class _Parser(_LIBRARY._Parser):  # type: ignore[misc]  # The stubs omit interna
                 message.MergeFromString(b64decode(data, validate=True))
             case _:
                 super().ConvertMessage(value, message, path)
+
+    # The library reads bytes with the URL-safe decoder, which warns about `+` and `/` in Python
+    # 3.15. All bytes pass through one of these two methods, even those inside an `Any`.
+
+    def _ConvertFieldValuePair(self, js: object, message: Any, path: str) -> None:
+        if isinstance(js, dict):
+            for name, value in js.items():
+                if _may_need_conversion(value) and _holds_bytes(message.DESCRIPTOR, name):
+                    js[name] = _url_safe_field(value)
+        super()._ConvertFieldValuePair(js, message, path)
+
+    def _ConvertWrapperMessage(self, value: object, message: Any, path: str) -> None:
+        is_bytes = message.DESCRIPTOR.full_name == _BYTES_VALUE
+        super()._ConvertWrapperMessage(_url_safe(value) if is_bytes else value, message, path)
+
+
+def _may_need_conversion(value: object) -> bool:
+    if isinstance(value, str):
+        return "+" in value or "/" in value
+    return isinstance(value, (list, dict))
+
+
+def _holds_bytes(kind: Any, name: str) -> bool:
+    """Return whether a JSON key names a field of bytes, or a map whose values are bytes."""
+    by_json_name = (each for each in kind.fields if each.json_name == name)
+    field = next(by_json_name, None) or kind.fields_by_name.get(name)
+    try:
+        field = field or kind.file.pool.FindExtensionByName(name[1:-1])
+    except KeyError:  # The library reports the unknown field.
+        return False
+    if field.message_type and field.message_type.GetOptions().map_entry:
+        field = field.message_type.fields_by_name["value"]
+    return bool(field.type == field.TYPE_BYTES)
+
+
+def _url_safe_field(value: object) -> object:
+    if isinstance(value, list):
+        return [_url_safe(each) for each in value]
+    if isinstance(value, dict):
+        return {key: _url_safe(each) for key, each in value.items()}
+    return _url_safe(value)
+
+
+def _url_safe(value: object) -> object:
+    return value.replace("+", "-").replace("/", "_") if isinstance(value, str) else value

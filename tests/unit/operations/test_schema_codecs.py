@@ -1,6 +1,7 @@
 """Tests the conversions between JSON text and the data of a schema registry's formats."""
 
 import json
+import warnings
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from io import BytesIO, StringIO
@@ -160,6 +161,36 @@ def test_protobuf_example_has_optional_and_message_fields_and_one_member_of_a_on
     example = json.loads(codec.example())
     assert example == {"card": 0, "note": "", "next": {}, "free": None, "any": {}}
     assert json.loads(codec.decode(encode(codec, codec.example())).text) == example
+
+
+def test_protobuf_reads_standard_base64_without_touching_the_warning_filters(monkeypatch):
+    file = """file {
+        name: "a" dependency: ["google/protobuf/wrappers.proto", "google/protobuf/any.proto"]
+        message_type { name: "A" extension_range { start: 100 end: 101 }
+          nested_type { name: "ByKeyEntry" options { map_entry: true }
+            field { name: "key" number: 1 type: TYPE_STRING }
+            field { name: "value" number: 2 type: TYPE_BYTES } }
+          field { name: "one_value" number: 1 type: TYPE_BYTES }
+          field { name: "many" number: 2 type: TYPE_BYTES label: LABEL_REPEATED }
+          field { name: "by_key" number: 3 type_name: "ByKeyEntry" label: LABEL_REPEATED }
+          field { name: "inner" number: 4 type_name: "A" }
+          field { name: "wrapped" number: 5 type_name: "google.protobuf.BytesValue" }
+          field { name: "any" number: 6 type_name: "google.protobuf.Any" label: LABEL_REPEATED }
+          field { name: "text" number: 7 type: TYPE_STRING }
+          field { name: "note" number: 8 type_name: "google.protobuf.StringValue" } }
+        extension { name: "extra" number: 100 type: TYPE_BYTES extendee: "A" } }"""
+    descriptors = text_format.Parse(file, FileDescriptorSet()).SerializeToString()
+    codec = Codec(None, "PROTOBUF", LocalProtobufFormat(descriptors, "A"))
+    data = "+/+/"
+    inner = {"one_value": data, "many": [data], "by_key": {data: data}, "text": data}
+    packed = [{"@type": "t/A", **inner}, {"@type": "t/google.protobuf.BytesValue", "value": data}]
+    value = inner | {"wrapped": data, "note": data, "any": packed, "[extra]": data}
+    text = json.dumps(value | {"inner": inner})
+    with monkeypatch.context() as patch:
+        patch.delattr(warnings, "catch_warnings")  # It is not thread-safe.
+        encoded = encode(codec, text)
+        assert encode(codec, text.replace("one_value", "oneValue")) == encoded
+    assert (encoded.count(b"\xfb\xff\xbf"), encoded.count(b"+/+/")) == (12, 7)
 
 
 async def test_protobuf_without_descriptors_is_read_by_number_and_is_not_written():
