@@ -182,21 +182,20 @@ class ByteProxy(Proxy):
 async def test_crash_behind_a_proxy(row, old, new, tmp_path: Path) -> None:
     def serve(release, address: str, session_s: int) -> None:
         release.install_on(*cluster.nodes, controller)
-        for each, voter, roles in (
-            (controller, controller.controller_address, "controller"),
-            (survivor, address, "broker"),
-            (victim, address, "broker"),
-        ):
-            each.configure(
-                {"controller.quorum.voters": f"{controller.node_id}@{voter}"}
-                | {row.advises("broker.session.timeout.ms"): str(session_s * 1000)}
-                | listener_settings(each, roles=roles)
-            )
+        settings = {
+            "controller.quorum.voters": f"{controller.node_id}@{address}",
+            row.advises("broker.session.timeout.ms"): str(session_s * 1000),
+        }
+        for broker in cluster.nodes:
+            broker.configure(settings | listener_settings(broker, roles="broker"))
+        # Otherwise, the brokers could learn the controller's own address, and bypass the proxy.
+        advertised = {"advertised.listeners": f"CONTROLLER://{address}"}
+        roles = listener_settings(controller, roles="controller")
+        controller.configure(settings | roles | advertised)
         controller.spawn()
         cluster.start()
 
     def is_replaced_within(seconds: float, stop) -> bool:
-        # A controller fences a broker early only after it has heard from that process.
         with Admin(cluster.bootstrap) as admin:
             topic = NewTopic(f"orders-{next(numbers)}", assignments={0: [2, 1]})
             admin.create_topic(topic)
