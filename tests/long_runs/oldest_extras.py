@@ -20,8 +20,9 @@ from harness.installer import uv_variables
 ROOT = Path(__file__).parents[2]
 FOR_DEVELOPERS = {"all", "bench", "test"}
 TOOLS = (
-    *("aiokafka", "avro", "confluent-kafka", "hypothesis", "kafka-python", "lz4", "pydantic"),
-    *("pytest", "pytest-asyncio", "pytest-timeout", "python-snappy", "trustme", "zstandard"),
+    *("aiokafka", "avro", "confluent-kafka", "hypothesis", "kafka-python", "lz4", "pandas"),
+    *("pydantic", "pytest", "pytest-asyncio", "pytest-timeout", "python-snappy", "trustme"),
+    "zstandard",
 )
 UNPINNED_TOOLS = ("confluent-kafka[avro,json,protobuf]", "opentelemetry-sdk>=1")
 """The first adds extras to a recorded tool, and the second must match the version of its API."""
