@@ -46,7 +46,9 @@ def check(python: str, wheel: Path, directory: Path) -> None:
         return project.write(f"test_{marker}.py", f"import pytest\n@pytest.mark.{marker}\n{source}")
 
     pip("install", str(wheel))
-    for old in ("6.2.5", "7.0.1"):
+    # Older versions of pytest need `ast.Str`, which Python 3.14 has removed.
+    is_recent = project.run(project.python, "-c", "import sys; print(sys.version_info >= (3, 14))")
+    for old in ("7.3.2",) if is_recent.strip() == "True" else ("6.2.5", "7.0.1"):
         pip("install", f"pytest=={old}")
         pytest(project.write("test_unrelated.py", "def test_it(): pass"), "test_first.py")
     pip("install", "--upgrade", "pytest")
