@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 import threading
+from asyncio import CancelledError
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
@@ -148,11 +149,13 @@ class ThreadFuture(Future[T]):
                 self.set_result(result)
 
     async def complete_from(self, begin: Callable[[], Awaitable[T]]) -> None:
-        """Do the same as `complete_with` for an async function."""
+        """Do the same as `complete_with` for an async function, unless its task is cancelled."""
         with suppress(InvalidStateError):
             try:
                 result = await begin()
-            except Exception as error:  # noqa: BLE001  # The future's reader raises it.
+            except (CancelledError, GeneratorExit):
+                raise
+            except BaseException as error:  # noqa: BLE001  # The future's reader raises it.
                 self.set_exception(error)
             else:
                 self.set_result(result)

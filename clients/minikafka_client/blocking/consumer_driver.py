@@ -36,13 +36,6 @@ _READER_CHECK_S: Final = 0.1
 _SHORTEST_SLEEP_S: Final = 0.01
 
 
-class _ReadInterrupted(Exception):
-    """Carries a deserializer's SystemExit or the like, which would end the consumer's task."""
-
-    def __init__(self, error: BaseException) -> None:
-        self.error = error
-
-
 class ConsumerDriver(Driver[Consumer[Any, Any]]):
     """Represents the *consuming thread*, which is the one that read last, as one asyncio task."""
 
@@ -101,14 +94,9 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
     def call_as_reader(self, function: Callable[[], Awaitable[T]]) -> T:
         """Make a call as the consuming thread, and run hooks while it waits."""
 
-        async def begin() -> T:
+        def begin() -> Awaitable[T]:
             self._has_returned.set()
-            try:
-                return await function()
-            except (Exception, asyncio.CancelledError, GeneratorExit):
-                raise
-            except BaseException as error:
-                raise _ReadInterrupted(error) from error
+            return function()
 
         self.thread.check_may_block()
         self.register()
@@ -123,8 +111,6 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
             try:
                 result: T = self._run(partial(self.perform, begin), self._serve, is_read=True)
                 return result
-            except _ReadInterrupted as interrupted:
-                raise interrupted.error from interrupted.error.__cause__
             finally:
                 self._busy_since = self._poll_clock()
         finally:

@@ -40,8 +40,9 @@ def test_a_read_raises_what_interrupts_its_deserializer(stage, method, kind):
     stage.fill(4, 2)
     with stage.member(value_deserializer=raising_once(kind, b"2")) as consumer:
         assert [each.offset for each in READS[method](consumer)] == [0, 1]
-        with pytest.raises(kind, match="injected"):
+        with pytest.raises(kind, match="injected") as raised:
             READS[method](consumer)
+        assert raised.value.__context__ is None
         consumer.commit()
         assert stage.committed() == 2
         assert [each.offset for each in READS[method](consumer)] == [2, 3]
