@@ -122,8 +122,9 @@ class Machine:
         (self._group / "cgroup.kill").write_text("1")
         self._supervisor.kill()
         self._supervisor.wait()
-        self.reader.__exit__()
+        # The machine ends only once the terminal's shells have reaped their killed commands.
         wait_until(lambda: "populated 0" in (self._group / "cgroup.events").read_text())
+        self.reader.__exit__()
         subprocess.run(["find", self._group, "-depth", "-type", "d", "-delete"], check=True)
 
     def print_journal(self) -> None:
