@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from minikafka.operations.cluster import list_brokers
@@ -10,7 +10,7 @@ from minikafka.operations.survey import Survey
 from minikafka.operations.topics import partition_name
 from minikafka_client import LogDirDescription, TopicPartition
 
-LogDirs = Mapping[int, list[LogDirDescription]]
+LogDirs = Mapping[int, Sequence[LogDirDescription]]
 
 
 class TopicSize(NamedTuple):
