@@ -49,6 +49,7 @@ from minikafka.server.node.banner import Addresses
 from minikafka.server.node.process import run_broker
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.presets import ALONE, DEV
+from minikafka.server.settings.safeguards import BROKER_FLUSH_COUNT
 
 BOUND_MS = 100
 PERIOD_S = 8
@@ -204,7 +205,8 @@ def many_groups(directory: str, count: int) -> float:
     ids = [f"console-consumer-{number}" for number in range(count)]
     offsets = [offset_commit.OffsetCommitRequestPartition(partition_index=0)]
     topics = [offset_commit.OffsetCommitRequestTopic(name="t", partitions=offsets)]
-    with running(directory) as broker:
+    # One connection's requests are flushed one by one, which would take most of the run's time.
+    with running(directory, f"{BROKER_FLUSH_COUNT}={2**63 - 1}") as broker:
         peer = broker.peer
         _create(peer, ["t"], 1)
         for kind in (0, 1):
