@@ -184,7 +184,7 @@ def test_damaged_result_file_is_reported_with_the_command_to_rerun(
 
 def test_flame_graph_omits_the_supervisor_and_imports() -> None:
     loop = "main (main.py:1);Runner.run (asyncio/runners.py:86)"
-    broker = f'process 2:"python broker-1.properties";{loop}'
+    broker = f'process 1:"python -m minikafka up";process 2:"python broker-1.properties";{loop}'
     stacks = broker_stacks(
         f'process 1:"python -m minikafka up";{loop} 50\n'
         f"{broker};load (<frozen importlib._bootstrap>:1) 50\n"
@@ -197,6 +197,13 @@ def test_flame_graph_omits_the_supervisor_and_imports() -> None:
         "serve (a.py:1): 75.0%": "350.0",
         "<lambda> (a.py:2): 50.0%": "700.0",
     }
+
+
+@pytest.mark.parametrize("command", ["python -m minikafka up", ""])
+def test_flame_graph_keeps_a_broker_whose_command_was_read_too_early(command: str) -> None:
+    processes = f'process 1:"python -m minikafka up";process 2:"{command}"'
+    stacks = broker_stacks(f"{processes};Runner.run (asyncio/runners.py:86);serve (a.py:1) 3\n")
+    assert stacks == {("process 2", "serve (a.py:1)"): 3}
 
 
 def test_claim_bounds_are_inclusive() -> None:

@@ -27,15 +27,18 @@ _THREAD_ENTRY: Final = re.compile(r"\((asyncio/runners|concurrent/futures/thread
 def broker_stacks(folded: str) -> Stacks:
     """Extract the stacks of running brokers from lines of the form `process;frame;frame count`.
 
-    Samples from other processes, from startup and from imports are dropped.
+    The brokers are the children of the first process. Samples from that process, from startup and
+    from imports are dropped.
     """
     stacks = Stacks()
     for line in folded.splitlines():
         stack, _, count = line.rpartition(" ")
         frames = stack.split(";")
-        broker = re.search(r"(broker-\d+)\.properties", stack)
+        child = re.search(r';(process \d+):"', stack)
         entries = [index for index, frame in enumerate(frames) if _THREAD_ENTRY.search(frame)]
-        if broker and entries and "importlib" not in stack:
+        if child and entries and "importlib" not in stack:
+            # py-spy keeps the parent's command line for a child that it has seen before `exec`.
+            broker = re.search(r"(broker-\d+)\.properties", stack) or child
             own = _EVENT_LOOP if "asyncio" in frames[entries[-1]] else "disk threads"
             stacks[broker[1], *(frames[entries[-1] + 1 :] or [own])] += int(count)
     return stacks
