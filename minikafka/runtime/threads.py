@@ -149,7 +149,7 @@ class ThreadFuture(Future[T]):
                 self.set_result(result)
 
     async def complete_from(self, begin: Callable[[], Awaitable[T]]) -> None:
-        """Do the same as `complete_with` for an async function, unless its task is cancelled."""
+        """Do the same as `complete_with` for an async function, unless cancelled or closed."""
         with suppress(InvalidStateError):
             try:
                 result = await begin()

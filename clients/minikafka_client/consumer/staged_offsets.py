@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial
+from typing import Any
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode
@@ -24,16 +25,19 @@ from minikafka_client.group_coordinator import (
 )
 
 
-def explicit_offsets(offsets: Mapping[TopicPartition, int]) -> dict[TopicPartition, OffsetAndEpoch]:
-    """Convert the offsets that the application passed to `send_offsets`, or raise ConfigError."""
+def explicit_offsets(offsets: Mapping[TopicPartition, Any], call: str) -> dict[TopicPartition, int]:
+    """Return the offsets that the application wants to commit, or raise ConfigError.
+
+    `call` is the form of that call without offsets, which the error recommends.
+    """
     if not hasattr(offsets, "items"):
         raise ConfigError(
-            f"the offsets are a {type(offsets).__name__}: call send_offsets(consumer), or also "
-            "pass {TopicPartition(record.topic, record.partition): record.offset + 1}"
+            f"cannot commit a {type(offsets).__name__}: call {call} without offsets, or pass "
+            "{TopicPartition(record.topic, record.partition): record.offset + 1}"
         )
     given = {as_topic_partition(each): offset for each, offset in offsets.items()}
     check_committable(given)
-    return {each: OffsetAndEpoch(offset) for each, offset in given.items()}
+    return given
 
 
 class StagedOffsets:

@@ -142,7 +142,7 @@ async def test_malformed_arguments_of_send_offsets_fail_the_transaction(world):
         Producer(world.bootstrap, transactional_id="x") as producer,
     ):
         for arguments, reason in [
-            ((consumer, [(FIRST, 1)]), "offsets are a list"),
+            ((consumer, [(FIRST, 1)]), "cannot commit a list"),
             ((consumer, {"t": 1}), "'t' is not a .topic, partition."),
             (([(FIRST, 1)], "g"), "needs a Consumer as its first argument, not a list"),
         ]:
