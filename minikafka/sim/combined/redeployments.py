@@ -18,6 +18,7 @@ from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
 from minikafka.sim.cluster.deployment import PORTS, Security
 from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.cluster.quorum_health import describe_unhealthy_quorum
 from minikafka.sim.combined.storage_faults import stopped_broker
 from minikafka.sim.combined.world import Action, World
 from minikafka.sim.loop import SimLoop
@@ -203,7 +204,11 @@ async def switch_listeners(world: World, random: Random) -> None:
     """
     choices = world.deployment.choices.values()
     step = 1 if max(each.security for each in choices) < Security.USED or random() < 0.4 else -1
+    # Without pre-votes, voters cannot find a listener that the voter set does not have yet.
+    is_careful = world.cluster.parameters.dynamic_voters and "no pre-votes" in world.parts
     for _ in range(pick(random, (1, 2))):
+        if is_careful and describe_unhealthy_quorum(world.cluster):
+            return
         stages = [each.security for each in choices]
         number = (min(stages) if step > 0 else max(stages)) + step
         stage = Security(max(Security.PLAINTEXT, min(number, Security.REQUIRED)))

@@ -15,7 +15,7 @@ from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES
 from minikafka.sim.cluster.log_files import segments
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.topologies import format_data_directory
-from minikafka.sim.cluster.watcher import directories_of
+from minikafka.sim.cluster.watcher import directories_of, replicas_of
 from minikafka.sim.combined.world import World
 from minikafka.sim.device import Fault, SimDevice
 from minikafka.sim.inode import FileNode
@@ -47,11 +47,14 @@ Strike = Callable[[World, BrokerNode, str, Random], None]
 
 def _has_failed_repair(node: BrokerNode) -> bool:
     """Return whether a log directory is offline, and holds an unfinished copy of a log."""
-    online = [each.path for each in directories_of(node.broker)] if node.broker else DATA_DIRS
+    # A broker already repairs its replicas while it waits to be unfenced.
+    if node.broker is None or replicas_of(node.broker) is None:
+        return False
+    online = [each.path for each in directories_of(node.broker)]
     return any(
         name.endswith("-future")
         for path in DATA_DIRS
-        if path not in online and node.is_serving
+        if path not in online
         for name in node.disk.names.directory(path).names
     )
 

@@ -63,6 +63,14 @@ def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
     assert outcome.acknowledged > 0
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "seed", [111301053, 111301216], ids=["repair fails in a start", "listeners without pre-votes"]
+)
+def test_the_simulated_operator_takes_the_documented_steps(seed: int) -> None:
+    assert run_combined(seed).violations == []
+
+
 @pytest.mark.parametrize("is_stuck", [False, True])
 def test_the_audit_may_read_slowly_but_must_advance(is_stuck, monkeypatch) -> None:
     async def fetch_slowly(replica, client, offset, max_bytes, fetch=audit.Replica.fetch):
