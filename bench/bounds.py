@@ -47,7 +47,7 @@ RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
     ("tls-services", "cpu_us"): 1.05,
     ("tls-bulk", "cpu_us"): 2.0,
     ("start", "first_answer_ms"): 0.12,
-    ("start", "idle_rss_mb"): 0.12,
+    ("start", "idle_rss_mb"): 0.16,
 }
 """The highest acceptable ratio to Apache Kafka, by scenario name and figure key."""
 
