@@ -396,7 +396,7 @@ def test_calls_of_other_libraries_name_ours(stage, caplog):
             (lambda: producer.flush(timeout=10), "timeout_ms, in milliseconds"),
             (lambda: consumer.poll(1.0), "max_records=..., timeout_ms=..."),
             (lambda: consumer.subscribe(["a"], on_assign=print), "on_assigned"),
-            (lambda: consumer.commit(next(consumer)), "without arguments"),
+            (lambda: consumer.commit(next(consumer)), "without offsets"),
         ):
             with pytest.raises((AttributeError, TypeError, sdk.ConfigError), match=advice):
                 call()
