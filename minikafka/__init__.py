@@ -32,4 +32,4 @@ Most modules are internal. docs/reference/guarantees.md#stable-interfaces lists 
 PYTEST_DONT_REWRITE: else pytest warns if this was imported before it found our plugin.
 """
 
-__version__ = "0.14.0"
+__version__ = "0.15.0.dev0"
