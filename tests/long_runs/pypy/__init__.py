@@ -1,1 +1,0 @@
-"""Tests brokers that run on PyPy, with clients that run on CPython: `make pypy`."""
