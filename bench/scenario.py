@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import ClassVar, Generic, Protocol, TypeVar
+from typing import ClassVar, Protocol, TypeVar
 
 from harness.brokers.broker import RunningBroker
 from harness.brokers.cluster import RunningCluster
@@ -38,7 +38,7 @@ class ReportedScenario(Protocol):
     figures: tuple[Figure, ...]
 
 
-class BaseScenario(ABC, Generic[Brokers]):
+class BaseScenario[Brokers: (RunningBroker, RunningCluster)](ABC):
     """A workload that runs once per round on a broker or a cluster.
 
     Between rounds, a subclass may keep state, such as topics, for each Kafka implementation.

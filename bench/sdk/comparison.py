@@ -178,7 +178,7 @@ async def cpu_rows(
                 )
                 costs[name].append(await variants[name].measure(load))
     return [
-        Row(what, name, us, list(map(truediv, us, costs[baseline])), baseline)
+        Row(what, name, us, list(map(truediv, us, costs[baseline], strict=False)), baseline)
         for name, us in costs.items()
     ]
 
@@ -190,7 +190,7 @@ async def blocking_rows(bootstrap: str, rounds: int) -> list[Row]:
         measured = await cpu_rows(what, variants, bootstrap, rounds)
         costs = {row.client: row.rounds_us for row in measured}
         for baseline in (KAFKA_PYTHON, ASYNCIO):
-            ratios = list(map(truediv, costs[BLOCKING], costs[baseline]))
+            ratios = list(map(truediv, costs[BLOCKING], costs[baseline], strict=False))
             rows.append(Row(what, BLOCKING, costs[BLOCKING], ratios, baseline))
         rows += measured
     return rows
@@ -223,7 +223,13 @@ async def rebalance_rows(bootstrap: str, rounds: int) -> list[Row]:
                 group = f"bench-sdk-{uuid4().hex[:12]}"
                 us.append(await services.rebalance(bootstrap, topics[:count], group))
     return [
-        Row("rebalance", f"{count} topics", us, list(map(truediv, us, costs[50])), "50 topics")
+        Row(
+            "rebalance",
+            f"{count} topics",
+            us,
+            list(map(truediv, us, costs[50], strict=False)),
+            "50 topics",
+        )
         for count, us in costs.items()
     ]
 

@@ -41,7 +41,7 @@ def _is_old_coroutine(function: object) -> bool:
     return code is not None and bool(code.co_flags & inspect.CO_ITERABLE_COROUTINE)
 
 
-async def call_hook(hook: Callable[[T], object], argument: T) -> None:
+async def call_hook[T](hook: Callable[[T], object], argument: T) -> None:
     """Call the application's callback `hook` with `argument`, and await the result if it is
     awaitable.
 

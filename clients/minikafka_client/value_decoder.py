@@ -45,6 +45,6 @@ def decode_values(body: bytes, count: int) -> list[bytes | None] | None:
                 return None
             values.append(value)
             at = stop
-    except (MalformedRecordError, IndexError):
+    except MalformedRecordError, IndexError:
         return None
     return values if at == len(body) and count >= 0 else None

@@ -7,13 +7,13 @@ raises AuthenticationFailed if a reply is invalid.
 import hmac
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Generator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.scram import MIN_ITERATIONS, SCRAM_BY_NAME
 from minikafka.runtime.entropy import new_nonce
 
-Exchange: TypeAlias = Generator[bytes, bytes, None]
+type Exchange = Generator[bytes, bytes]
 
 _ITERATIONS: Final = range(MIN_ITERATIONS, 65_537)
 """The range of SCRAM iteration counts that the client accepts from a broker. Fewer iterations would
@@ -108,7 +108,7 @@ def _parse_challenge(message: bytes) -> tuple[bytes, bytes, int]:
     fields = {field[:2]: field[2:] for field in message.split(b",")}
     try:
         nonce, salt, iterations = fields[b"r="], b64decode(fields[b"s="]), int(fields[b"i="])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise AuthenticationFailed("the broker's SCRAM challenge is malformed") from None
     if iterations not in _ITERATIONS:
         raise AuthenticationFailed(

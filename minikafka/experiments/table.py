@@ -56,7 +56,7 @@ class Table:
     columns: Mapping[str, str]
     rows: Sequence[Row]
 
-    def where(self, **cells: Cell) -> "Table":
+    def where(self, **cells: Cell) -> Table:
         """Return a table of the rows that have the given value in each given column."""
         return Table(self.columns, [row for row in self.rows if cells.items() <= row.items()])
 
@@ -68,7 +68,7 @@ class Table:
         found = self.where(**dict(zip(self.columns, settings, strict=False))).rows
         return Figures(found[0] if found else dict.fromkeys(self.columns, math.nan))
 
-    def relabeled(self, labels: Mapping[str, str]) -> "Table":
+    def relabeled(self, labels: Mapping[str, str]) -> Table:
         """Return a copy of the table with different texts in its cells.
 
         If a cell starts with a key of `labels`, that prefix is replaced by the key's value.

@@ -63,7 +63,7 @@ async def why_transactions_are_hidden(survey: Survey) -> str | None:
     return None
 
 
-async def list_from_coordinators(
+async def list_from_coordinators[T](
     survey: Survey, topic: str, item_name: str, call: Callable[[int, float], Awaitable[list[T]]]
 ) -> list[T]:
     """List groups or transactions by running the request `call(broker_id, timeout_ms)` on every
@@ -98,7 +98,7 @@ async def list_from_coordinators(
     return [each for of_broker in listed.values() for each in of_broker]
 
 
-async def _list_once(
+async def _list_once[T](
     survey: Survey, topic: str, call: Callable[[int, float], Awaitable[list[T]]]
 ) -> tuple[dict[int, list[T]], dict[int, int]]:
     """Return each broker's list, and the leader of each partition that no list covers.

@@ -94,7 +94,7 @@ class PlanRun:
                 self.round_number += 1
                 if not await self._finish(await self._start(planned), on_poll):
                     break
-        except (OperationError, asyncio.CancelledError):
+        except OperationError, asyncio.CancelledError:
             if self._throttled and not self.running:
                 await self._unthrottle(selected)
             raise

@@ -66,7 +66,7 @@ async def start_with_throttle(
     try:
         await _set_throttle(survey, moves, bytes_per_s)
         await start_moves(survey, moves)
-    except (ClientError, asyncio.CancelledError):
+    except ClientError, asyncio.CancelledError:
         both = [*earlier, *moves]
         for message in await remove_throttles(survey, {m.topic_partition for m in both}, both):
             warn(message)
@@ -272,7 +272,7 @@ async def _remove_markers(survey: Survey, wildcards: Iterable[tuple[str, str]]) 
         )
 
 
-async def _unless_deleted(
+async def _unless_deleted[T](
     call: Callable[[str, float], Awaitable[T]], topic: str, timeout_ms: float
 ) -> T | None:
     """Run a request about a topic, and return None if the topic no longer exists."""

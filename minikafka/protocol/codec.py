@@ -43,7 +43,7 @@ _decoders: dict[tuple[type[Message], int], Any] = {}
 _encoders: dict[tuple[type[Message], int], Encode] = {}
 
 
-def decoder(cls: type[M], version: int) -> Decode[M]:
+def decoder[M: Message](cls: type[M], version: int) -> Decode[M]:
     """Return the compiled decoder for one version of a message class."""
     found = _decoders.get((cls, version))
     if found is None:
@@ -59,7 +59,7 @@ def _limited(cls: type[Message], version: int, max_elements: int, in_steps: bool
     return DecoderCompiler(cls, version, max_elements, in_steps=in_steps).write().compile()
 
 
-def limited_decoder(cls: type[M], version: int, max_elements: int) -> Decode[M]:
+def limited_decoder[M: Message](cls: type[M], version: int, max_elements: int) -> Decode[M]:
     """Return a decoder that raises TooManyElements if a message has more than `max_elements`
     elements, such as array items and tagged fields.
 
@@ -70,7 +70,7 @@ def limited_decoder(cls: type[M], version: int, max_elements: int) -> Decode[M]:
     return decode
 
 
-def decode_in_steps(
+def decode_in_steps[M: Message](
     cls: type[M], version: int, buffer: Buffer, position: int, max_elements: int
 ) -> Generator[None, None, tuple[M, int]]:
     """Return a generator that decodes one message and yields after each array element, so that the
@@ -93,7 +93,9 @@ def encoder(cls: type[Message], version: int) -> Encode:
     return found
 
 
-def decode(cls: type[M], version: int, buffer: Buffer, position: int = 0) -> tuple[M, int]:
+def decode[M: Message](
+    cls: type[M], version: int, buffer: Buffer, position: int = 0
+) -> tuple[M, int]:
     """Decode one message, and return the message and the buffer position at which it ends.
 
     Fields that hold record batches are views of the buffer. All other fields are copied.

@@ -33,7 +33,7 @@ def to_json(message: Struct, version: int) -> dict[str, Any]:
     return out
 
 
-def from_json(cls: type[S], version: int, data: dict[str, Any]) -> S:
+def from_json[S: Struct](cls: type[S], version: int, data: dict[str, Any]) -> S:
     """Build a message from its JSON form. Missing fields get their default values."""
     message = cls()
     for field in fields_of(cls):

@@ -124,7 +124,7 @@ class PackedFetchCodec:
         body = bytes(buffer)
         try:
             topics, end = self._split(body, topics_at)
-        except (ValueError, IndexError, StructError, MalformedMessage):
+        except ValueError, IndexError, StructError, MalformedMessage:
             return self._decode(buffer, position)
         before = body[position:topics_at] + self._count(0)
         request, size = self._decode(before + body[end:])

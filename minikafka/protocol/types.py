@@ -19,7 +19,7 @@ created.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeAlias, cast, dataclass_transform
+from typing import TYPE_CHECKING, Any, ClassVar, Final, cast, dataclass_transform
 from uuid import UUID
 
 from minikafka.protocol.schema import FOREVER, FRESH, fields_of
@@ -68,21 +68,21 @@ __all__ = [
     "until",
 ]
 
-Bool: TypeAlias = bool
-Int8: TypeAlias = int
-Int16: TypeAlias = int
-Uint16: TypeAlias = int
-Int32: TypeAlias = int
-Uint32: TypeAlias = int
-Int64: TypeAlias = int
-Float64: TypeAlias = float
-String: TypeAlias = str
-Bytes: TypeAlias = bytes  # Any Buffer can be encoded, and decoding returns bytes.
-Uuid: TypeAlias = UUID
-Buffer: TypeAlias = bytes | bytearray | memoryview
+type Bool = bool
+type Int8 = int
+type Int16 = int
+type Uint16 = int
+type Int32 = int
+type Uint32 = int
+type Int64 = int
+type Float64 = float
+type String = str
+type Bytes = bytes  # Any Buffer can be encoded, and decoding returns bytes.
+type Uuid = UUID
+type Buffer = bytes | bytearray | memoryview
 # Record batches, which the codec treats as opaque. Decoding returns a memoryview of the input.
-Records: TypeAlias = "Buffer | Region"
-TopicPartition: TypeAlias = tuple[str, int]
+type Records = "Buffer | Region"
+type TopicPartition = tuple[str, int]
 
 ZERO_UUID: Final = UUID(int=0)
 

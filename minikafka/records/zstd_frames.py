@@ -41,7 +41,7 @@ def largest_content(data: Buffer) -> int:
                 at += _UINT32.size + _UINT32.unpack_from(data, at)[0]
             else:
                 raise CorruptRecordError("zstd: unknown frame type")
-    except (IndexError, StructError):
+    except IndexError, StructError:
         raise CorruptRecordError("zstd: the frame is truncated") from None
     if at > len(data):
         raise CorruptRecordError("zstd: the frame is truncated")

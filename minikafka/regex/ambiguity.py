@@ -26,7 +26,7 @@ def is_unambiguous(tree: Node, alphabet: str) -> bool:
         compiled = Compiler(Sequence([ANY_TEXT, tree]), PROGRAM_MAX)
         compiled.run()
         _Paths(compiled.program, alphabet).explore(compiled.start)
-    except (_AmbiguousError, PatternError):
+    except _AmbiguousError, PatternError:
         return False
     return True
 

@@ -7,7 +7,7 @@ matches.
 from __future__ import annotations
 
 from enum import IntFlag
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from minikafka.regex.characters import CharacterSet, Union
 
@@ -61,7 +61,7 @@ class Repeat(NamedTuple):
     most: int | None
 
 
-Node: TypeAlias = Character | Anchor | Sequence | Choice | Repeat
+type Node = Character | Anchor | Sequence | Choice | Repeat
 
 ANY_TEXT = Repeat(Character(Union([], is_negated=True)), 0, None)
 """The prefix that turns a match at the start of a text into a search."""

@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable
 from functools import lru_cache, partial
 from re import _compiler, _parser  # type: ignore[attr-defined]  # `re` has no public syntax tree.
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from minikafka.regex.ambiguity import is_unambiguous
 from minikafka.regex.characters import Ranges, Union
@@ -37,7 +37,7 @@ _ASCII: Final = "".join(map(chr, range(128)))
 _NOT_ASCII: Final = "\x80"
 """The character that stands for all characters beyond ASCII in a `_Model`."""
 
-_Positions: TypeAlias = Callable[[str], Iterable[int]]
+type _Positions = Callable[[str], Iterable[int]]
 
 
 def is_safe_for_re(pattern: str, length: int, *, is_ascii: bool) -> bool:

@@ -22,7 +22,7 @@ class DiskSpace(NamedTuple):
     free_inodes: int = 0
     total_inodes: int = 0
 
-    def or_unlimited(self) -> "DiskSpace":
+    def or_unlimited(self) -> DiskSpace:
         """Return this space, or ample space if the file system reports no size.
 
         Only a failed write can show that such a file system is full.

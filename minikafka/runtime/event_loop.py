@@ -21,7 +21,7 @@ else:
 T = TypeVar("T")
 
 
-def run_in_new_loop(work: Coroutine[Any, Any, T], *, prefers_uvloop: bool = False) -> T:
+def run_in_new_loop[T](work: Coroutine[Any, Any, T], *, prefers_uvloop: bool = False) -> T:
     """Run a coroutine in a new event loop, as `asyncio.run` does. The loop is uvloop if
     `prefers_uvloop` is true and uvloop is installed.
     """

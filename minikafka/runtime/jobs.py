@@ -14,11 +14,11 @@ Abandoned work is closed at once, so its `finally` blocks do not wait for the ga
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
-from typing import Generic, Protocol, TypeAlias
+from typing import Generic, Protocol
 
 from minikafka.runtime.slices import ResultT, Steps, Wait, is_slice_over, slice_clock_ns
 
-Schedule: TypeAlias = Callable[[Callable[[], None]], object]
+type Schedule = Callable[[Callable[[], None]], object]
 """Arranges for a function to be called later, as `Turns.add` does."""
 
 

@@ -187,7 +187,7 @@ class _LoopRunner(Waiter):
         self._loop.run_until_complete(asyncio.sleep(0.001))
 
 
-def finish_call(future: Future[T]) -> T:
+def finish_call[T](future: Future[T]) -> T:
     """Wait for a call's result. Cancel the call if Ctrl-C or a timeout interrupts the wait."""
     try:
         return result_of(future)

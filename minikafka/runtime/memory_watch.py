@@ -87,7 +87,7 @@ class MemoryWatch:
         used_bytes = private_memory_bytes()
         return None if used_bytes is None else MemoryUsage(used_bytes, self._limit_bytes)
 
-    def __enter__(self) -> "MemoryWatch":
+    def __enter__(self) -> MemoryWatch:
         self._running.acquire()
         with suppress(RuntimeError):  # A node at its limit of threads can serve without warnings.
             Thread(target=self._run, name="minikafka-memory", daemon=True).start()

@@ -27,7 +27,7 @@ async def let_loop_poll() -> None:
     await asyncio.sleep(0)
 
 
-def _complete(turned: "asyncio.Future[None]") -> None:
+def _complete(turned: asyncio.Future[None]) -> None:
     if not turned.done():
         turned.set_result(None)
 

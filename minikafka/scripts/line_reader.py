@@ -50,7 +50,7 @@ class LineReader:
                 raise LineError(f"{first} and {second} may not be equal")
         try:
             self._between_headers = re.compile(self._separators["headers.separator"])
-        except (re.error, RecursionError, OverflowError):
+        except re.error, RecursionError, OverflowError:
             raise LineError("headers.separator is not a valid regular expression") from None
 
     def parse(self, line: str) -> Line:

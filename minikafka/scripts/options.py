@@ -160,5 +160,5 @@ def topic_pattern(text: str) -> re.Pattern[str]:
     """
     try:
         return re.compile(text.replace(",", "|").replace(" ", "").strip("\"'"))
-    except (re.error, RecursionError, OverflowError):
+    except re.error, RecursionError, OverflowError:
         raise UsageError(f"{text} is an invalid regex.") from None

@@ -159,7 +159,7 @@ def _values(options: Namespace, random: Random) -> Iterator[bytes]:
     print(f"Reading payloads from: {path.absolute()}")
     try:
         pattern = re.compile(delimiter.encode())
-    except (re.error, RecursionError, OverflowError):
+    except re.error, RecursionError, OverflowError:
         raise UsageError(f"{delimiter} is an invalid regex.") from None
     payloads = pattern.split(path.read_bytes())[:: pattern.groups + 1]
     if not payloads[-1]:

@@ -42,7 +42,7 @@ class SimServer(asyncio.AbstractServer):
     """
 
     def __init__(
-        self, network: "Network", process: Process, factory: Factory, address: tuple[str, int]
+        self, network: Network, process: Process, factory: Factory, address: tuple[str, int]
     ) -> None:
         self.process = process
         self.factory = factory

@@ -19,7 +19,7 @@ from minikafka.sim.disk import SimDisk
 
 T = TypeVar("T")
 
-PROCESS: Final[ContextVar["Process"]] = ContextVar("sim_process")
+PROCESS: Final[ContextVar[Process]] = ContextVar("sim_process")
 
 _WALL_START_NS: Final = 1_700_000_000 * 1_000_000_000
 _SLICE_S: Final = 0.00005
@@ -31,16 +31,16 @@ class LoopServices(Protocol):
     """
 
     now: float
-    machines: "dict[str, Machine]"
+    machines: dict[str, Machine]
 
     def stream(self, purpose: str) -> Random: ...
     def note(self, *event: object) -> None: ...
     def at(self, moment: float, callback: Callable[..., object], *args: object) -> None: ...
-    def post(self, process: "Process", callback: Callable[..., object], *args: object) -> None: ...
-    def enqueue(self, process: "Process") -> None: ...
-    def dequeue(self, process: "Process") -> None: ...
-    def reap(self, process: "Process") -> None: ...
-    def end_connections(self, process: "Process", *, reset: bool) -> None: ...
+    def post(self, process: Process, callback: Callable[..., object], *args: object) -> None: ...
+    def enqueue(self, process: Process) -> None: ...
+    def dequeue(self, process: Process) -> None: ...
+    def reap(self, process: Process) -> None: ...
+    def end_connections(self, process: Process, *, reset: bool) -> None: ...
     def create_task(self, coro: Coroutine[Any, Any, T]) -> asyncio.Task[T]: ...
     def call_exception_handler(self, context: dict[str, Any]) -> None: ...
 
@@ -67,7 +67,7 @@ class SimHandle(asyncio.TimerHandle):
         callback: Callable[..., object],
         args: tuple[object, ...],
         context: Context | None,
-        process: "Process | None",
+        process: Process | None,
         when_s: float = 0.0,
     ) -> None:
         self.callback: Callable[..., object] | None = callback
@@ -105,7 +105,7 @@ class Process:
         signal_handlers: The handler of each signal, in the form that `signal.signal` accepts.
     """
 
-    def __init__(self, loop: LoopServices, machine: "Machine") -> None:
+    def __init__(self, loop: LoopServices, machine: Machine) -> None:
         self.loop = loop
         self.machine = machine
         self.dead = False

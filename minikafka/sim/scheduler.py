@@ -214,7 +214,7 @@ class Scheduler:
         self.current = process
         try:
             context.run(callback, *handle.args)
-        except (SystemExit, KeyboardInterrupt):
+        except SystemExit, KeyboardInterrupt:
             raise
         except BaseException as error:  # noqa: BLE001  # a loop outlives its callbacks
             self.failed(process, handle, error)

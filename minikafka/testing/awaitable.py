@@ -25,13 +25,13 @@ def running_library() -> str | None:
     for library, module, function in probes:
         try:
             getattr(sys.modules[module], function)()
-        except (KeyError, RuntimeError):
+        except KeyError, RuntimeError:
             continue
         return library
     return None
 
 
-async def in_thread(call: Callable[[], T]) -> T:
+async def in_thread[T](call: Callable[[], T]) -> T:
     """Run a blocking call in a worker thread, so that the caller's event loop keeps running."""
     abandoned, context = threading.Event(), copy_context()
     context.run(_ABANDONED.set, abandoned)
@@ -54,7 +54,7 @@ def is_abandoned() -> bool:
     return abandoned is not None and abandoned.is_set()
 
 
-def awaitable(
+def awaitable[**P, T](
     method: Callable[Concatenate[Any, P], T],
 ) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
     """Wrap a blocking method as a coroutine method of a wrapper class. The coroutine runs `method`

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
-from typing import Any, Final, Generic, TypeVar, overload
+from typing import Any, Final, TypeVar, overload
 
 from minikafka.testing.client_types import (
     BlockingAdmin,
@@ -28,7 +28,7 @@ request that gets no response uses up that whole timeout before it fails.
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
 
-class Connection(Generic[Blocking, Client]):
+class Connection[Blocking, Client]:
     """The context manager that `connect` returns.
 
     `with` and `async with` yield the same object, and differ only in its static type. `with` gives

@@ -35,7 +35,7 @@ def error_named(name: str | int) -> ErrorCode:
     return code
 
 
-def _member(members: type[Member], name: str | int, what: str) -> Member:
+def _member[Member: IntEnum](members: type[Member], name: str | int, what: str) -> Member:
     wanted = str(name).replace("_", "").upper()
     for member in members:
         if name == member or wanted == member.name.replace("_", ""):

@@ -265,7 +265,7 @@ class Simulation:
             self._failure = error
             self._loop.stop()
 
-    async def _play(self, scenario: "Scenario") -> None:
+    async def _play(self, scenario: Scenario) -> None:
         await self._cluster.start(stagger_s=0.01)
         await self._brokers_are_up()
         self._admin = Admin(self.bootstrap)
@@ -273,7 +273,7 @@ class Simulation:
         await scenario(self)
         self._loop.stop()
 
-    def _run(self, scenario: "Scenario", timeout_s: float) -> BaseException | None:
+    def _run(self, scenario: Scenario, timeout_s: float) -> BaseException | None:
         """Run `scenario` until it returns or anything fails, and return the first failure."""
         loop = self._loop
         loop.set_exception_handler(

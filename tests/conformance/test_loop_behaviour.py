@@ -103,7 +103,7 @@ class Buffered(asyncio.BufferedProtocol):
         self.lost.set_result(error)
 
 
-async def connect(server: Callable[[], P]) -> tuple[Recorder, P]:
+async def connect[P: asyncio.BaseProtocol](server: Callable[[], P]) -> tuple[Recorder, P]:
     """Open a connection, and return the protocols of the client and the server."""
     loop = asyncio.get_running_loop()
     accepted: list[P] = []

@@ -50,7 +50,7 @@ class Project:
         self._imported: dict[str, set[str]] = {}
         self._reached: dict[str, set[str]] = {}
 
-    def module(self, path: str) -> "Module":
+    def module(self, path: str) -> Module:
         """Parse the file at `path`."""
         return Module(self, path, self._sources[path])
 

@@ -23,7 +23,7 @@ class WaitTimedOut(AssertionError):
     """The condition did not become true within the timeout."""
 
 
-def wait_until(
+def wait_until[T](
     probe: Callable[[], T],
     accept: Callable[[T], object] = bool,
     *,
@@ -54,7 +54,7 @@ def wait_until(
 
 
 @overload
-async def eventually(
+async def eventually[T](
     probe: Callable[[], Awaitable[T]],
     accept: Callable[[T], object] = ...,
     *,
@@ -64,7 +64,7 @@ async def eventually(
     tolerate: Tolerated = ...,
 ) -> T: ...
 @overload
-async def eventually(
+async def eventually[T](
     probe: Callable[[], T],
     accept: Callable[[T], object] = ...,
     *,

@@ -164,14 +164,14 @@ class Contents:
         self.compacted = {key: shown for key, shown in last.items() if shown.value is not None}
         self.groups = {group: committed(bootstrap, group, "segments") for group in GROUPS}
 
-    def check_continues(self, earlier: "Contents") -> None:
+    def check_continues(self, earlier: Contents) -> None:
         """Assert that no record of `earlier` is missing or changed."""
         for topic, shown in earlier.topics.items():
             found = set(self.topics[topic])
             lost = [record for record in shown if record not in found]
             assert not lost, f"{topic}: {len(lost)} of {len(shown)} are gone, first {lost[0]}"
 
-    def check_same(self, earlier: "Contents") -> None:
+    def check_same(self, earlier: Contents) -> None:
         """Assert that the contents are exactly those of `earlier`."""
         self.check_continues(earlier)
         for topic, shown in earlier.topics.items():

@@ -44,7 +44,7 @@ async def admitted_authorities():
             own = Identity("CN=client", authority).write_pem(Path("client.pem"))
             try:
                 await listener.principal(client_context(ROOT, own))
-            except (ssl.SSLError, ConnectionError, EOFError):
+            except ssl.SSLError, ConnectionError, EOFError:
                 continue
             found.append(authority)
     return found

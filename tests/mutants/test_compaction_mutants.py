@@ -211,7 +211,7 @@ def runs_until_failure(first: int) -> int | None:
         for number in range(RUNS_MAX):
             try:
                 runner.run(story(Random(first + number)))
-            except (AssertionError, CorruptLogError):
+            except AssertionError, CorruptLogError:
                 return number + 1
     return None
 

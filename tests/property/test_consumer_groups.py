@@ -69,7 +69,7 @@ class NewClient:
         if self.member.epoch > 0:
             self.member.beat(member_epoch=-1)
 
-    def restart(self, name: str) -> "NewClient":
+    def restart(self, name: str) -> NewClient:
         """Leave temporarily as a static member, and return a client with a new member id."""
         if self.member.epoch > 0:
             self.member.beat(member_epoch=-2)

@@ -54,7 +54,7 @@ class Process:
         assert_matches_replay(self.log)
         return self.log.log_start_offset, self.log.log_end_offset, rows(self.log)
 
-    def crash(self, *, power: bool) -> "Process":
+    def crash(self, *, power: bool) -> Process:
         self.disk.heal()
         self.disk.crash(power)
         return Process(self.disk)

@@ -59,7 +59,7 @@ class World:
     def __init__(self, seed):
         random = self.random = Random(seed)
         borders = sorted({0, SIZE, *random.sample(range(SIZE), 30)})
-        batches = list(map(range, borders, borders[1:]))
+        batches = list(map(range, borders, borders[1:], strict=False))
         self.log = [each for each in batches[:-1] if random.random() > 0.1] + batches[-1:]
         self.aborted = {n for each in self.log if random.random() < 0.15 for n in each}
         self.real = {n for each in self.log for n in each if random.random() > 0.2} - self.aborted

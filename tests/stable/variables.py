@@ -127,7 +127,7 @@ def _effective(
         try:
             if react({key: value for key, value in example.items() if key != name}) != complete:
                 yield name
-        except (SettingError, UsageError):
+        except SettingError, UsageError:
             yield name
 
 

@@ -134,7 +134,7 @@ class UndeliveredReporter:
     def _report(self, record: UndeliveredRecord, size_bytes: int, delivery: Delivery) -> None:
         try:
             self._callback(record)
-        except (Exception, SystemExit):  # The other records must still be reported.
+        except Exception, SystemExit:  # The other records must still be reported.
             logger.exception("on_undelivered raised an exception for a record of %s", record.topic)
             if delivery.index not in delivery.batch.examined:
                 self.on_unsaved(record.error)

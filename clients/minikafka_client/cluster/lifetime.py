@@ -136,7 +136,7 @@ def _needs_async(statement: str) -> TypeError:
     )
 
 
-async def shared_result(task: asyncio.Task[T]) -> T:
+async def shared_result[T](task: asyncio.Task[T]) -> T:
     """Wait for a task that several callers share, and return its result.
 
     Cancelling one caller does not cancel the task. Raise the task's exception, or Closed if the

@@ -6,13 +6,12 @@ that the caller asked for, the function raises the error from `unsupported`.
 """
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.types import Message
 from minikafka_client.errors import BrokerError
 
-Request: TypeAlias = Message | Callable[[int], Message]
+type Request = Message | Callable[[int], Message]
 
 
 def unsupported(api: str, what: str) -> BrokerError:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.stalls import StallWatch
@@ -22,7 +22,7 @@ _ADVICE: Final = (
 )
 
 
-class WaitTimer(Generic[PartitionT]):
+class WaitTimer[PartitionT]:
     """Measures for how long each partition has been waiting at the same offset.
 
     The duration of a `Stall` would not do, because it includes earlier waits for other reasons.

@@ -42,7 +42,7 @@ class OpenTelemetryTracer:
         client_id: str | None = None,
         group: str | None = None,
         server: tuple[str, int] | None = None,
-    ) -> "ClientTracer":
+    ) -> ClientTracer:
         """Return a view of this tracer that adds a client's identity to its spans.
 
         Producers and services call this method themselves.

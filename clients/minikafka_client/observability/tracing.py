@@ -7,12 +7,12 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeGuard, runtime_checkable
+from typing import Any, Final, NamedTuple, Protocol, TypeGuard, runtime_checkable
 
 from minikafka.runtime.entropy import random_source
 from minikafka_client.serialization.interfaces import RecordLike
 
-Header: TypeAlias = tuple[str, bytes | None]
+type Header = tuple[str, bytes | None]
 
 _TRACEPARENT: Final = (
     r"(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?"

@@ -85,7 +85,7 @@ class ExplainsMethods:
             return object.__getattribute__(self, name)
 
 
-def explains_arguments(method: F) -> F:
+def explains_arguments[F: Callable[..., Any]](method: F) -> F:
     """Add advice to the TypeError for arguments that a blocking method does not take."""
 
     @wraps(method)
@@ -115,7 +115,7 @@ def _check_arguments(
         raise TypeError(f"{method.__qualname__}(): {error}: {advice}") from None
 
 
-def warns_of_seconds(method: F) -> F:
+def warns_of_seconds[F: Callable[..., Any]](method: F) -> F:
     """Warn if a blocking method's only argument is a timeout that was probably meant as seconds."""
     explained, name = explains_arguments(method), method.__name__
 

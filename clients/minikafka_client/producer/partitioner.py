@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from random import Random
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 from minikafka_client.cluster import TopicInfo
 from minikafka_client.errors import ConfigError
@@ -24,12 +24,12 @@ from minikafka_client.producer.batch import ProducerBatch
 from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.record import check_partition
 
-Partitioner: TypeAlias = Callable[[bytes | None, list[int], list[int]], int]
+type Partitioner = Callable[[bytes | None, list[int], list[int]], int]
 """A function that takes the serialized key, all partition numbers, and the numbers of the
 partitions that have a leader, and returns a partition number. aiokafka uses the same signature.
 """
 
-PartitionerName: TypeAlias = Literal["murmur2_random", "consistent_random"]
+type PartitionerName = Literal["murmur2_random", "consistent_random"]
 """The built-in partitioners, under the names that librdkafka gives them."""
 
 _COMPARED_PARTITIONS: Final = 16

@@ -10,12 +10,12 @@ small records of that kind two to five times cheaper, but save nothing on `bench
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple, SupportsIndex, TypeAlias
+from typing import Final, NamedTuple, SupportsIndex
 
 from minikafka.records.builder import Headers
 from minikafka_client.errors import ConfigError
 
-HeadersLike: TypeAlias = Headers | Mapping[str, bytes | None]
+type HeadersLike = Headers | Mapping[str, bytes | None]
 """Headers as (name, value) pairs, in which a name may repeat, or as a mapping."""
 
 RECORD_OVERHEAD_BYTES: Final = 18

@@ -11,7 +11,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 from uuid import UUID
 
 from minikafka.channel.channel import Channel
@@ -39,7 +39,7 @@ from minikafka_client.producer.leaders import Leaders
 from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.response_handler import ResponseHandler
 
-_Batches: TypeAlias = dict[tuple[str, int], tuple[PartitionQueue, ProducerBatch]]
+type _Batches = dict[tuple[str, int], tuple[PartitionQueue, ProducerBatch]]
 """The batches of one Produce request, each with its partition's queue, by (topic, partition)."""
 
 _REQUEST_MAX_BYTES: Final = 1 << 20

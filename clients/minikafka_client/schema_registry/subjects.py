@@ -6,12 +6,11 @@ default context is written `:.context:subject`.
 
 import re
 from collections.abc import Callable
-from typing import TypeAlias
 
 from minikafka_client.errors import ConfigError
 from minikafka_client.serialization.interfaces import SerializationContext
 
-SubjectNameStrategy: TypeAlias = Callable[[SerializationContext, str | None], str]
+type SubjectNameStrategy = Callable[[SerializationContext, str | None], str]
 """A function that takes the serialization context and the record name, and returns the subject. The
 record name is the full name of an Avro or Protobuf type, the title of a JSON schema, or None.
 """

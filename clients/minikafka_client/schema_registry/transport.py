@@ -163,7 +163,7 @@ class Transport:
 def _read_response(where: str, status: int, content: bytearray) -> Any:
     try:
         document = json.loads(content)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         document = None
     if status < 300 and document is not None:
         return document

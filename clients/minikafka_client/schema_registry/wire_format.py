@@ -5,14 +5,14 @@ same prefix may be stored in a record header instead.
 """
 
 from collections.abc import Sequence
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeVar
 from uuid import UUID
 
 from minikafka_client.serialization.interfaces import Deserializer, SerializationContext
 
 T_co = TypeVar("T_co", covariant=True)
 
-SchemaId: TypeAlias = int | UUID
+type SchemaId = int | UUID
 
 ID_HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
 

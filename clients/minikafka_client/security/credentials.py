@@ -1,7 +1,7 @@
 """The credentials with which a client authenticates. Their `repr` never shows a secret."""
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 
 class OAuthToken(NamedTuple):
@@ -23,7 +23,7 @@ class OAuthToken(NamedTuple):
         return f"OAuthToken(..., expires_in_s={self.expires_in_s})"
 
 
-TokenProvider: TypeAlias = Callable[[], str | OAuthToken | Awaitable[str | OAuthToken]]
+type TokenProvider = Callable[[], str | OAuthToken | Awaitable[str | OAuthToken]]
 """The type of `sasl_token_provider`: a plain or async function that returns a token."""
 
 

@@ -13,7 +13,7 @@ F = TypeVar("F", bound=Callable[..., object])
 _MARK: Final = "_accepts_runs"
 
 
-def accepts_runs(prepare: F) -> F:
+def accepts_runs[F: Callable[..., object]](prepare: F) -> F:
     """Let a `prepare` method receive the payloads of a whole run of batches."""
     # The mark names its function, because `functools.wraps` copies it to a user's wrapper.
     setattr(prepare, _MARK, prepare)

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from minikafka.runtime.clock import real_time_s
 from minikafka_client.consumer import Stall
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.service.work import Work
 
-State: TypeAlias = Literal["new", "starting", "running", "draining", "stopped", "failed"]
+type State = Literal["new", "starting", "running", "draining", "stopped", "failed"]
 
 _TICK_S: Final = 1.0
 _FAILING_FOR_S: Final = 3.0

@@ -11,7 +11,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextvars import copy_context
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from minikafka.channel.backoff import Backoff
 from minikafka.runtime.entropy import random_source
@@ -36,7 +36,7 @@ from minikafka_client.service.work import ThreadCall, Work
 
 logger = logging.getLogger(__name__)
 
-Handler: TypeAlias = Callable[[ConsumerRecord[K, V]], Awaitable[object] | None]
+type Handler = Callable[[ConsumerRecord[K, V]], Awaitable[object] | None]
 """A plain or async function that processes one record. The record counts as finished when the
 function returns.
 """

@@ -6,14 +6,14 @@ from collections import deque
 from collections.abc import Hashable
 from dataclasses import dataclass
 from math import inf
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 from uuid import UUID
 
 from minikafka_client.fetched import ConsumerRecord, TopicPartition
 from minikafka_client.service.outages import Slowdown
 from minikafka_client.service.work import Work
 
-Order: TypeAlias = Literal["key", "partition", "none"]
+type Order = Literal["key", "partition", "none"]
 """The values of the `order` option, which selects the records of a partition that must be handled
 strictly in order.
 """

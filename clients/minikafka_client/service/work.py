@@ -24,7 +24,7 @@ class ThreadCall:
     result: Awaitable[None]
     ended: asyncio.Future[None]
 
-    def __await__(self) -> Generator[Any, None, None]:
+    def __await__(self) -> Generator[Any]:
         return self.result.__await__()
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from math import inf
-from typing import Final, TypeAlias
+from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client.cluster.metadata import UNKNOWN_TOPIC_ERRORS
@@ -55,7 +55,7 @@ class Lock:
         return BrokerError(ErrorCode.INVALID_RECORD_STATE, where, text)
 
 
-Acknowledgements: TypeAlias = dict[SharePartition, dict[Lock, AcknowledgeType]]
+type Acknowledgements = dict[SharePartition, dict[Lock, AcknowledgeType]]
 
 
 class Outbox:

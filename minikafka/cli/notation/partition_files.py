@@ -143,7 +143,7 @@ def partitions_document(name: str, values: Mapping[TopicPartition, object]) -> d
     }
 
 
-def _read(path: str, entries_of: Callable[[str], T]) -> T:
+def _read[T](path: str, entries_of: Callable[[str], T]) -> T:
     content = sys.stdin.buffer.read() if path == "-" else Path(path).read_bytes()
     try:
         return entries_of(decode_text(content))
@@ -153,7 +153,7 @@ def _read(path: str, entries_of: Callable[[str], T]) -> T:
         raise ToolError(f"{path}: {error}") from None
 
 
-def _checked(
+def _checked[T](
     path: str, entries: Iterable[_Entry], parse: Callable[[Any], T]
 ) -> dict[TopicPartition, T]:
     found: dict[TopicPartition, T] = {}

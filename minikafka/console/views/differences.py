@@ -40,7 +40,7 @@ def differences(old: list[str], new: list[str]) -> list[Line]:
 
 
 def _common_count(old: list[str], new: list[str]) -> int:
-    return sum(takewhile(bool, map(str.__eq__, old, new)))
+    return sum(takewhile(bool, map(str.__eq__, old, new, strict=False)))
 
 
 def _unchanged(texts: list[str], first: int, last: int) -> list[Line]:

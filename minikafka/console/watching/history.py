@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from heapq import nsmallest
-from typing import Final, Generic, Literal, NamedTuple, TypeVar
+from typing import Final, Literal, NamedTuple, TypeVar
 
 from minikafka.console.arguments import Json
 from minikafka.text.wording import some_of
@@ -38,7 +38,7 @@ def _late_after_ms(at_ms: int, every_s: float) -> float:
     return at_ms + every_s * 1000 + _GAP_MS
 
 
-class LruCache(Generic[K, V]):
+class LruCache[K: Hashable, V]:
     """A mapping of limited size that evicts the least recently used entry."""
 
     def __init__(self, size: int) -> None:
@@ -82,7 +82,7 @@ class Series:
         self._late_after_ms = _late_after_ms(at_ms, every_s)
 
 
-class Rate(Generic[K]):
+class Rate[K: Hashable]:
     """A time series of how fast the sum of several counters grows, per second.
 
     A counter is ignored if it is missing from a sample or its value is None. If all counters are

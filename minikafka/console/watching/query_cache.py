@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from minikafka.console.arguments import RequestError
 from minikafka.console.watching.history import LruCache
@@ -31,7 +31,7 @@ older result could show a cluster as healthy long after it has failed.
 """
 
 
-class Query(NamedTuple, Generic[T]):
+class Query[T](NamedTuple):
     """A cacheable query of the cluster.
 
     `ttl_s` is a function that returns how long a result stays valid. Results that are expensive for

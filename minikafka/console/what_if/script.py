@@ -28,7 +28,7 @@ class Step(NamedTuple):
     still: Json | None = None
 
 
-Steps = AsyncGenerator[Step, None]
+Steps = AsyncGenerator[Step]
 
 
 class Requirement(NamedTuple):

@@ -142,7 +142,7 @@ def _known_voters(path: Path) -> frozenset[int]:
     """
     try:
         return frozenset(each["voterId"] for each in json.loads(_text(path) or "")["currentVoters"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return frozenset()
 
 

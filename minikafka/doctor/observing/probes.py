@@ -244,7 +244,7 @@ async def _mechanisms(address: Address, connector: Connector) -> list[str]:
         with closing(await connector.open(address)) as channel:
             request = SaslHandshakeRequest(mechanism="WHICH")
             answer = await channel.call(request, SaslHandshakeResponse, connector.timeout_s)
-    except (ChannelError, ClientError):
+    except ChannelError, ClientError:
         return []
     return sorted(answer.mechanisms)
 
@@ -317,5 +317,5 @@ async def _speaks_http(address: Address, timeout_s: float) -> bool:
             with closing(transport):
                 transport.write(b"OPTIONS * HTTP/1.0\r\n\r\n")
                 return await reader.readexactly(5) == b"HTTP/"
-    except (OSError, EOFError):
+    except OSError, EOFError:
         return False

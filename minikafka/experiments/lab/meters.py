@@ -216,7 +216,7 @@ def _compiling_s(pid: int) -> float:
     for thread in Path(f"/proc/{pid}/task").iterdir():
         try:
             name, fields = _read_stat(thread)
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue  # The thread has just exited.
         if b"CompilerThre" in name:  # Linux truncates "C2 CompilerThread0" to 15 characters.
             ticks += int(fields[_USER_TICKS]) + int(fields[_SYSTEM_TICKS])

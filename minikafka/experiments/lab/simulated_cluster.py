@@ -139,7 +139,7 @@ class Transcript:
             self.rows.append({"ms": ms, "sender": sender, "receiver": receiver, "message": message})
 
 
-def simulate(
+def simulate[T](
     scenario: Callable[..., Awaitable[T]],
     *arguments: object,
     topology: str = "1",

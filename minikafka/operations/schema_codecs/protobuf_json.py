@@ -39,7 +39,7 @@ def to_json(kind: type[Message], data: bytes) -> tuple[object, list[str], bool]:
     printer = _Printer(kind.DESCRIPTOR.file.pool)
     try:
         message = kind.FromString(data)
-    except (DecodeError, UnicodeDecodeError):
+    except DecodeError, UnicodeDecodeError:
         message = kind.FromString(repaired(kind.DESCRIPTOR, data, printer.repairs))
     value = printer._MessageToJsonObject(message)
     return value, list(dict.fromkeys(printer.repairs + printer.warnings)), bool(printer.repairs)

@@ -34,12 +34,12 @@ def _repaired_message(
     for number, tag, size, content in list(_fields(data, seen)):
         try:
             parse(tag + size + content)
-        except (DecodeError, UnicodeDecodeError):
+        except DecodeError, UnicodeDecodeError:
             if (field := descriptor.fields_by_number.get(number)) is None:
                 raise
             try:
                 content = _repaired_field(field, content, warnings, depth, seen)
-            except (DecodeError, ValueError):
+            except DecodeError, ValueError:
                 warnings.append(f"the field {field.full_name} is malformed and is left out")
                 continue
             # After its one-byte tag, a BytesValue is the size followed by the content.
@@ -87,6 +87,6 @@ def _unsigned(data: bytes, position: int) -> tuple[int, int]:
     """Read a varint without Kafka's zigzag encoding. Return its value and the next position."""
     try:
         number, end = read_varlong(data, position)
-    except (IndexError, MalformedRecordError):
+    except IndexError, MalformedRecordError:
         raise ValueError("the Protobuf message is truncated or corrupt") from None
     return (number << 1) ^ (number >> 63), end

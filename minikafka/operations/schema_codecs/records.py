@@ -46,7 +46,7 @@ def framed_part(record: Record | ConsumerRecord, part: Part) -> tuple[SchemaId, 
     return unframe(data) if prefix_of(data) else None
 
 
-def with_encoded(record: R, part: Part, codec: Codec, encoded: Encoded) -> R:
+def with_encoded[R: (Record, Line)](record: R, part: Part, codec: Codec, encoded: Encoded) -> R:
     """Return a copy of a record with a new key or value.
 
     If the record has a header for the schema id, the id is written there, because consumers then

@@ -165,7 +165,7 @@ class Fields:
             return decoded.text
         try:
             return _JSON.decode(decoded.text)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return decoded.text
 
 

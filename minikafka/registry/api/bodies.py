@@ -134,7 +134,7 @@ def mode(body: Json) -> str:
     return name
 
 
-def _field(body: Json, name: str, kind: type[T], code: Code = Code.INVALID_SCHEMA) -> T | None:
+def _field[T](body: Json, name: str, kind: type[T], code: Code = Code.INVALID_SCHEMA) -> T | None:
     value = body.get(name)
     if value is not None and type(value) is not kind:
         raise RegistryError(code, f"The field '{name}' must be {_TYPE_NAMES[kind]}")

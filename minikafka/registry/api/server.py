@@ -190,7 +190,7 @@ async def _content(request: web.Request) -> bytes:
     except web.HTTPRequestEntityTooLarge:
         text = f"The request is larger than {BODY_MAX_BYTES} bytes"
         raise RegistryError(Code.SCHEMA_TOO_LARGE, text) from None
-    except (web.RequestPayloadError, ConnectionError):
+    except web.RequestPayloadError, ConnectionError:
         raise RegistryError(Code.BAD_REQUEST, "The request's body cannot be read") from None
 
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar
 
 from minikafka.registry.core.content import Content, Json
 
@@ -90,7 +90,7 @@ class HighestIds(NamedTuple):
 Record = Version | RemoveVersion | DeleteSubject | ClearSubject | SetConfig | SetMode | HighestIds
 
 
-class Decision(NamedTuple, Generic[T]):
+class Decision[T](NamedTuple):
     """The outcome of a write request: the records to append to the registry's topic, and the result
     to return once they are committed.
     """

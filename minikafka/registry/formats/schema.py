@@ -51,7 +51,7 @@ class ParsedSchema(Protocol):
         referenced types inlined). For any other value, the ordinary `text` is returned.
         """
 
-    def incompatibilities(self, writer: "ParsedSchema", *, lenient: bool = False) -> list[str]:
+    def incompatibilities(self, writer: ParsedSchema, *, lenient: bool = False) -> list[str]:
         """Return the reasons why this schema cannot read data that was written with `writer`.
 
         The schemas also count as incompatible if they have different schema types, or if they are

@@ -166,7 +166,7 @@ def _stored_guid(fields: Json) -> str | None:
     return None
 
 
-def _typed(value: Any, kind: type[T]) -> T:
+def _typed[T](value: Any, kind: type[T]) -> T:
     if not isinstance(value, kind):
         raise TypeError(f"expected {kind.__name__}, but found {type(value).__name__}")
     return value

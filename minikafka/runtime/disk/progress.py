@@ -27,7 +27,7 @@ class DeviceCounters(NamedTuple):
     write_count: int
     busy_s: float
 
-    def shows_progress_since(self, earlier: "DeviceCounters") -> bool:
+    def shows_progress_since(self, earlier: DeviceCounters) -> bool:
         """Return whether the device has completed writes while it had a backlog. If the device
         has time to spare, a call that hangs is not waiting for its turn.
         """

@@ -81,7 +81,7 @@ def confirm_all_writes(fd: int) -> bool:
             return False
         # Before Linux 6.13, syncfs succeeds on an ext4 that has been shut down, but fsync fails.
         os.fsync(fd)
-    except (ImportError, AttributeError, OSError):
+    except ImportError, AttributeError, OSError:
         return False
     return True
 

@@ -26,7 +26,7 @@ def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
         import ctypes  # noqa: PLC0415  # It loads slowly, and some Pythons lack it.
 
         function = ctypes.CDLL(None).sync_file_range
-    except (ImportError, AttributeError, OSError):
+    except ImportError, AttributeError, OSError:
         return None
     function.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
     return function

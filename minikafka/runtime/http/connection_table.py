@@ -4,7 +4,7 @@ A connection is idle while the server waits for the client, for example for the 
 Anyone can open idle connections without authenticating, so they must never lock out other clients.
 """
 
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 from minikafka.runtime.descriptors import descriptor_shares
 
@@ -20,7 +20,7 @@ def default_connections_max() -> int:
     return min(_CONNECTIONS_MAX, descriptor_shares().limit // 2)
 
 
-class ConnectionTable(Generic[C]):
+class ConnectionTable[C]:
     """The open connections of one server, with the idle ones in the order in which they became
     idle. The table is not thread-safe.
     """

@@ -48,4 +48,4 @@ def print_table(titles: Sequence[str], rows: Sequence[Row], *, pad_last: bool = 
         widths[-1] = 0
     print()
     for line in (titles, *cells):
-        print(*map(str.ljust, line, widths))
+        print(*map(str.ljust, line, widths, strict=False))

@@ -15,7 +15,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from itertools import chain
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ChannelError, ConnectFailed, ConnectionLost, UnsupportedApi
@@ -137,7 +137,7 @@ def _failed_request(error: Exception) -> ChannelError:
     return ConnectionLost(repr(error))
 
 
-class BatchedRequests(Generic[T]):
+class BatchedRequests[T]:
     """Combines work items, such as transaction markers, into requests to other brokers.
 
     At most one request is in flight per remote broker. Items that arrive in the meantime are sent

@@ -20,7 +20,7 @@ async def find_unknown_hosts(request: Message) -> frozenset[str]:
             for host in hosts_to_resolve(request):
                 try:
                     await look_up(host)
-                except (OSError, UnicodeError):
+                except OSError, UnicodeError:
                     unknown.add(host)
     except TimeoutError:
         text = "The controller could not resolve the host names in time."

@@ -139,7 +139,7 @@ def _without_repeats(handler: Handler, depth: int) -> Handler:
     return without_repeats
 
 
-def per_item(
+def per_item[Item, Answer](
     items: Iterable[Item],
     serve: Callable[[Item], Answer],
     refuse: Callable[[Item, KafkaError], Answer],
@@ -157,7 +157,7 @@ def per_item(
     return answers
 
 
-def per_item_in_steps(
+def per_item_in_steps[Item, Answer](
     items: Iterable[Item],
     serve: Callable[[Item], Answer],
     refuse: Callable[[Item, KafkaError], Answer],

@@ -24,7 +24,7 @@ class LogOffsets(NamedTuple):
     first_dirty: int = 0
 
     @classmethod
-    def of_restarted_log(cls, offset: int) -> "LogOffsets":
+    def of_restarted_log(cls, offset: int) -> LogOffsets:
         """Return the offsets of a log that deletes all its data and restarts at `offset`.
 
         Until the next flush, a power failure can bring back the old log, a part of it or no segment

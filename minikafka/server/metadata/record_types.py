@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from minikafka.protocol.types import Message
@@ -42,5 +42,5 @@ other value starts a new leader epoch.
 
 RECOVERY_STATE_UNCHANGED = -1
 
-MetadataRecord: TypeAlias = "Message"
+type MetadataRecord = "Message"
 """A record of the metadata log. Its `api_key` is the record type."""

@@ -2,7 +2,7 @@
 
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 from minikafka.server.quotas.lookup import QuotaGroup, Quotas, find_quota
 from minikafka.server.quotas.rates import Rate, TokenBucket, Window
@@ -15,7 +15,7 @@ number, the usage of the least recently active group is discarded.
 """
 
 
-class Meters(Generic[M]):
+class Meters[M: (Rate, TokenBucket)]:
     """Tracks the recent usage of one type of quota, such as `producer_byte_rate`, for each group of
     clients that shares a limit.
     """

@@ -11,7 +11,7 @@ Each call of `RaftNode.step` returns effects, which the driver must execute in t
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from minikafka.protocol.types import Buffer, Message
@@ -69,7 +69,7 @@ class ReplicatedBatches:
         self.epoch = epoch
 
 
-Batch: TypeAlias = DataBatch | ControlBatch | ReplicatedBatches
+type Batch = DataBatch | ControlBatch | ReplicatedBatches
 
 
 class SnapshotChunk:
@@ -190,7 +190,7 @@ class SnapshotResponse:
         self.max_bytes = max_bytes
 
 
-Send: TypeAlias = Request | ProbeVoter | Response | RecordsResponse | SnapshotResponse
+type Send = Request | ProbeVoter | Response | RecordsResponse | SnapshotResponse
 
 
 class Elected:
@@ -226,7 +226,7 @@ class Committed:
         self.high_watermark = high_watermark
 
 
-Apply: TypeAlias = Elected | Deposed | Committed
+type Apply = Elected | Deposed | Committed
 
 
 class Effects:

@@ -25,7 +25,7 @@ Follower. `QuorumState` allows only the transitions in `TRANSITIONS`.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from minikafka.server.raft_core.election_state import NO_NODE, ElectionState
 from minikafka.server.raft_core.leader_state import LeaderState
@@ -200,7 +200,7 @@ class FollowerState:
         return ElectionState(self.epoch, self.leader_id, voted.node_id, voted.directory_id)
 
 
-EpochState: TypeAlias = (
+type EpochState = (
     UnattachedState
     | ResignedState
     | ProspectiveState

@@ -6,7 +6,7 @@ hides it, so reading a setting on a hot path is a plain attribute access.
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, ClassVar, Generic, Literal, TypeVar, cast, overload
+from typing import Any, ClassVar, Literal, TypeVar, cast, overload
 
 from minikafka.server.settings.kinds import LIST_TYPE, Kind, java_list, parse_list
 
@@ -39,7 +39,7 @@ class SettingRequestError(SettingError):
     error_code: ClassVar[int] = 42
 
 
-class Setting(Generic[T]):
+class Setting[T]:
     """The declaration of one configuration key.
 
     The function `setting()` creates instances, and its docstring describes the attributes.
@@ -89,10 +89,10 @@ class Setting(Generic[T]):
         assert name == self.attribute, f"{name} should be called {self.attribute}"
 
     @overload
-    def __get__(self, instance: None, owner: type) -> "Setting[T]": ...
+    def __get__(self, instance: None, owner: type) -> Setting[T]: ...
     @overload
     def __get__(self, instance: object, owner: type) -> T: ...
-    def __get__(self, instance: object | None, owner: type) -> "Setting[T] | T":
+    def __get__(self, instance: object | None, owner: type) -> Setting[T] | T:
         if instance is None:
             return self
         raise AttributeError(f"{self.attribute} has not been given a value")
@@ -189,7 +189,7 @@ class Setting(Generic[T]):
         return self.text(self.default)
 
 
-def setting(
+def setting[T](
     key: str,
     default: T,
     *,
@@ -254,12 +254,12 @@ def setting(
     return declaration
 
 
-def optional(key: str, *, kind: Kind[T], **rest: Any) -> Setting[T | None]:
+def optional[T](key: str, *, kind: Kind[T], **rest: Any) -> Setting[T | None]:
     """Declare a setting whose value is None if it is not configured."""
     return setting(key, None, kind=cast(Kind[T | None], kind), **rest)
 
 
-def filled(key: str, *, kind: Kind[T], **rest: Any) -> Setting[T]:
+def filled[T](key: str, *, kind: Kind[T], **rest: Any) -> Setting[T]:
     """Declare a setting that has no fixed default. If it is not set, its value is computed from
     other settings, so the value is never None.
     """

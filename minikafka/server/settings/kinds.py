@@ -6,7 +6,7 @@ DescribeConfigs version 3 and later (KIP-569).
 """
 
 from collections.abc import Callable
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 T = TypeVar("T")
 
@@ -18,7 +18,7 @@ SHORT_MIN, SHORT_MAX = -(2**15), 2**15 - 1
 LONG_MIN, LONG_MAX = -(2**63), 2**63 - 1
 
 
-class Kind(Generic[T]):
+class Kind[T]:
     """The value type of a setting, such as int or list. It holds the type's name, its number in
     DescribeConfigs, and the functions that parse and format values.
     """

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator
-from typing import Generic, TypeVar
+from typing import TypeVar
 
 T = TypeVar("T")
 
 
-class CommitQueue(Generic[T]):
+class CommitQueue[T]:
     """A FIFO queue in which each entry waits for the high watermark to reach its end offset.
 
     The end offsets of the entries never decrease, so entries leave the queue in the order in which

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -11,7 +11,7 @@ RecordsT = TypeVar("RecordsT", bound="Sequence[object]", covariant=True)
 ResponseT = TypeVar("ResponseT", covariant=True)
 
 
-class Decision(Generic[RecordsT, ResponseT]):
+class Decision[RecordsT: "Sequence[object]", ResponseT]:
     """The result of a request to the controller or a coordinator: the records to append to the log,
     and the response to send once they are committed.
 

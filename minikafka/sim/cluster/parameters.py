@@ -200,7 +200,7 @@ def between(random: Random, low: float, high: float) -> float:
     return float(low * (high / low) ** random())
 
 
-def pick(random: Random, items: Sequence[Item]) -> Item:
+def pick[Item](random: Random, items: Sequence[Item]) -> Item:
     """Choose an item. Unlike `random.choice`, this gives the same result in every Python."""
     return items[int(random() * len(items))]
 

@@ -48,7 +48,7 @@ AnyRecord = Record | ConsumerRecord[Any, Any] | ShareRecord[Any, Any]
 class Entry:
     """A record below the high watermark. `state` is that of its transaction, if it has one."""
 
-    log: "Log"
+    log: Log
     id: bytes
     record: Record
     batch: BatchHeader

@@ -105,7 +105,7 @@ async def transactor(world: World, name: str, random: Random) -> None:
                     for _ in range(1 + int(random() * 4)):
                         await _write(world, handle, name, random, transaction.sent)
                     _sometimes_roll_back(world, random, 0.4)
-            except (_RollbackError, TransactionAborted):
+            except _RollbackError, TransactionAborted:
                 transaction.reported = "aborted"
             except ProducerFenced:
                 transaction.reported = "aborted"

@@ -60,7 +60,7 @@ class Service:
     transactions: TransactionChecker
     group: GroupChecker
     faults_are_over: bool = False
-    instances: dict[int, "Processor"] = field(default_factory=dict)
+    instances: dict[int, Processor] = field(default_factory=dict)
     tasks: list[asyncio.Task[None]] = field(default_factory=list)
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> None:

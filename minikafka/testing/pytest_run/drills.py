@@ -30,7 +30,7 @@ class _Drills:
         self.unreported: list[object] = []
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtest_makereport(self) -> Generator[None, Any, None]:
+    def pytest_runtest_makereport(self) -> Generator[None, Any]:
         report = (yield).get_result()
         if self.unreported:  # xdist forwards attributes of the report to the main process.
             report.kafka_drills, self.unreported = self.unreported, []

@@ -42,7 +42,7 @@ class Topics:
         self.commands = Commands(broker.bootstrap)
 
     @classmethod
-    async def create(cls, broker: RunningBroker, dead: Mapping[str, str] | None = None) -> "Topics":
+    async def create(cls, broker: RunningBroker, dead: Mapping[str, str] | None = None) -> Topics:
         return cls(broker, await new_topic(broker, 2), await new_topic(broker, 1, dead))
 
     def headers(self, offset: object, **facts: object) -> dict[str, bytes]:

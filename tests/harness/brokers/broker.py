@@ -308,7 +308,7 @@ class RunningBroker:
         try:
             # A node that is starting refuses or closes connections.
             wait_until(has_responded, timeout_s=timeout_s, interval_s=interval_s, tolerate=OSError)
-        except (BrokerDied, WaitTimedOut):
+        except BrokerDied, WaitTimedOut:
             state = f"exit code {process.poll()}"
             self.kill()
             kind = KafkaNotReady if self.software is Software.APACHE else BrokerDied

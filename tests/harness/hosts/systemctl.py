@@ -102,7 +102,7 @@ def _has_exited(pid: int) -> bool:
     """Return whether a process is gone or a zombie. Not every Python has `os.pidfd_open`."""
     try:
         status = Path(f"/proc/{pid}/status").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return True
     # The files and sockets of a zombie stay open until its last thread has exited.
     return "State:\tZ" in status and "Threads:\t1\n" in status

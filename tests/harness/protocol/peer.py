@@ -125,7 +125,7 @@ class Topic:
     @classmethod
     def create(
         cls, peer: Peer, name: str, partitions: int = 1, configs: dict[str, str] | None = None
-    ) -> "Topic":
+    ) -> Topic:
         """Create a topic and wait until it accepts writes."""
         peer.create_topic(name, partitions, configs)
         return cls(peer, name, peer.describe_topic(name).topic_id)

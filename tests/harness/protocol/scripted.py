@@ -80,7 +80,7 @@ class ScriptedNode:
                     return
                 writer.write(answered)
                 await writer.drain()
-        except (asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
+        except asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError:
             return
         finally:
             writer.transport.abort()

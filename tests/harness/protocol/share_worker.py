@@ -54,7 +54,7 @@ class Queue:
         self._channels: list[Channel] = []
         self._numbers = count()
 
-    async def __aenter__(self) -> "Queue":
+    async def __aenter__(self) -> Queue:
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -106,7 +106,7 @@ class Queue:
         metadata = await self.ask(MetadataRequest(topics=[MetadataRequestTopic(name=self.name)]))
         return metadata.brokers, metadata.topics[0]
 
-    async def worker(self) -> "Worker":
+    async def worker(self) -> Worker:
         """Return a new worker that is connected to the leader of the first partition."""
         brokers, topic = await self._describe()
         first = min(topic.partitions, key=lambda each: each.partition_index)

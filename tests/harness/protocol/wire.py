@@ -41,7 +41,7 @@ class AnswerError(Exception):
         self.code = code
 
 
-def retry_on_errors(call: Callable[[], T], codes: Collection[int], timeout_s: float = 30) -> T:
+def retry_on_errors[T](call: Callable[[], T], codes: Collection[int], timeout_s: float = 30) -> T:
     """Repeat `call` while it fails with one of the error `codes`, and return its result.
 
     After `timeout_s`, the AnswerError of one last attempt is raised.

@@ -83,7 +83,7 @@ def registering(registries: Sequence[HttpRegistry]) -> Iterator[Callable[[], Non
             subject, schema = f"shared-{number % 3}", record("R", f"f{number}")
             try:
                 schema_id = registry.register(subject, schema)
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 stopping.wait(0.02)
             else:
                 if schema_id != Code.STORE_TIMEOUT:

@@ -100,7 +100,7 @@ class OfflineRegistry(Requests):
         if (decoded := decode(key, value, is_foreign=is_foreign)) is not None:
             self.state.replay(decoded)
 
-    def restarted(self, compacted: int | None = None) -> "OfflineRegistry":
+    def restarted(self, compacted: int | None = None) -> OfflineRegistry:
         """Return a new registry on this log, of which the first `compacted` records are cleaned."""
         end = len(self.log) if compacted is None else compacted
         last = {key: at for at, (key, _) in enumerate(self.log[:end])}

@@ -13,7 +13,7 @@ T = TypeVar("T")
 _END = b"end of the test's records"
 
 
-def ask_admin(bootstrap: str, question: Callable[[Admin], Awaitable[T]]) -> T:
+def ask_admin[T](bootstrap: str, question: Callable[[Admin], Awaitable[T]]) -> T:
     """Run `question` with a new admin client, for a test that has no event loop."""
 
     async def ask() -> T:

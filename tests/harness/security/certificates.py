@@ -23,7 +23,7 @@ class Identity:
     def __init__(
         self,
         subject: str | x509.Name,
-        issuer: "Identity | None" = None,
+        issuer: Identity | None = None,
         *,
         is_authority: bool = False,
         days: tuple[int, int] = (-1, 30),
@@ -74,9 +74,7 @@ class Identity:
         path.write_text(self.key_pem() + self.chain_pem)
         return str(path)
 
-    def pkcs12(
-        self, password: str, others: Sequence["Identity"] = (), **entries: "Identity"
-    ) -> bytes:
+    def pkcs12(self, password: str, others: Sequence[Identity] = (), **entries: Identity) -> bytes:
         """Build a key store. Of the other certificates, only `entries` have aliases."""
         rest = [(None, each) for each in (*others, *self.chain[1:])]
         named = [(alias.encode(), each) for alias, each in entries.items()]

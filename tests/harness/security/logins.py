@@ -100,7 +100,7 @@ class Client(asyncio.Protocol):
         self._asked: deque[tuple[int, int]] = deque()
 
     @classmethod
-    async def connect(cls, port: int = SASL_PORT, host: str = "broker") -> "Client":
+    async def connect(cls, port: int = SASL_PORT, host: str = "broker") -> Client:
         transport, client = await asyncio.get_running_loop().create_connection(cls, host, port)
         client.transport = transport
         return client

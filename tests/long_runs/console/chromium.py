@@ -37,7 +37,7 @@ def chromium() -> Iterator[Browser]:
         )
 
 
-def in_other_thread(call: Callable[[], T]) -> T:
+def in_other_thread[T](call: Callable[[], T]) -> T:
     """Run `call` in another thread, because blocking clients fail on Playwright's event loop."""
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(call).result()

@@ -59,7 +59,7 @@ def outcome(
         found = answers(log)
         log.append(made := batch(), read_header(made), 99, 0)
         log.close()
-    except (CorruptLogError, LogDirectoryError):
+    except CorruptLogError, LogDirectoryError:
         return REFUSED
     if collector.lines:
         return REPORTED

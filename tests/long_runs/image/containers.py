@@ -59,7 +59,7 @@ class Container:
         partial.chmod(0o755)
         partial.rename(target)
 
-    def start(self, command: Sequence[str] = (), *, read_only: bool = False) -> "Container":
+    def start(self, command: Sequence[str] = (), *, read_only: bool = False) -> Container:
         """Run a command, by default the image's, as process 1."""
         mounts: list[str] = []
         for point, source in sorted(self.volumes.items()):

@@ -54,7 +54,7 @@ class Drive:
 
     size_bytes = DRIVE_BYTES
 
-    def __init__(self, image: int, on_request: Callable[["Drive"], None]) -> None:
+    def __init__(self, image: int, on_request: Callable[[Drive], None]) -> None:
         self._image = image
         self._on_request = on_request
         self._unflushed: list[_Write] = []
@@ -114,7 +114,7 @@ class _Server:
                 try:
                     name, *arguments = commands.recv()
                     commands.send(getattr(self, name)(*arguments))
-                except (EOFError, ConnectionError):
+                except EOFError, ConnectionError:
                     sources = [kernel]
             elif not fuse.serve_request(kernel, self._drives):
                 return

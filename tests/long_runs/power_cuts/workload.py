@@ -61,7 +61,7 @@ def new_consumer(bootstrap: str, group: str, **more: object) -> Consumer:
     return Consumer(client_settings(bootstrap, check_crcs=True, **usual, **more))
 
 
-def result_of(futures: Mapping[Any, "Future[T]"]) -> T:
+def result_of[T](futures: Mapping[Any, Future[T]]) -> T:
     """Wait for the result of an admin request that has one item."""
     (future,) = futures.values()
     return future.result(TIMEOUT_S)
@@ -227,7 +227,7 @@ def _restart_after_errors(client: Callable[[], None]) -> None:
     while True:
         try:
             client()
-        except (KafkaException, OSError):
+        except KafkaException, OSError:
             traceback.print_exc(limit=-1)
         time.sleep(0.2)
 

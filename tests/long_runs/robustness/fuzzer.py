@@ -319,7 +319,7 @@ def _is_costly(shot: FuzzRequest) -> bool:
     try:
         start = split_request(memoryview(shot.data))[1]
         request: Any = decode(request_class(key), version, shot.data, start)[0]
-    except (ProtocolError, LookupError):
+    except ProtocolError, LookupError:
         return False
     field = "num_partitions" if key == ApiKey.CREATE_TOPICS else "count"
     return any(getattr(topic, field) > PARTITIONS_MAX for topic in request.topics)

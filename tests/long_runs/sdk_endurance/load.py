@@ -84,7 +84,7 @@ class Load:
         self._busy_writers = 0
         self._tasks: list[asyncio.Task[None]] = []
 
-    async def __aenter__(self) -> "Load":
+    async def __aenter__(self) -> Load:
         async with Admin(self._bootstrap) as admin:
             for name in TOPICS:
                 await admin.create_topic(NewTopic(name, PARTITIONS))

@@ -140,7 +140,7 @@ async def _measure(
             await call()
         if cancellation.expired():
             fault = "the cancellation was swallowed"
-    except (ClientError, TimeoutError):
+    except ClientError, TimeoutError:
         pass  # Only the duration of the call matters here, not its result.
     except Exception as error:  # noqa: BLE001  # It is reported later.
         fault = repr(error)

@@ -15,7 +15,7 @@ GROUP = "g"
 class Ownership:
     """The period from an instance's `on_assigned` for a partition to the hook that releases it."""
 
-    instance: "Instance"
+    instance: Instance
     assigned_at: float
     released_at: float = inf
 

@@ -153,7 +153,7 @@ class Reader:
                 result = await asyncio.wait_for(self._call(), program.pick(1e-9, 0.003, 1))
             else:
                 result = await program.impatiently(self._call())
-        except (TimeoutError, StopAsyncIteration):
+        except TimeoutError, StopAsyncIteration:
             return []
         if records := [result] if self._style == "records" else list(result or ()):
             program.note(f"{name} reads {[each.value for each in records]} with {self._style}")

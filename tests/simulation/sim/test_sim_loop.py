@@ -51,7 +51,7 @@ async def connect(loop: SimLoop, client: Machine, server: Machine) -> tuple[Peer
     return await client.start(call), await accepted
 
 
-def _resolved(future: "asyncio.Future[Peer]", peer: Peer) -> Peer:
+def _resolved(future: asyncio.Future[Peer], peer: Peer) -> Peer:
     future.set_result(peer)
     return peer
 

@@ -32,7 +32,7 @@ COMPACT_SOON = {"segment.ms": 100, "min.cleanable.dirty.ratio": 0, "delete.reten
 class Instance:
     """A store on a machine of its own. `ask` works as for the other registries of the tests."""
 
-    def __init__(self, world: "World", name: str) -> None:
+    def __init__(self, world: World, name: str) -> None:
         self.machine = world.loop.machine(name)
         self._world = world
         self._requests: asyncio.Queue = asyncio.Queue()

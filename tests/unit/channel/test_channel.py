@@ -56,7 +56,7 @@ async def listening(conversation: Conversation) -> AsyncIterator[int]:
         serving[task] = None
         try:
             await conversation(reader, writer)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             pass
         finally:
             writer.transport.abort()

@@ -136,7 +136,7 @@ class DrivenNode:
         leader = LeaderAndEpoch(leader_id, epoch)
         return self.ask(begin_quorum_epoch_request(None, leader, key(1), ()))
 
-    def become(self, role: str) -> "DrivenNode":
+    def become(self, role: str) -> DrivenNode:
         """Take a new node to a role. It follows node 2 in epoch 3, or runs for epoch 4."""
         if role == "Follower":
             self.announce(2, 3)

@@ -50,7 +50,7 @@ def _by_name(value: bytes, name: str) -> object:
         found = json.loads(value)
         for part in [name] if name in found else name.split("."):
             found = found[part]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return value
     return found
 

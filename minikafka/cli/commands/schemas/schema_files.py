@@ -63,7 +63,7 @@ def _type_of(text: str) -> str | None:
     """
     try:
         document = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     match document:
         case str() | list() | {"type": "record" | "enum" | "fixed"}:

@@ -77,7 +77,7 @@ def _overrides_in(file: str) -> dict[str, str]:
 def _variables_in(file: str) -> dict[str, str]:
     try:
         return dict(json.loads(_comment_in(file, _BY_VARIABLES) or "{}"))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise UsageError(
             f"remove the damaged line {_BY_VARIABLES!r} from broker-1.properties"
         ) from None

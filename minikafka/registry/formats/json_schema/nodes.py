@@ -26,20 +26,20 @@ class Bound(NamedTuple):
 
 
 class Items(NamedTuple):
-    prefix: Sequence["Node"]
-    rest: "Node | None"
+    prefix: Sequence[Node]
+    rest: Node | None
 
 
 class Contains(NamedTuple):
-    schema: "Node"
+    schema: Node
     at_least: float
     at_most: float
 
 
 class Condition(NamedTuple):
-    test: "Node"
-    then: "Node | None"
-    otherwise: "Node | None"
+    test: Node
+    then: Node | None
+    otherwise: Node | None
 
 
 @dataclass(eq=False, repr=False)
@@ -59,15 +59,15 @@ class Constraints:
     items: Items | None = None
     unique_items: bool = False
     contains: Contains | None = None
-    unevaluated_items: "Node | None" = None
-    properties: Mapping[str, "Node"] = field(default_factory=dict)
-    pattern_properties: Mapping[str, "Node"] = field(default_factory=dict)
-    additional_properties: "Node | None" = None
-    property_names: "Node | None" = None
+    unevaluated_items: Node | None = None
+    properties: Mapping[str, Node] = field(default_factory=dict)
+    pattern_properties: Mapping[str, Node] = field(default_factory=dict)
+    additional_properties: Node | None = None
+    property_names: Node | None = None
     required: frozenset[str] = frozenset()
     dependent_required: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    dependent_schemas: Mapping[str, "Node"] = field(default_factory=dict)
-    negated: "Node | None" = None
+    dependent_schemas: Mapping[str, Node] = field(default_factory=dict)
+    negated: Node | None = None
     condition: Condition | None = None
 
     @property
@@ -90,7 +90,7 @@ class Combination:
 
     location: str
     keyword: str
-    parts: Sequence["Node"]
+    parts: Sequence[Node]
     has_default: bool = False
 
 

@@ -96,7 +96,7 @@ def _source(name: str, text: str) -> str | FileDescriptorProto:
         return _prepared(text if "\n" in text.strip() else text.replace("\r", "\n"))
     try:
         file = FileDescriptorProto.FromString(b64decode(text.strip() + "=="))
-    except (binascii.Error, DecodeError):
+    except binascii.Error, DecodeError:
         file = FileDescriptorProto()
     if not file.ListFields() or len(UnknownFieldSet(file)):
         raise InvalidSchemaError(

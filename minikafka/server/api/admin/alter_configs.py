@@ -203,9 +203,9 @@ def _failed(error: KafkaError) -> Outcome:
     return int(error.code), error.message if is_expected else None
 
 
-def _results(
-    resources: Iterable[Resource], outcomes: Iterable[Outcome], make: type[Result]
-) -> list[Result]:
+def _results[
+    Result: (incremental.AlterConfigsResourceResponse, replacing.AlterConfigsResourceResponse)
+](resources: Iterable[Resource], outcomes: Iterable[Outcome], make: type[Result]) -> list[Result]:
     return [
         make(
             error_code=code,

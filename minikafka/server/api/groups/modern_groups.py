@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.apis import response_class
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.state import GroupsState
     from minikafka.server.dispatch.context import RequestContext
 
-    DescribeRequest: TypeAlias = (
+    type DescribeRequest = (
         consumer.ConsumerGroupDescribeRequest
         | share.ShareGroupDescribeRequest
         | streams.StreamsGroupDescribeRequest
@@ -79,7 +79,10 @@ def refuse_with_reason(context: RequestContext, request: Message, error: KafkaEr
 
 
 @dataclass(frozen=True, slots=True)
-class Describer(Generic[GroupT, MemberT]):
+class Describer[
+    GroupT: ("consumer.DescribedGroup", "share.DescribedGroup", "streams.DescribedGroup"),
+    MemberT: "Struct",
+]:
     """Handles ConsumerGroupDescribe, ShareGroupDescribe or StreamsGroupDescribe requests."""
 
     described_type: type[GroupT]
@@ -165,7 +168,9 @@ class Describer(Generic[GroupT, MemberT]):
         return group
 
 
-def _response(context: RequestContext, groups: list[GroupT]) -> Message:
+def _response[
+    GroupT: ("consumer.DescribedGroup", "share.DescribedGroup", "streams.DescribedGroup")
+](context: RequestContext, groups: list[GroupT]) -> Message:
     response_type: Any = response_class(context.api_key)
     response: Message = response_type(groups=groups)
     return response

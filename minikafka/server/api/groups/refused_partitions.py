@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 ResponseTopic = TypeVar("ResponseTopic")
 
 
-def take_unknown_topic_ids(
+def take_unknown_topic_ids[ResponseTopic](
     context: RequestContext, topics: list[Any], refuse: Callable[[Any, ErrorCode], ResponseTopic]
 ) -> list[ResponseTopic]:
     """Fill in the names of `topics`, which a request has identified by id.
@@ -39,7 +39,7 @@ def take_unknown_topic_ids(
     return [refuse(topic, ErrorCode.UNKNOWN_TOPIC_ID) for topic in unknown]
 
 
-def take_refused_partitions(
+def take_refused_partitions[ResponseTopic](
     context: RequestContext, topics: list[Any], refuse: Callable[[Any, ErrorCode], ResponseTopic]
 ) -> list[ResponseTopic]:
     """Remove unknown and unauthorized partitions from `topics` and return their error results."""

@@ -171,7 +171,7 @@ def _split_topics(
 def _responses(
     fetches: list[PartitionFetch], answers: dict[PartitionFetch, PartitionData]
 ) -> EncodedArray:
-    return EncodedArray(map(answers.get, fetches, map(_quiet_response, fetches)))
+    return EncodedArray(map(answers.get, fetches, map(_quiet_response, fetches), strict=False))
 
 
 def _encode(topic: SessionTopic) -> bytes:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 from weakref import WeakValueDictionary
 
 from minikafka.protocol.errors import KafkaError, error_code
@@ -253,7 +253,7 @@ class GroupStates:
         return await outcome.result()
 
 
-class _Outcome(Generic[T]):
+class _Outcome[T]:
     """Lets a coroutine await the result of a coordinator operation that reports through callbacks.
 
     Unlike a future, this object still accepts the result after the awaiting task has been
@@ -274,7 +274,7 @@ class _Outcome(Generic[T]):
         return answer
 
 
-async def _results(
+async def _results[T](
     call: Callable[[SharePartitionKey, Callable[[T], None]], None],
     keys: Iterable[SharePartitionKey],
 ) -> dict[SharePartitionKey, T]:
@@ -311,7 +311,7 @@ def _failures(results: Mapping[SharePartitionKey, PartitionResult]) -> Failures:
     }
 
 
-def _raise_first(errors: Mapping[T, KafkaError | None]) -> None:
+def _raise_first[T](errors: Mapping[T, KafkaError | None]) -> None:
     for error in errors.values():
         if error is not None:
             raise error

@@ -139,7 +139,7 @@ def place_replicas(
     return list(islice(cycle(placed), partitions))
 
 
-def _mixed(items: list[ItemT], random: Random) -> list[ItemT]:
+def _mixed[ItemT](items: list[ItemT], random: Random) -> list[ItemT]:
     """Return the items in a random order. Up to three are only rotated, because each of them is
     already a neighbor of the others.
     """

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator
-from typing import Any, NamedTuple, Never, Protocol, TypeAlias
+from typing import Any, NamedTuple, Never, Protocol
 
 from minikafka.protocol.coordinator_records import Schemas
 from minikafka.protocol.errors import KafkaError
@@ -138,7 +138,7 @@ class Replica(Protocol):
         ...
 
 
-ReturnedReplica: TypeAlias = Any
+type ReturnedReplica = Any
 """A `Replica` that a coordinator passes back to the broker. The broker accepts only its own class,
 which belongs to a package that the coordinators must not import.
 """

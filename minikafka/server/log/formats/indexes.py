@@ -61,10 +61,10 @@ class OffsetIndex:
     def __len__(self) -> int:
         return len(self.offsets)
 
-    def columns(self) -> "tuple[array[int], array[int]]":
+    def columns(self) -> tuple[array[int], array[int]]:
         return self.offsets, self.positions
 
-    def part(self, start: int, stop: int) -> "OffsetIndex":
+    def part(self, start: int, stop: int) -> OffsetIndex:
         part = OffsetIndex()
         part.offsets, part.positions = self.offsets[start:stop], self.positions[start:stop]
         return part
@@ -118,12 +118,12 @@ class OffsetIndex:
         return _big_endian(cells)
 
     @classmethod
-    def decode(cls, data: bytes) -> "OffsetIndex":
+    def decode(cls, data: bytes) -> OffsetIndex:
         """Parse an `.index` file, ignoring a partial last entry and preallocated zeros."""
         return cls.unpack(_used_part(data, OFFSET_ENTRY_BYTES, cls.is_padding))
 
     @classmethod
-    def unpack(cls, data: bytes) -> "OffsetIndex":
+    def unpack(cls, data: bytes) -> OffsetIndex:
         cells, index = _from_big_endian(data), cls()
         index.offsets, index.positions = cells[0::2], cells[1::2]
         return index
@@ -154,10 +154,10 @@ class TimeIndex:
     def __len__(self) -> int:
         return len(self.timestamps)
 
-    def columns(self) -> "tuple[array[int], array[int]]":
+    def columns(self) -> tuple[array[int], array[int]]:
         return self.timestamps, self.offsets
 
-    def part(self, start: int, stop: int) -> "TimeIndex":
+    def part(self, start: int, stop: int) -> TimeIndex:
         part = TimeIndex()
         part.timestamps, part.offsets = self.timestamps[start:stop], self.offsets[start:stop]
         return part
@@ -196,12 +196,12 @@ class TimeIndex:
         return _big_endian(cells)
 
     @classmethod
-    def decode(cls, data: bytes) -> "TimeIndex":
+    def decode(cls, data: bytes) -> TimeIndex:
         """Parse a `.timeindex` file, ignoring a partial last entry and preallocated zeros."""
         return cls.unpack(_used_part(data, TIME_ENTRY_BYTES, cls.is_padding))
 
     @classmethod
-    def unpack(cls, data: bytes) -> "TimeIndex":
+    def unpack(cls, data: bytes) -> TimeIndex:
         cells = _from_big_endian(data)
         halves = array("i", bytes(8 * (len(cells) // 3)))
         halves[0::2] = cells[0::3]
@@ -234,14 +234,14 @@ def used_count(count: int, is_padding_at: Callable[[int], bool]) -> int:
     return count
 
 
-def _big_endian(cells: "array[int]") -> bytes:
+def _big_endian(cells: array[int]) -> bytes:
     if byteorder == "little":
         cells = cells[:]
         cells.byteswap()
     return cells.tobytes()
 
 
-def _from_big_endian(data: bytes) -> "array[int]":
+def _from_big_endian(data: bytes) -> array[int]:
     cells = array("i")
     cells.frombytes(data)
     if byteorder == "little":

@@ -48,7 +48,7 @@ class SegmentFiles:
         # Each file has its own suffix, so that it can be found after `rename` has failed halfway.
         self._suffixes = dict.fromkeys(KINDS, file_suffix) if file_suffix else {}
 
-    def with_suffix(self, file_suffix: str) -> "SegmentFiles":
+    def with_suffix(self, file_suffix: str) -> SegmentFiles:
         return SegmentFiles(self.disk, self._directory, self._base_offset, file_suffix)
 
     def path(self, kind: str) -> str:

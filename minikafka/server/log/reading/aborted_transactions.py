@@ -33,7 +33,7 @@ _ENTRIES_PER_STEP = 256
 
 
 def find_aborted(
-    segments: LogSegments, rebuilder: "TransactionIndexRebuilder", start: int, end: int
+    segments: LogSegments, rebuilder: TransactionIndexRebuilder, start: int, end: int
 ) -> Steps[list[AbortedTransaction]]:
     """Return the aborted transactions that overlap the offsets [start, end)."""
     found: list[AbortedTransaction] = []

@@ -56,7 +56,7 @@ class BatchRange(NamedTuple):
     reaches_end: bool
     aborted: list[AbortedTransaction] | None = None
 
-    def limited_to(self, request: ReadRequest) -> "ReadOutcome":
+    def limited_to(self, request: ReadRequest) -> ReadOutcome:
         if not request.admits(self.first_size):
             return NoBatches.TOO_LARGE
         return self._replace(size=min(self.size, max(request.max_bytes, self.first_size)))

@@ -140,7 +140,7 @@ class CutFiles:
         self._directory = directory
         self._wall_ms = wall_ms
 
-    def for_tail(self, cut: CutBytes) -> "CutFiles":
+    def for_tail(self, cut: CutBytes) -> CutFiles:
         """Return the files in which crash recovery saves `cut`."""
         suffix = CUT_SUFFIX if cut.has_batch else _TORN_SUFFIX
         return CutFiles(self._disk, self._directory, self._wall_ms, suffix=suffix)

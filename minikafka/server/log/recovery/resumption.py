@@ -73,7 +73,7 @@ def _require_ascending(index: IndexFile[EntriesT]) -> Steps[None]:
     while start < len(index):
         entries = yield from index.entries_from(start)
         for last, column in zip(previous, entries.columns(), strict=True):
-            if column[0] <= last or not all(map(lt, column, column[1:])):
+            if column[0] <= last or not all(map(lt, column, column[1:], strict=False)):
                 raise NoBatchError(0, _NOT_ASCENDING)
         start, previous = start + len(entries), [column[-1] for column in entries.columns()]
 

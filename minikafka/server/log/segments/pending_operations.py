@@ -48,7 +48,7 @@ class PendingOperations:
             while self.queue:
                 self.queue[0]()
                 del self.queue[0]
-        except (OSError, CorruptLogError):
+        except OSError, CorruptLogError:
             raise
         except Exception as error:
             raise self.fail(error) from error
@@ -72,7 +72,7 @@ class PendingOperations:
         """Call `fail` if the `with` block raises an unexpected exception."""
         try:
             yield
-        except (OSError, CorruptLogError):
+        except OSError, CorruptLogError:
             raise
         except Exception as error:
             raise self.fail(error) from error

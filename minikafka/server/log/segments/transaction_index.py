@@ -177,7 +177,7 @@ class TransactionIndex:
         self._files.disk.open(self.path).close()
         self.exists, self.trust, self._end_offset = True, Trust.UNKNOWN, _NO_LIMIT
 
-    def copy_checksum(self, source: "TransactionIndex") -> None:
+    def copy_checksum(self, source: TransactionIndex) -> None:
         self._crc, self.trust = source._crc, source.trust
 
     # -- reading ----------------------------------------------------------------------------------

@@ -81,7 +81,7 @@ class TokenRetriever:
             self._failure = "the token has expired"
         except (OSError, InvalidToken, TextFileError) as error:
             self._failure = str(error)
-        except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        except ValueError, LookupError, TypeError, AttributeError, RecursionError:
             self._failure = "the response contains no token"
         else:
             now_ms = self._wall_clock.now_ms()

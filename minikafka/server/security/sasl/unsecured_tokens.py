@@ -88,7 +88,7 @@ def read_token(token: str) -> tuple[dict[str, Any], dict[str, Any], str]:
             json.loads(decode_base64url(part), object_pairs_hook=_unique_members)
             for part in encoded
         )
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise InvalidToken("the token is not a JWT") from None
     if not (isinstance(header, dict) and isinstance(claims, dict)):
         raise InvalidToken("the token is not a JWT")

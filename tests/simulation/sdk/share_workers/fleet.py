@@ -27,7 +27,7 @@ class Job(NamedTuple):
         return f"{self.number} {self.duration_s!r} {self.kind}".encode()
 
     @classmethod
-    def decode(cls, value: bytes | None) -> "Job":
+    def decode(cls, value: bytes | None) -> Job:
         number, duration_s, kind = (value or b"").decode().split()
         return cls(int(number), float(duration_s), kind)
 

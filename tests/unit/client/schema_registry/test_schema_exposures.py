@@ -72,12 +72,12 @@ async def test_only_confluents_serializer_runs_the_rules(server, registry, caplo
 
 
 class Sum(pydantic.BaseModel):
-    inner: "Term | None"
+    inner: Term | None
     kind: Literal["sum"]
 
 
 class Product(pydantic.BaseModel):
-    inner: "Term | None"
+    inner: Term | None
     kind: Literal["product"]
 
 

@@ -231,7 +231,7 @@ def test_verdicts_agree_with_apaches_library() -> None:
         try:
             reader, writer = (parse_schema("AVRO", text) for text in texts)
             theirs = ReaderWriterCompatibilityChecker().get_compatibility(*map(parse, texts))
-        except (InvalidSchemaError, AvroException):
+        except InvalidSchemaError, AvroException:
             continue
         # The library does not qualify a type's alias with its namespace.
         if "name_mismatch" not in str(theirs.incompatibilities):

@@ -36,7 +36,7 @@ async def accepted(server, tmp_path, *clients) -> list[Identity]:
     for each in clients:
         try:
             await server.principal(client_context(ROOT, each.write_pem(tmp_path / "client.pem")))
-        except (ssl.SSLError, ConnectionError, EOFError):
+        except ssl.SSLError, ConnectionError, EOFError:
             continue
         found.append(each)
     return found

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Generator, Mapping, Sequence
-from typing import NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple, TypeVar
 from uuid import UUID
 
 ResultT = TypeVar("ResultT")
-Computation: TypeAlias = Generator[int, None, ResultT]
+type Computation[ResultT] = Generator[int, None, ResultT]
 """A generator that may be paused at each `yield`, and finally returns its result.
 
 It yields its effort since the last `yield`, which is about the number of members, topics or
@@ -35,6 +35,6 @@ class SubscribedTopic(NamedTuple):
     racks: Sequence[Collection[str]] = ()
 
 
-TopicPartitions: TypeAlias = dict[UUID, list[int]]
-Assignment: TypeAlias = dict[str, TopicPartitions]
+type TopicPartitions = dict[UUID, list[int]]
+type Assignment = dict[str, TopicPartitions]
 """The result of an assignor, which maps every member's id to its sorted partitions."""

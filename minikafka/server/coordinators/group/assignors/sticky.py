@@ -13,12 +13,12 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from heapq import merge
 from itertools import chain
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from minikafka.server.coordinators.group.assignors.least_loaded import LeastLoaded
 from minikafka.server.coordinators.group.assignors.model import Computation
 
-Task: TypeAlias = tuple[int, str]
+type Task = tuple[int, str]
 """A task, written as a (partition index, subtopology id) pair. The partition index comes first, so
 that a sorted list of tasks alternates between the subtopologies.
 """
@@ -32,9 +32,9 @@ class StreamThread(NamedTuple):
     standby: list[Task]
 
 
-Threads: TypeAlias = Mapping[str, StreamThread]
+type Threads = Mapping[str, StreamThread]
 """The members of a streams group by member id."""
-Restored: TypeAlias = Mapping[str, Mapping[Task, int]]
+type Restored = Mapping[str, Mapping[Task, int]]
 """The changelog offset up to which each member reports local state for a task, by member id."""
 
 

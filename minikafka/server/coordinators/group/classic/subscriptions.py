@@ -33,7 +33,7 @@ def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription | None:
     try:
         known = _version(metadata)
         return None if known < 0 else _decode_subscription(metadata, known)
-    except (error, ProtocolError):
+    except error, ProtocolError:
         return None
 
 
@@ -119,7 +119,7 @@ def decode_assignment(assignment: bytes) -> ConsumerProtocolAssignment | None:
         decoded, _ = limited_decoder(ConsumerProtocolAssignment, known, _MAX_ELEMENTS)(
             assignment, 2
         )
-    except (error, ProtocolError):
+    except error, ProtocolError:
         return None
     return decoded
 

@@ -13,7 +13,7 @@ assignment epoch that the member has reached. `replay` rebuilds all of this stat
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Self, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.coordinators.decision import CoordinatorRecord
@@ -40,7 +40,7 @@ STABLE = "Stable"
 NOT_CHECKED = -1
 
 
-class ModernGroup(Generic[MemberT]):
+class ModernGroup[MemberT: ModernMember]:
     """The state of one consumer, share or streams group.
 
     The values in the group's dictionaries are replaced but never modified, so `copy` does not need

@@ -4,7 +4,7 @@ written.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from minikafka.server.coordinators.decision import CoordinatorRecord
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 GroupT = TypeVar("GroupT", bound="ModernGroup[Any]")
 
 
-class GroupDraft(Generic[GroupT]):
+class GroupDraft[GroupT: "ModernGroup[Any]"]:
     """A working copy of a group, which collects the log records of one coordinator operation and
     shows their effect.
 

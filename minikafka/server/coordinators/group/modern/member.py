@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
-Source: TypeAlias = Any
+type Source = Any
 """The key under which an assignment lists partitions. It is a topic id, or in a streams group a
 (task role, subtopology id) pair.
 """
-Target: TypeAlias = dict[Source, list[int]]
+type Target = dict[Source, list[int]]
 """The partitions or tasks that a group's target assignment gives to one member."""
-Partitions: TypeAlias = Mapping[Source, Mapping[int, int]]
+type Partitions = Mapping[Source, Mapping[int, int]]
 """A group member's partitions. The mapping goes from topic id (or, in a streams group, task role
 and subtopology id) to partition index to the member epoch at which the partition was assigned.
 """

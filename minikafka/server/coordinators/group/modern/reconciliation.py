@@ -6,7 +6,7 @@ to the target's epoch and receives each new partition once no other member owns 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from minikafka.server.coordinators.group.modern.member import CurrentAssignment, MemberState
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from minikafka.server.coordinators.group.modern.member import Partitions, Source, Target
 
-Owned: TypeAlias = "Mapping[Source, Collection[int]] | None"
+type Owned = "Mapping[Source, Collection[int]] | None"
 """The partitions that a member reports as owned in its heartbeat. None means that they have not
 changed since the previous heartbeat.
 """

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterable, Set
 from itertools import chain
-from typing import Generic, TypeVar
+from typing import TypeVar
 
 KeyT = TypeVar("KeyT", bound=Hashable)
 
 
-class ReferenceCounts(Generic[KeyT]):
+class ReferenceCounts[KeyT: Hashable]:
     """A set in which a key stays until it has been removed as often as it was added.
 
     Removals are collected until the set is read. Counting them together is much faster when one

@@ -9,7 +9,7 @@ See docs/design/coordinators.md#large-assignments.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from minikafka.server.coordinators.group.modern.group import NOT_CHECKED
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.modern.member import Target
     from minikafka.server.coordinators.group.state import GroupsState
 
-Assignor: TypeAlias = "Callable[[GroupsState, Any], Computation[Mapping[str, Target]]]"
+type Assignor = "Callable[[GroupsState, Any], Computation[Mapping[str, Target]]]"
 """Computes the target of each member of a group. The group does not change during a pause, but the
 rest of the state does.
 """

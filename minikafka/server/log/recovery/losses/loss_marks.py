@@ -106,7 +106,7 @@ class LossMarks:
         """Prepare for a truncation, whose new records must not look like restored ones."""
         self.remove([lost for lost in (*self.skipped, *self.filled) if lost.stop > offset])
 
-    def copy_to(self, other: "LossMarks") -> None:
+    def copy_to(self, other: LossMarks) -> None:
         """Give the marks to the log's copy in another log directory."""
         for lost in self.skipped:
             other.add_skipped(lost)
