@@ -11,13 +11,13 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
-from typing import Generic
 
 from harness.brokers.broker import RunningBroker, Software
+from harness.brokers.cluster import RunningCluster
 from harness.brokers.cluster_node import Node
 
 from bench.contestants import Contestants
-from bench.scenario import BaseScenario, Brokers, Figures, ReportedScenario
+from bench.scenario import BaseScenario, Figures, ReportedScenario
 from minikafka.experiments.lab import machine_memory
 from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.server.settings.safeguards import BROKER_FLUSH_COUNT, EMULATE_KAFKA
@@ -68,7 +68,7 @@ def is_warm(compiling_shares: Sequence[float]) -> bool:
     return len(compiling_shares) >= 2 and max(compiling_shares[-2:]) <= WARM_COMPILING_SHARE
 
 
-class Comparison(ABC, Generic[Brokers]):
+class Comparison[Brokers: (RunningBroker, RunningCluster)](ABC):
     """Runs benchmark scenarios on several brokers or clusters and collects the results.
 
     Each named broker or cluster in `contestants` becomes one column of the report. Subclasses
@@ -209,7 +209,7 @@ class Comparison(ABC, Generic[Brokers]):
         print(f"{elapsed_s:6.1f} s  {scenario.name:18} {name:12} {what}", file=sys.stderr)
 
 
-def settings_for(
+def settings_for[Brokers: (RunningBroker, RunningCluster)](
     scenarios: Sequence[BaseScenario[Brokers]], usual: Mapping[str, str]
 ) -> dict[str, str]:
     """Return the settings with which every implementation runs the scenarios.

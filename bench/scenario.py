@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import ClassVar, Protocol, TypeVar
+from typing import ClassVar, Protocol
 
 from harness.brokers.broker import RunningBroker
 from harness.brokers.cluster import RunningCluster
@@ -14,7 +14,6 @@ from harness.brokers.cluster import RunningCluster
 from minikafka.experiments.lab.meters import Usage
 
 Figures = dict[str, float]
-Brokers = TypeVar("Brokers", RunningBroker, RunningCluster)
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Measures the CPU time of the blocking clients and of kafka-python, in µs per record."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import closing
 from itertools import islice

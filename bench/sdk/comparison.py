@@ -1,7 +1,5 @@
 """Measures the clients against one broker, prints tables and saves all rounds."""
 
-from __future__ import annotations
-
 import json
 import statistics
 import sys

@@ -1,7 +1,5 @@
 """Measures each client's CPU time, in µs per record, for consuming a whole topic."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable
 from typing import Any
 

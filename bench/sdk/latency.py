@@ -4,8 +4,6 @@ Both clients use acks=all, idempotence and no linger. They alternate at short in
 noise on the machine or the broker affects both equally.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable

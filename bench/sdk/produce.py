@@ -1,7 +1,5 @@
 """Measures each client's CPU time, in µs per record, until all its records are acknowledged."""
 
-from __future__ import annotations
-
 from aiokafka import AIOKafkaProducer  # type: ignore[import-untyped]  # aiokafka has no type hints.
 from confluent_kafka import Producer as ConfluentProducer
 

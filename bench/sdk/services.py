@@ -1,7 +1,5 @@
 """The loads that services have: a backlog of one-record batches, and a group with many topics."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Generates the records that the client benchmark produces and consumes."""
 
-from __future__ import annotations
-
 import gc
 import time
 from collections.abc import Iterator

@@ -3,11 +3,9 @@
 import inspect
 from collections.abc import Callable
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka_client.errors import ConfigError
-
-T = TypeVar("T")
 
 _GENERATORS: Final = (GeneratorType, AsyncGeneratorType)
 

@@ -1,7 +1,5 @@
 """The options that all clients share. Durations are in milliseconds, as in Kafka's settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple, cast
 

@@ -1,15 +1,12 @@
 """Lets an async method run code when it is called, which shows the task that has called it."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Coroutine
 from functools import update_wrapper
 from types import FunctionType, MethodType
-from typing import Any, TypeVar
+from typing import Any
 
 Method = Callable[..., Coroutine[Any, Any, Any]]
-M = TypeVar("M", bound=Method)
 
 
 class MethodProxy:

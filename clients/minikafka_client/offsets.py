@@ -1,7 +1,5 @@
 """Looks up offsets by timestamp, or at the ends of a log, with ListOffsets requests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """Exponential backoff with an upper limit and jitter (KIP-580)."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Final
 

@@ -13,8 +13,6 @@ All errors except UnsupportedApi are `retriable`. A request without a response m
 taken effect at the broker.
 """
 
-from __future__ import annotations
-
 from errno import ECONNREFUSED
 
 

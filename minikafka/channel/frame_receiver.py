@@ -7,8 +7,6 @@ The size that a frame announces is not trusted. Its buffer grows as the bytes ar
 connection has already delivered a frame of that size.
 """
 
-from __future__ import annotations
-
 import asyncio
 from struct import Struct
 from typing import Final

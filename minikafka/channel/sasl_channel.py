@@ -1,7 +1,5 @@
 """A broker connection whose SASL session is renewed while it is in use (KIP-368)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from math import inf
 from typing import Final

@@ -9,8 +9,6 @@
 | `acls --add …`, `--list`, `--remove` | the action of that name |
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

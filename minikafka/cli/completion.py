@@ -7,8 +7,6 @@ Generated completion scripts would avoid running `minikafka` at each Tab, but ea
 a generator, and an upgrade would outdate the scripts.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Exit statuses of the commands, and exceptions that stop a command with a message on stderr."""
 
-from __future__ import annotations
-
 from typing import Final
 
 OK: Final = 0

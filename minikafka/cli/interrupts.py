@@ -1,7 +1,5 @@
 """Ends a command at a signal or at its time limit, without interrupting its cleanup."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Runs the console in a background thread, for example in a test or in `minikafka up`."""
 
-from __future__ import annotations
-
 from typing import Self
 
 from minikafka.console.options import ConsoleOptions

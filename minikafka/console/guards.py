@@ -4,8 +4,6 @@ The console serves local users, or clients that present its token. It always rej
 other websites.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from hmac import compare_digest
 from http import HTTPStatus

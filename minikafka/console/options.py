@@ -1,7 +1,5 @@
 """Defines the options with which a console is started."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final

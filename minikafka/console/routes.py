@@ -3,8 +3,6 @@
 GET requests never change the cluster. All changes use POST.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 

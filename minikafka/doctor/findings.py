@@ -2,8 +2,6 @@
 text that has not been escaped for display.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 Opening the metadata log recovers it, so the doctor opens a temporary copy.
 """
 
-from __future__ import annotations
-
 import shlex
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Plans the removal of ACLs, and changes SCRAM credentials."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Applies a change that takes several requests, and reports what was done if one of them fails."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Describes a cluster's brokers, including those that are down, and its active controller."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

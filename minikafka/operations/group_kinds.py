@@ -3,8 +3,6 @@
 The group types use different APIs, and each API reports a group of another type as not found.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from minikafka_client import (

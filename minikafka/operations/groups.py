@@ -1,7 +1,5 @@
 """Lists groups and computes their members' assignments and their lag."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 

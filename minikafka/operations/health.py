@@ -1,7 +1,5 @@
 """Checks the health of a cluster's brokers, partitions, voters and log directories."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple

@@ -8,10 +8,8 @@ A description is denied even if the name does not exist, so describing an unused
 the client may describe all names. That test does not detect a DENY on single names or prefixes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import partition_name
@@ -24,8 +22,6 @@ from minikafka_client import (
     TopicDescription,
     TopicPartition,
 )
-
-T = TypeVar("T")
 
 _UNUSED_NAME: Final = "-unused-name-to-test-permissions"
 """A name that only a wildcard ACL is likely to match."""

@@ -5,8 +5,6 @@ A command checks the brokers with a second client, and gives up early only if a 
 need is fenced, or is unresponsive while another responds.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

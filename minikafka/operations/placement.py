@@ -9,8 +9,6 @@ write. It is greedy: with racks of unequal size it may copy more than necessary,
 very different sizes it can leave disk usage uneven.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice

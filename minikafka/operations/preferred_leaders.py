@@ -4,8 +4,6 @@ The first replica of a partition is its preferred leader. The second is its succ
 controller elects when the leader fails.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Reads ranges of offsets from any partition, without joining a group."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from typing import Any, Final

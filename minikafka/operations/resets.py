@@ -4,8 +4,6 @@ A reset changes nothing if a partition is unavailable. If it shifted only some o
 again would shift those a second time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple

@@ -8,8 +8,6 @@ list of throttled replicas has at most 32,767 bytes. `--no-wait` cannot use roun
 to throttle all of a topic's replicas with `*` (see `throttles`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable

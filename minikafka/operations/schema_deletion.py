@@ -1,7 +1,5 @@
 """Plans and applies the deletion of a subject, or of one of its versions, in a schema registry."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Reports what the log directories contain: disk usage by topic, and damaged or failed replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 

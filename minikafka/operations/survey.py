@@ -6,20 +6,15 @@ returned its own. The short timeouts are not the SDK's defaults, because applica
 failover.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from minikafka.operations.liveness import LivenessCheck
 from minikafka.runtime.tasks import Scope
 from minikafka_client import Admin, BrokerError, ClientError, Timeout
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 DEFAULT_TIMEOUT_S: Final = 5.0
 CONTROLLER: Final = -1
@@ -131,7 +126,7 @@ class Survey:
             return False
         return 1000 * waited_s >= self.timeout_ms or await self._absence(None) is not None
 
-    async def request(self, call: Callable[[float], Awaitable[T]], of: int | None = None) -> T:
+    async def request[T](self, call: Callable[[float], Awaitable[T]], of: int | None = None) -> T:
         """Run the admin request `call(timeout_ms)` and return its result.
 
         `of` is the id of the broker that must respond, if known, or `CONTROLLER`. Raises
@@ -184,7 +179,7 @@ class Survey:
                 return f"broker {missing[0]} is {state}"
         return None
 
-    async def try_request(
+    async def try_request[T](
         self, subject: str, call: Callable[[float], Awaitable[T]], of: int | None = None
     ) -> T | None:
         """Run the admin request `call(timeout_ms)` and return its result.
@@ -198,7 +193,7 @@ class Survey:
             self.record_gap(subject, error)
             return None
 
-    async def each(
+    async def each[K, T](
         self,
         items: Iterable[K],
         subject_of: Callable[[K], str],
@@ -233,7 +228,7 @@ class Survey:
             self.record_gap(subject_of(item), "skipped because too many other requests timed out")
         return {item: found[item] for item in wanted if item in found}
 
-    async def each_broker(
+    async def each_broker[T](
         self, broker_ids: Iterable[int], call: Callable[[int, float], Awaitable[T]]
     ) -> dict[int, T]:
         """Run the admin request `call(broker_id, timeout_ms)` for each broker that has not timed

@@ -9,12 +9,10 @@ wildcards are temporary. A topic could not hold the marker, because topics accep
 configs.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.operations.cluster import broker_names, list_brokers
 from minikafka.operations.reassignments import Move, running_moves, start_moves
@@ -29,8 +27,6 @@ from minikafka_client import (
     ResourceType,
     TopicPartition,
 )
-
-T = TypeVar("T")
 
 _LEADERS: Final = "leader.replication.throttled.replicas"
 _FOLLOWERS: Final = "follower.replication.throttled.replicas"

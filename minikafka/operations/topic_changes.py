@@ -1,7 +1,5 @@
 """Deletes topics and records, and defines which topics are protected from such changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Describes topics and fetches partition offsets, tolerating unavailable leaders."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial

@@ -3,8 +3,6 @@
 Callers give only node ids. The directory ids are looked up in the quorum's description.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final

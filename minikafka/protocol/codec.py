@@ -16,23 +16,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator
 from functools import cache
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from minikafka.protocol.decoding import DecoderCompiler
 from minikafka.protocol.encoding import EncoderCompiler
 from minikafka.protocol.errors import UnsupportedVersion
 from minikafka.protocol.types import Buffer, Message
 
-M = TypeVar("M", bound=Message)
-M_co = TypeVar("M_co", bound=Message, covariant=True)
 
-
-class Decode(Protocol[M_co]):
+class Decode[M: Message](Protocol):
     """A compiled decoder. It reads one message at `position`, and returns the message and the
     position at which the message ends.
     """
 
-    def __call__(self, buffer: Buffer, position: int = 0, /) -> tuple[M_co, int]: ...
+    def __call__(self, buffer: Buffer, position: int = 0, /) -> tuple[M, int]: ...
 
 
 # A compiled encoder, which passes each part of the message to a callback. Record batches are passed

@@ -8,13 +8,11 @@ omitted, and so are tagged fields that have their default value.
 from __future__ import annotations
 
 from base64 import b64decode, b64encode
-from typing import Any, TypeVar
+from typing import Any
 
 from minikafka.protocol.ids import decode_uuid, uuid_text
 from minikafka.protocol.schema import Field, fields_of
 from minikafka.protocol.types import Struct
-
-S = TypeVar("S", bound=Struct)
 
 
 def to_json(message: Struct, version: int) -> dict[str, Any]:

@@ -81,7 +81,7 @@ type Bytes = bytes  # Any Buffer can be encoded, and decoding returns bytes.
 type Uuid = UUID
 type Buffer = bytes | bytearray | memoryview
 # Record batches, which the codec treats as opaque. Decoding returns a memoryview of the input.
-type Records = "Buffer | Region"
+type Records = Buffer | Region
 type TopicPartition = tuple[str, int]
 
 ZERO_UUID: Final = UUID(int=0)

@@ -2,8 +2,6 @@
 drop duplicate keys.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Final

@@ -4,8 +4,6 @@ Such an engine follows every path through the expression's automaton. If no text
 instruction on two paths, it visits each instruction at most once for each position of the text.
 """
 
-from __future__ import annotations
-
 from itertools import combinations, product
 
 from minikafka.regex.compiler import Compiler, Instruction

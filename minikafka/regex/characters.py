@@ -1,7 +1,5 @@
 r"""The character classes of a pattern, such as `[a-z]`, `\d`, `\p{Greek}` and `[[:alpha:]]`."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Protocol
 from unicodedata import category, name

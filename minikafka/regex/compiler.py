@@ -1,7 +1,5 @@
 """Compiles a syntax tree into the instructions of a nondeterministic automaton."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from typing import NamedTuple
 

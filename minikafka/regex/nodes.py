@@ -4,8 +4,6 @@ The tree omits capture groups and greediness, because they do not affect whether
 matches.
 """
 
-from __future__ import annotations
-
 from enum import IntFlag
 from typing import NamedTuple
 

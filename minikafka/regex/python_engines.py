@@ -4,8 +4,6 @@ To agree with `re` on Unicode classes, flags and anchors, the automaton is built
 `re`'s own parser, and asks `re` about each character and anchor.
 """
 
-from __future__ import annotations
-
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable

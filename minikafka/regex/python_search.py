@@ -7,8 +7,6 @@ No automaton can match backreferences, conditional groups, atomic groups or poss
 Patterns with those are always left to `re`, and so are patterns that are too large.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

@@ -8,8 +8,6 @@ adding an instruction, such as `()` and `{1}`. Equal characters and classes shar
 the automaton tests only once in each step.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 

@@ -9,7 +9,7 @@ import asyncio
 import sys
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 if sys.platform == "win32":
     from minikafka.runtime.system.windows_loop import WindowsLoop
@@ -17,8 +17,6 @@ if sys.platform == "win32":
     SelectorLoop = WindowsLoop
 else:
     SelectorLoop = asyncio.SelectorEventLoop
-
-T = TypeVar("T")
 
 
 def run_in_new_loop[T](work: Coroutine[Any, Any, T], *, prefers_uvloop: bool = False) -> T:

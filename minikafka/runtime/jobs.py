@@ -14,15 +14,15 @@ Abandoned work is closed at once, so its `finally` blocks do not wait for the ga
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
-from typing import Generic, Protocol
+from typing import Protocol
 
-from minikafka.runtime.slices import ResultT, Steps, Wait, is_slice_over, slice_clock_ns
+from minikafka.runtime.slices import Steps, Wait, is_slice_over, slice_clock_ns
 
 type Schedule = Callable[[Callable[[], None]], object]
 """Arranges for a function to be called later, as `Turns.add` does."""
 
 
-class Job(Generic[ResultT]):
+class Job[ResultT]:
     """Work that is paused. Continue it either with `run` or with `join`.
 
     `has_ended` becomes true when the work returns, raises an exception or is cancelled.
@@ -94,7 +94,7 @@ class Job(Generic[ResultT]):
         wait().add_done_callback(lambda _: self.run(schedule, on_done))
 
 
-def start_eagerly(steps: Steps[ResultT]) -> ResultT | Job[ResultT]:
+def start_eagerly[ResultT](steps: Steps[ResultT]) -> ResultT | Job[ResultT]:
     """Return the result of `steps` if they finish without a pause, or else the job that remains."""
     try:
         return Job(steps, next(steps))
@@ -103,7 +103,9 @@ def start_eagerly(steps: Steps[ResultT]) -> ResultT | Job[ResultT]:
         return result
 
 
-def while_valid(steps: Steps[ResultT], is_valid: Callable[[], bool]) -> Steps[ResultT | None]:
+def while_valid[ResultT](
+    steps: Steps[ResultT], is_valid: Callable[[], bool]
+) -> Steps[ResultT | None]:
     """Run `steps`, but give up and return None if `is_valid` returns false before any of them."""
     try:
         while is_valid():
@@ -130,7 +132,7 @@ class Versioned(Protocol):
     version: int
 
 
-def restarting(
+def restarting[ResultT](
     start: Callable[[], Steps[ResultT]], data: Versioned, before_restart: Callable[[], None]
 ) -> Steps[ResultT]:
     """Run the steps that `start` returns, and start over if `data` changes during a pause.

@@ -35,6 +35,7 @@ from importlib.util import (
 )
 from struct import Struct
 from types import CodeType, ModuleType
+from typing import Any
 
 from minikafka.runtime.system import open_unnamed_file, pread, pwrite
 
@@ -183,13 +184,16 @@ class _PinnedFinder:
         """Return the import spec of a module that was saved at startup, or None for other
         modules.
         """
+        loader: Any  # typeshed still demands `load_module`, which Python has removed.
         if name in self._extensions:
             file = _path_of_open_file(*self._extensions[name])
-            return spec_from_file_location(name, file, loader=ExtensionFileLoader(name, file))
-        if name in self._code:
+            loader = ExtensionFileLoader(name, file)
+        elif name in self._code:
             file, content = marshal.loads(self._archive.read(self._code[name]))
-            return spec_from_file_location(name, file, loader=_ContentLoader(name, file, content))
-        return None
+            loader = _ContentLoader(name, file, content)
+        else:
+            return None
+        return spec_from_file_location(name, file, loader=loader)
 
 
 class _ContentLoader(SourceFileLoader):

@@ -4,8 +4,6 @@ The SDK's blocking clients and the test kit are both built on this module
 (docs/design/sdk.md#blocking-clients).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading
@@ -13,14 +11,11 @@ from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar, TypeVarTuple
+from typing import Any
 
 from minikafka.runtime.event_loop import SelectorLoop
 from minikafka.runtime.threads import SimpleQueue, ThreadFuture, Waiter, result_of, start_thread
 from minikafka.runtime.unpatched import monotonic_s
-
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
@@ -43,7 +38,7 @@ class _BackgroundLoop(SelectorLoop):
     def time(self) -> float:
         return monotonic_s()
 
-    def run_in_executor(
+    def run_in_executor[*Ts, T](
         self, executor: Any, func: Callable[[*Ts], T], *args: *Ts
     ) -> asyncio.Future[T]:
         """Replace the default executor with one thread per call.
@@ -92,7 +87,7 @@ class LoopThread:
         """Whether the caller is running on this event loop, as a client's callbacks do."""
         return asyncio._get_running_loop() is self.loop
 
-    def submit(self, begin: Callable[[], Awaitable[T]]) -> Future[T]:
+    def submit[T](self, begin: Callable[[], Awaitable[T]]) -> Future[T]:
         """Await `begin()` in a new task, and return a future that can also cancel the task."""
         future: ThreadFuture[T] = self.new_future()
 
@@ -113,7 +108,7 @@ class LoopThread:
         self.loop.call_soon_threadsafe(start)
         return future
 
-    def call(self, begin: Callable[[], Awaitable[T]]) -> T:
+    def call[T](self, begin: Callable[[], Awaitable[T]]) -> T:
         """Await `begin()` in a new task, and block until it has finished."""
         return finish_call(self.submit(begin))
 
@@ -124,7 +119,7 @@ class LoopThread:
     def new_waiter(self) -> Waiter:
         return Waiter() if self.has_thread else _LoopRunner(self.loop)
 
-    def spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def spawn[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Start a task and keep it alive. This method must be called on the loop."""
         task = self.loop.create_task(work)
         self._tasks.add(task)
@@ -208,7 +203,7 @@ class CallerTask:
         self._running: Future[Any] | None = None
         self._task: asyncio.Task[None] | None = None
 
-    def call(
+    def call[T](
         self, begin: Callable[[], Awaitable[T]], wait: Callable[[Future[T]], T] = result_of
     ) -> T:
         """Await `begin()` after the earlier calls, and block in `wait` until it has finished.
@@ -241,7 +236,7 @@ class CallerTask:
                 await call()
             del call  # It may refer to an iterator whose end is detected by its finalizer.
 
-    async def _perform(self, begin: Callable[[], Awaitable[T]], future: ThreadFuture[T]) -> None:
+    async def _perform[T](self, begin: Callable[[], Awaitable[T]], future: ThreadFuture[T]) -> None:
         assert self._task is not None, "calls must run in the task"
         if future.cancelled():
             return

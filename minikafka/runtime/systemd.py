@@ -3,8 +3,6 @@
 Each message is a datagram of `NAME=value` lines, sent to the socket named by `NOTIFY_SOCKET`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

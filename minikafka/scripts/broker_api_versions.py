@@ -5,8 +5,6 @@ The script must fail quickly if no broker is running. It therefore uses the SDK'
 `Cluster` class instead of an admin client, which would keep retrying.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """`kafka-cluster`, which prints the cluster's id and endpoints, and unregisters brokers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

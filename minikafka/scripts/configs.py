@@ -1,7 +1,5 @@
 """`kafka-configs`, which describes and alters configs, quotas and SCRAM credentials."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

@@ -2,8 +2,6 @@
 until a timeout, as Kafka's Java tools do.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """`kafka-console-producer`, which sends each line of stdin as a record."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import AsyncIterator, Sequence

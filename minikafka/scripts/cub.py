@@ -2,8 +2,6 @@
 ready.
 """
 
-from __future__ import annotations
-
 import asyncio
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Implements `kafka-dump-log` by running `minikafka dump-log`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

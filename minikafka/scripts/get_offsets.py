@@ -1,7 +1,5 @@
 """`kafka-get-offsets`, which prints `topic:partition:offset` for the selected partitions."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Container, Sequence

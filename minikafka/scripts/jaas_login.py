@@ -2,8 +2,6 @@
 do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from minikafka.cli.exits import UsageError

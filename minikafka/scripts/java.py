@@ -2,8 +2,6 @@
 exception classes and the iteration order of a `HashMap`.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """`kafka-leader-election`, which runs preferred and unclean leader elections."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Turns the input lines of `kafka-console-producer` into records, as `LineMessageReader` does."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Imports the module of one script, runs it, and converts its outcome to an exit status."""
 
-from __future__ import annotations
-
 import errno
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Formats the records of `kafka-console-consumer`, as `DefaultMessageFormatter` does."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """`kafka-metadata-quorum`, which describes the metadata quorum and changes its voters (KIP-853)."""
 
-from __future__ import annotations
-
 import json
 from argparse import ArgumentParser, Namespace
 from collections.abc import Mapping, Sequence

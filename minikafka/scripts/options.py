@@ -5,8 +5,6 @@ single dash, an option's value may start with a dash, and arguments that belong 
 ignored.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence

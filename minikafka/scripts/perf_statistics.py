@@ -1,7 +1,5 @@
 """Computes and formats the figures that the two `perf-test` scripts print."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Mapping

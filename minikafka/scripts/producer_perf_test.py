@@ -1,7 +1,5 @@
 """`kafka-producer-perf-test`, which sends generated records and prints throughput and latency."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -1,7 +1,5 @@
 """Converts the properties of Kafka's Java producer to arguments for the SDK's producer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import count
 from typing import Final

@@ -2,8 +2,6 @@
 quotas and SCRAM credentials.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """`kafka-server-start`, which runs a node in the foreground as `minikafka-broker` does."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from minikafka.cli.exits import UsageError

@@ -2,8 +2,6 @@
 output.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from minikafka.cli.commands.storage import arguments, command

@@ -1,7 +1,5 @@
 """`kafka-topics`, which creates, lists, describes, extends and deletes topics."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Sequence

@@ -15,15 +15,13 @@ import warnings
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import Context, copy_context
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from minikafka.sim.errors import StopSimulation
 from minikafka.sim.name_service import NameService
 from minikafka.sim.network import Network, SimServer
 from minikafka.sim.process import PROCESS, Machine, Process, SimHandle
 from minikafka.sim.scheduler import Order, Scheduler
-
-T = TypeVar("T")
 
 ExceptionHandler = Callable[[asyncio.AbstractEventLoop, dict[str, Any]], object]
 
@@ -163,7 +161,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
     def get_task_factory(self) -> None:
         """Return None, because the simulated event loop does not support custom task factories."""
 
-    def create_task(  # type: ignore[override]  # no generators
+    def create_task[T](
         self,
         coro: Coroutine[Any, Any, T],
         *,
@@ -182,7 +180,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
             tasks[:] = [each for each in tasks if not each.done()]
         return task
 
-    def run_in_executor(  # type: ignore[override]  # there is only one executor
+    def run_in_executor[T](  # type: ignore[override]  # there is only one executor
         self, executor: object, func: Callable[..., T], *args: Any
     ) -> asyncio.Future[T]:
         """Run `func` after a random delay, and deliver its result after another delay.

@@ -71,6 +71,11 @@ class SimServer(asyncio.AbstractServer):
         if self._network.servers.get(self.address) is self:
             del self._network.servers[self.address]
 
+    def close_clients(self) -> None:
+        raise NotImplementedError("a simulated server does not track its connections")
+
+    abort_clients = close_clients
+
     async def wait_closed(self) -> None:
         """Return immediately, because closing a simulated server takes no time."""
 

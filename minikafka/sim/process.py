@@ -10,14 +10,12 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context, ContextVar
 from random import Random
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.entropy import NEW_SEED
 from minikafka.runtime.slices import SLICE_NS
 from minikafka.sim.disk import SimDisk
-
-T = TypeVar("T")
 
 PROCESS: Final[ContextVar[Process]] = ContextVar("sim_process")
 
@@ -41,7 +39,7 @@ class LoopServices(Protocol):
     def dequeue(self, process: Process) -> None: ...
     def reap(self, process: Process) -> None: ...
     def end_connections(self, process: Process, *, reset: bool) -> None: ...
-    def create_task(self, coro: Coroutine[Any, Any, T]) -> asyncio.Task[T]: ...
+    def create_task[T](self, coro: Coroutine[Any, Any, T]) -> asyncio.Task[T]: ...
     def call_exception_handler(self, context: dict[str, Any]) -> None: ...
 
 
@@ -210,7 +208,7 @@ class Machine:
         disk.note = self._note_disk
         disk.on_crash = self.crash
 
-    def start(self, main: Callable[[], Coroutine[Any, Any, T]]) -> asyncio.Task[T]:
+    def start[T](self, main: Callable[[], Coroutine[Any, Any, T]]) -> asyncio.Task[T]:
         """Start a process that runs `main`, and return its main task.
 
         If `main` raises an exception, the loop's exception handler is called immediately.

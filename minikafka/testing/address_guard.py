@@ -5,8 +5,6 @@ give each worker its own. If nothing has read the address of a worker's cluster,
 uses the shared one, and an assertion that nothing was sent would always pass.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,16 +1,11 @@
 """Turns the test kit's blocking calls into coroutines, for asyncio and for trio (under anyio)."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Callable, Coroutine
 from contextvars import ContextVar, copy_context
 from functools import partial
-from typing import Any, Concatenate, ParamSpec, TypeVar
-
-P = ParamSpec("P")
-T = TypeVar("T")
+from typing import Any, Concatenate
 
 _ABANDONED: ContextVar[threading.Event] = ContextVar("abandoned")
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.

@@ -5,8 +5,6 @@ records in the calling thread, and run each call in a task of its own. A rebalan
 a test that is doing something other than reading.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final

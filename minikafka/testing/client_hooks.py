@@ -5,21 +5,17 @@ its calls of any client block until they are done. A test must not hold up its g
 something else, so a hook that no such thread takes promptly runs in a thread of its own.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from minikafka.runtime.loop_thread import LoopThread
 from minikafka.runtime.threads import start_thread
 from minikafka_client import Consumer
 from minikafka_client.blocking.consumer_driver import HOOKS
 from minikafka_client.blocking.relay import Job, Relay
-
-T = TypeVar("T")
 
 _WAIT_FOR_READER_S: Final = 0.25
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
@@ -42,7 +38,7 @@ class HookThreads:
         }
         consumer._settings = consumer._settings._replace(**relayed)
 
-    def run_during(self, begin: Callable[[], Awaitable[T]]) -> T:
+    def run_during[T](self, begin: Callable[[], Awaitable[T]]) -> T:
         """Await `begin()` in the loop thread, and run hooks in the calling thread meanwhile."""
         call = self._thread.submit(begin)
         try:
@@ -50,7 +46,7 @@ class HookThreads:
         finally:
             call.cancel()
 
-    def _serve(self, call: Future[T]) -> T:
+    def _serve[T](self, call: Future[T]) -> T:
         return self._relay.serve(call, self._thread.new_waiter(), _run_as_hook)
 
     async def _call(self, hook: Callable[[Any], object], argument: object) -> None:

@@ -1,15 +1,10 @@
 """A background event loop that refuses work after it is closed or inherited by a fork."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
-from typing import TypeVar
 
 from minikafka.runtime.loop_thread import LoopThread
 from minikafka.runtime.unpatched import real_os
-
-T = TypeVar("T")
 
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
@@ -22,7 +17,7 @@ class ClientLoop(LoopThread):
         self._is_closed = False
         super().__init__()
 
-    def submit(self, begin: Callable[[], Awaitable[T]]) -> Future[T]:
+    def submit[T](self, begin: Callable[[], Awaitable[T]]) -> Future[T]:
         """Await `begin()` in a task on this event loop, and return a future for the result."""
         self.check_open()
         return super().submit(begin)

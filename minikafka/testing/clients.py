@@ -1,11 +1,9 @@
 """Opens the SDK's clients for synchronous and async tests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
-from typing import Any, Final, TypeVar, overload
+from typing import Any, Final, overload
 
 from minikafka.testing.client_types import (
     BlockingAdmin,
@@ -16,10 +14,7 @@ from minikafka.testing.client_types import (
 )
 from minikafka.testing.timing import timeout_s
 from minikafka_client import Admin, Consumer, Producer, ShareConsumer
-from minikafka_client.serialization.records import DeserializerLike, K, SerializerLike, V
-
-Blocking = TypeVar("Blocking")
-Client = TypeVar("Client")
+from minikafka_client.serialization.records import DeserializerLike, SerializerLike
 
 _RETRY_S: Final = 15
 """The time that a client gets for one retry, in addition to the test kit's default timeout. A
@@ -61,7 +56,7 @@ class Connection[Blocking, Client]:
 
 
 @overload
-def connect(
+def connect[K, V](
     client: type[Producer[Any, Any]],
     /,
     *arguments: Any,
@@ -70,7 +65,7 @@ def connect(
     **options: Any,
 ) -> Connection[BlockingProducer[K, V], Producer[K, V]]: ...
 @overload
-def connect(
+def connect[K, V](
     client: type[Consumer[Any, Any]],
     /,
     *arguments: Any,
@@ -79,7 +74,7 @@ def connect(
     **options: Any,
 ) -> Connection[BlockingConsumer[K, V], Consumer[K, V]]: ...
 @overload
-def connect(
+def connect[K, V](
     client: type[ShareConsumer[Any, Any]],
     /,
     *arguments: Any,

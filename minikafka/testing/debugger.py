@@ -4,8 +4,6 @@ pytest's hooks are not enough to tell when that is. They do not report a stop at
 was set at the prompt, or that the program runs during the command `next`.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from typing import Any, Final
 

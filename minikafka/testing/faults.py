@@ -1,7 +1,5 @@
 """Fault injection for test clusters, available as `kafka.faults`."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 from collections.abc import Sequence

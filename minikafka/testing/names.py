@@ -1,15 +1,10 @@
 """Looks up APIs and error codes by the names or numbers that tests pass to faults."""
 
-from __future__ import annotations
-
 from difflib import get_close_matches
 from enum import IntEnum
-from typing import TypeVar
 
 from minikafka.protocol.apis import ADVERTISED_BROKER, ApiKey
 from minikafka.protocol.errors import ErrorCode
-
-Member = TypeVar("Member", bound=IntEnum)
 
 
 def api_named(name: str | int) -> ApiKey:

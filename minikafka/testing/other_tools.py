@@ -7,8 +7,6 @@ module does not import any of these tools. The clocks, waits and file operations
 alone are in `minikafka.runtime.unpatched`.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

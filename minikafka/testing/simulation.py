@@ -10,7 +10,7 @@ import warnings
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import ExitStack
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.server.settings.presets import TEMPORARY
 from minikafka.sim.cluster.cluster import SimCluster, report_logged_exceptions
@@ -35,7 +35,6 @@ from minikafka_client import (
 
 __all__ = ["NotSimulated", "Simulation", "simulate"]
 
-T = TypeVar("T")
 
 _POLL_S: Final = 1.0
 _REBALANCE_MAX_S: Final = 60.0
@@ -126,7 +125,7 @@ class Simulation:
         service = Supervisor(self._cluster, name, partial(main, *args), restart_on, self._fail)
         self._services.append(service)
 
-    def with_faults(self, items: Iterable[T], *, crashes: bool = True) -> AsyncIterator[T]:
+    def with_faults[T](self, items: Iterable[T], *, crashes: bool = True) -> AsyncIterator[T]:
         """Inject several rounds of faults, and yield each item when the test should send it.
 
         Send the items with `post`, because awaiting each record delays the input until the fault is

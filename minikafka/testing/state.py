@@ -10,8 +10,6 @@ refresh from its next record. Pretending that the topic exists until it is writt
 support in every API.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from itertools import count
 from typing import Any, NamedTuple

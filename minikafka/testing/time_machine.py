@@ -4,8 +4,6 @@ The clocks move in steps that grow by a factor of four, and each periodic check 
 Firing every timer would take 700,000 periodic checks for one week.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from itertools import pairwise

@@ -10,7 +10,7 @@ import errno
 import inspect
 import sys
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 import uvloop
@@ -19,7 +19,6 @@ from harness.waiting import eventually
 from minikafka.runtime.disconnecting import discard_on_close
 from minikafka.sim.loop import simulation
 
-P = TypeVar("P", bound=asyncio.BaseProtocol)
 Case = Callable[[], Coroutine[Any, Any, None]]
 SEEDS = range(6)
 HOST = "127.0.0.1"

@@ -1,7 +1,5 @@
 """Makes one function of the product raise an exception that no code expects."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -23,11 +23,9 @@ import sys
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal, TypeVar
+from typing import Literal
 
 import pytest
-
-Test = TypeVar("Test")
 
 _SKIPPING_MARK = re.compile(r"\bmark\.(skip|skipif|xfail)\b")
 _SKIPPING_CALL = re.compile(r"\bpytest\.(skip|importorskip|xfail)\(")
@@ -38,7 +36,7 @@ _NO_EVIDENCE = (
 _NOT_SHOWN = "this run does not show a documented remedy, because its test needs "
 
 
-def shows(statement: str, *quotes: str) -> Callable[[Test], Test]:
+def shows[Test](statement: str, *quotes: str) -> Callable[[Test], Test]:
     """Declare that a test causes a documented loss or exposure, and runs the quoted remedy.
 
     `statement` is the start of a row's first cell or of a section's heading. All arguments must be

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property
 from pathlib import PurePosixPath
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from minikafka.protocol.errors import ErrorCode
 
@@ -19,7 +19,6 @@ FILE_LINES_MAX = 600  # Without docstrings.
 FUNCTION_LINES_MAX = 70  # Without its docstring.
 CLASS_METHODS_MAX = 25
 
-T = TypeVar("T")
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 SHAPELESS_NAMES = {"utils", "util", "helpers", "helper", "common", "misc", "base"}
 
@@ -133,7 +132,7 @@ class Module:
         self.answers: dict[tuple[str, str], object] = {}
         """The result of each call of `ask`, by the method's name and its argument."""
 
-    def ask(self, question: Callable[[Project, str], T], argument: str) -> T:
+    def ask[T](self, question: Callable[[Project, str], T], argument: str) -> T:
         """Call a method of the project, and record its answer for the cache of offences."""
         answer = self.answers[question.__name__, argument] = question(self._project, argument)
         return answer

@@ -8,9 +8,7 @@ import asyncio
 import inspect
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar, overload
-
-T = TypeVar("T")
+from typing import Any, overload
 
 TIMEOUT_S = 60.0
 """Generous, because only a failing test waits this long, and a busy machine must not fail one."""

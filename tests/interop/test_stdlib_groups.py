@@ -4,8 +4,6 @@ While the lines are produced, one member of each group leaves and another joins,
 killed and restarted, and one member is killed. `harness.third_party.journal` checks the result.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from array import array

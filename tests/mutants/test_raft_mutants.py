@@ -1,7 +1,5 @@
 """Injects bugs into the Raft state machine and checks that `test_raft_cluster` detects each."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ The model in `harness.quorum.controller_world` tracks the records of each replic
 detect whether an election has lost acknowledged records, not only whether the ISR looks right.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.quorum.controller_world import Broker, ControllerWorld

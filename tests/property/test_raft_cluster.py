@@ -1,7 +1,5 @@
 """Tests Raft with three and five nodes under crashes, power loss, network cuts and resignations."""
 
-from __future__ import annotations
-
 import pytest
 from harness.quorum.raft_cluster import RaftCluster, batch_count, settle, storm
 from harness.quorum.raft_voter_storm import storm_over_an_upgrade, storm_with_changes

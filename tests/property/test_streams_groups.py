@@ -1,7 +1,5 @@
 """In a streams group, a task is active on at most one member and runs at most once per process."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The admin client's methods for access control lists (KIP-140, KIP-290)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Final, NamedTuple
 

@@ -1,9 +1,6 @@
 """Request routing, deadlines and retries that all methods of the admin client share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.types import Message
@@ -13,9 +10,6 @@ from minikafka_client.errors import BrokerError, Closed
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.group_coordinator import GroupCoordinator
 from minikafka_client.offsets import EARLIEST, list_offsets
-
-R = TypeVar("R", bound=Message)
-T = TypeVar("T")
 
 
 class AdminCalls:
@@ -31,7 +25,7 @@ class AdminCalls:
         if shared is not None:
             self._cluster = shared
 
-    async def _ask(
+    async def _ask[R: Message, T](
         self,
         request: Request,
         response: type[R],
@@ -83,7 +77,7 @@ class AdminCalls:
             raise BrokerError(ErrorCode.LEADER_NOT_AVAILABLE, f"{topic}-{number}")
         return info.leader
 
-    async def _ask_coordinator(
+    async def _ask_coordinator[R: Message](
         self,
         group_id: str,
         request: Message,

@@ -1,7 +1,5 @@
 """The admin client, which manages topics, configs, groups, transactions and security."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from typing import Self, Unpack

@@ -1,7 +1,5 @@
 """The admin client's methods for brokers, log directories, the metadata quorum and features."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from uuid import UUID
 

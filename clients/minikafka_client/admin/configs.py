@@ -1,7 +1,5 @@
 """The admin client's methods for configs and client quotas."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The admin client's methods for the SCRAM credentials of users (KIP-554)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from minikafka.protocol.messages.alter_user_scram_credentials import (

@@ -1,7 +1,5 @@
 """The admin client for synchronous programs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Unpack
 

@@ -7,8 +7,6 @@ The loop thread postpones its own log lines instead of waiting. If it is already
 handler's first use of a client, the handler is unlocked briefly.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

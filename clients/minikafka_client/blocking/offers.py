@@ -5,8 +5,6 @@ until the offer is *settled*, and then only those that the thread has taken are 
 and commits therefore never include a record that the application has not received.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_right
 from collections import deque

@@ -1,7 +1,5 @@
 """The three ways in which a thread reads: batches, the lists of `poll`, and single records."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable, Iterator

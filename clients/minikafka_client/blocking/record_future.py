@@ -1,7 +1,5 @@
 """The future that the blocking `submit` returns."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Future

@@ -1,11 +1,9 @@
 """The handle that a blocking producer's `transaction()` block yields."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from functools import partial
-from typing import Any, Generic
+from typing import Any
 
 from minikafka_client.blocking.client import BlockingClient
 from minikafka_client.blocking.consumer import Consumer
@@ -13,10 +11,9 @@ from minikafka_client.blocking.outbox import Outbox
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.producer import HeadersLike, RecordMetadata, SentBatch
 from minikafka_client.producer import TransactionHandle as AsyncHandle
-from minikafka_client.serialization.records import K, V
 
 
-class TransactionHandle(Generic[K, V]):
+class TransactionHandle[K = bytes, V = bytes]:
     """A blocking `minikafka_client.TransactionHandle`, which any thread or greenlet may use.
 
     It writes only to the transaction that its block began.

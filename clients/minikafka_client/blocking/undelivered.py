@@ -1,7 +1,5 @@
 """Passes the records that a blocking producer could not deliver to a callback that may block."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from _queue import SimpleQueue

@@ -4,13 +4,11 @@ The connection also detects overdue responses. TCP keepalive and the idle timeou
 gateways that silently drop idle connections.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket
 from collections.abc import Callable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.channel.channel import Channel, Deliver
 from minikafka.channel.errors import ChannelError
@@ -19,8 +17,6 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.types import Buffer, Message
 from minikafka_client.cluster.progress import Progress
 from minikafka_client.observability.metrics import Metrics
-
-R = TypeVar("R", bound=Message)
 
 _STALLED_AFTER_S: Final = 0.7
 """The number of seconds after which a response counts as overdue. This is longer than the time for
@@ -197,7 +193,7 @@ class ClientChannel(SaslChannel):
             for request in self._in_flight:
                 request.deadline += added_s
 
-    def call_encoded(
+    def call_encoded[R: Message](
         self,
         api_key: int,
         version: int,

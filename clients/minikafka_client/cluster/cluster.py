@@ -3,13 +3,11 @@
 Deadlines are absolute times on the event loop's clock.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.channel.backoff import Backoff
 from minikafka.channel.errors import ChannelError, ConnectionLost, RequestTimedOut, UnsupportedApi
@@ -34,9 +32,6 @@ from minikafka_client.errors import (
     Timeout,
 )
 from minikafka_client.observability.metrics import Metrics
-
-R = TypeVar("R", bound=Message)
-T = TypeVar("T")
 
 _STARTUP_HANDSHAKES: Final = 8
 """The round trips of starting a client take at most as long as opening this many connections."""
@@ -129,7 +124,7 @@ class Cluster:
 
     # --- requests
 
-    async def ask(
+    async def ask[R: Message](
         self,
         node_id: int | None,
         request: Request,
@@ -281,7 +276,7 @@ class Cluster:
                 self.explain(str(cause) if isinstance(cause, Timeout) else text)
             ) from cause
 
-    async def retry(
+    async def retry[T](
         self, attempt: Callable[[], Awaitable[T]], deadline: float, backoff: Backoff | None = None
     ) -> T:
         """Call `attempt` until it succeeds or raises an error that is not retriable.

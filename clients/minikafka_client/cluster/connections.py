@@ -7,8 +7,6 @@ brokers have moved (KIP-899). A connection to a broker's advertised address chec
 reached that broker (KIP-1242), while a bootstrap address may lead to any node.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial

@@ -7,8 +7,6 @@ restarting broker also hangs up, but then announces the version whose handshake 
 Each connection to such a service takes three attempts. Nodes never fall back after a hang-up.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import ExitStack

@@ -6,14 +6,12 @@ import threading
 from collections.abc import Callable, Coroutine
 from contextvars import copy_context
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.runtime.system import after_fork
 from minikafka.runtime.tasks import Scope
 from minikafka_client.errors import ClientError, Closed, NotConnected
 from minikafka_client.options.calls import ExplainsMethods
-
-T = TypeVar("T")
 
 logger = logging.getLogger("minikafka_client")
 
@@ -31,7 +29,7 @@ class Lifetime:
         self.closed = False
         self.scope = Scope("minikafka-client", _task_failed, copy_context())
 
-    def spawn(self, coroutine: Coroutine[Any, Any, T], name: str) -> asyncio.Task[T]:
+    def spawn[T](self, coroutine: Coroutine[Any, Any, T], name: str) -> asyncio.Task[T]:
         """Start a background task. Raise Closed if the client is closed."""
         if self.closed:
             coroutine.close()
@@ -52,7 +50,7 @@ class Lifetime:
         if not self.closed:
             asyncio.get_running_loop().call_later(_RESTART_AFTER_S, start)
 
-    async def shared_result(self, task: asyncio.Task[T]) -> T:
+    async def shared_result[T](self, task: asyncio.Task[T]) -> T:
         """Wait like `shared_result`, but let the caller retry if the client is still open."""
         try:
             return await shared_result(task)

@@ -1,7 +1,5 @@
 """Logs which brokers cannot be reached, and why, while the client keeps retrying."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The time limit of one offset commit."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Logs the failures of background tasks and queues them for the application's next read."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from types import TracebackType

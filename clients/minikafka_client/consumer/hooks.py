@@ -1,7 +1,5 @@
 """Runs the application's rebalance hooks, which may raise, hang, commit or close the consumer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar

@@ -3,21 +3,17 @@
 The iterators are not async generators, because cancelling one read would end a generator.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.runtime.tasks import call_in_loop
 from minikafka_client.cluster.lifetime import AsyncIteration
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
-R = TypeVar("R")
 
 _JOIN_CHECK_MS: Final = 100
 
@@ -61,7 +57,7 @@ class JoinWatch:
             )
 
 
-class ReadIterator(AsyncIteration, AsyncIterator[T]):
+class ReadIterator[T](AsyncIteration, AsyncIterator[T]):
     """An iterator that ends when it has waited for `timeout_ms` without receiving anything.
 
     It remains usable after a read was cancelled or has raised an error.
@@ -82,7 +78,7 @@ class ReadIterator(AsyncIteration, AsyncIterator[T]):
         while self._on_exit:
             self._on_exit.pop()()
 
-    async def _wait_for(self, read: Callable[[float | None], Awaitable[R | None]]) -> R:
+    async def _wait_for[R](self, read: Callable[[float | None], Awaitable[R | None]]) -> R:
         """Return the result of `read(timeout_ms)`, or raise StopAsyncIteration if it is None."""
         if self._has_ended:
             raise StopAsyncIteration
@@ -106,7 +102,7 @@ class ReadIterator(AsyncIteration, AsyncIterator[T]):
         self._waited_ms = 0.0
         return result
 
-    async def _read_until_idle(
+    async def _read_until_idle[R](
         self, read: Callable[[float], Awaitable[R | None]], timeout_ms: float
     ) -> R | None:
         now = asyncio.get_running_loop().time

@@ -1,18 +1,14 @@
 """Warns of open transactions that block a consumer, and fails a bounded read that they block."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.stalls import StallWatch
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import Timeout
 from minikafka_client.fetched import TopicPartition, describe
-
-PartitionT = TypeVar("PartitionT")
 
 logger = logging.getLogger(__name__)
 

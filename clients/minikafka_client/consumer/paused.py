@@ -1,7 +1,5 @@
 """Limits the memory of paused partitions, and adapts the other partitions' fetches to them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Looks up where to start in a partition: at the committed offset, or at an end of the log."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """Detects the partitions from which a consumer receives no records, and finds the reason."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache
 from typing import Final, NamedTuple

@@ -3,8 +3,6 @@
 A consumer with a group is a member of that group for as long as it has a subscription.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Callable, Collection, Mapping

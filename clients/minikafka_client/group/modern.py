@@ -5,8 +5,6 @@ The member revokes the partitions that are not in the target, and acknowledges t
 from its next heartbeat.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import Final
 from uuid import UUID

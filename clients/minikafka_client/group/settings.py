@@ -1,7 +1,5 @@
 """Validates the options of a group member against its group protocol."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple

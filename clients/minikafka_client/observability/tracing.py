@@ -1,7 +1,5 @@
 """Propagates W3C Trace Context in the `traceparent` and `tracestate` headers of records."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -5,9 +5,7 @@ import logging
 import warnings
 from collections.abc import Callable
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
-
-F = TypeVar("F", bound=Callable[..., Any])
+from typing import TYPE_CHECKING, Any, Final, cast
 
 logger = logging.getLogger(__name__)
 

@@ -2,11 +2,9 @@
 
 from collections.abc import Callable, Mapping
 from functools import wraps
-from typing import Any, Literal, TypeVar, cast
+from typing import Any, Literal, cast
 
 from minikafka_client.config import CallOptions, ConnectionOptions
-
-F = TypeVar("F", bound=Callable[..., None])
 
 
 def native_options(init: Callable[..., None]) -> frozenset[str]:
@@ -15,7 +13,7 @@ def native_options(init: Callable[..., None]) -> frozenset[str]:
     return frozenset({"bootstrap", *keywords, *CallOptions.__annotations__})
 
 
-def accepts_aliases(
+def accepts_aliases[F: Callable[..., None]](
     role: Literal["producer", "consumer", "share consumer", "admin"],
 ) -> Callable[[F], F]:
     """Return a decorator that makes a client's `__init__` accept other clients' option names.

@@ -4,8 +4,6 @@ The records that are sent in one event loop iteration share a timestamp and are 
 end of that iteration. Batches therefore form even without a linger time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from typing import Final

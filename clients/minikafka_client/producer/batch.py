@@ -7,8 +7,6 @@ Compressing in a thread would keep a single huge record from blocking the event 
 batch would need another state in which it can expire, move or be aborted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise
 from typing import NamedTuple

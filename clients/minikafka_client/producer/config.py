@@ -1,7 +1,5 @@
 """The options that are specific to the producer, and their validation."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final, get_args
 
@@ -55,7 +53,7 @@ class ProducerConfig:
         at_least("transaction_timeout_ms", self.transaction_timeout_ms, 1)
         if callable(self.partitioner):
             check_hook(self.partitioner)
-        elif self.partitioner not in (None, *(names := get_args(PartitionerName))):
+        elif self.partitioner not in (None, *(names := get_args(PartitionerName.__value__))):
             raise ConfigError(
                 f"partitioner is {self.partitioner!r}, but must be a function or one of {names}"
             )

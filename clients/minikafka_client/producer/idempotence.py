@@ -1,7 +1,5 @@
 """Manages the producer id and epoch with which batches are written (KIP-98, KIP-360)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final, Protocol

@@ -1,7 +1,5 @@
 """Finds the leaders of the partitions that have batches to send, and connects to them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterable
 from functools import partial

@@ -12,8 +12,6 @@ equally even in the long run, but a program that awaits a few hundred small reco
 all to one partition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from random import Random
 from typing import Final, Literal

@@ -7,8 +7,6 @@ There are no fast paths for records without keys or for values of equal size. Su
 small records of that kind two to five times cheaper, but save nothing on `bench.sdk`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple, SupportsIndex
 

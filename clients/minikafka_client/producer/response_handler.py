@@ -9,8 +9,6 @@
 * After any other error, the batch fails.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

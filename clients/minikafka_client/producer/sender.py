@@ -5,8 +5,6 @@ arrived, after each response, and when a linger time or a backoff ends. Only `Le
 tasks, to connect and to fetch metadata.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable

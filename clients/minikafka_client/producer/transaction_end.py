@@ -17,8 +17,6 @@ A new epoch after every abort would be simpler, but the transaction log does not
 epoch, so a coordinator that moves answers a retried InitProducerId with `PRODUCER_FENCED`.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Coroutine, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from typing import TYPE_CHECKING, Any, Final, Generic, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from minikafka_client.errors import (
     ClientError,
@@ -17,14 +17,13 @@ from minikafka_client.errors import (
     TransactionStateError,
 )
 from minikafka_client.fetched import TopicPartition
-from minikafka_client.method_proxy import M, MethodProxy
+from minikafka_client.method_proxy import Method, MethodProxy
 from minikafka_client.producer.bulk_send import send_many
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.pipeline import Pipeline
 from minikafka_client.producer.record import HeadersLike, SentBatch
 from minikafka_client.producer.spans import TracedSends
 from minikafka_client.producer.transaction_state import Phase, TransactionState
-from minikafka_client.serialization.records import K, V
 
 if TYPE_CHECKING:  # A program that only produces should not load the consumer.
     from minikafka_client.consumer import Consumer
@@ -32,7 +31,7 @@ if TYPE_CHECKING:  # A program that only produces should not load the consumer.
 _ARGUMENT_ERRORS: Final = (TypeError, ValueError, ConfigError, SerializationError)
 
 
-def _must_finish(method: M) -> M:
+def _must_finish[M: Method](method: M) -> M:
     """Keep the transaction from committing between the call of an async method and its return.
 
     The call counts even if its task has not started yet, or if it is never awaited.
@@ -54,7 +53,7 @@ class _MustFinish(MethodProxy):
         return run()
 
 
-class TransactionHandle(Generic[K, V]):
+class TransactionHandle[K = bytes, V = bytes]:
     """Writes to the transaction that a `Producer.transaction` block began, and to no other.
 
     Pass the handle to all code that works for the block:

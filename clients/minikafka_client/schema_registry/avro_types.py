@@ -7,8 +7,6 @@ The SDK does not use Apache's `avro` package, which is pure Python and slower th
 lacks fastavro's notation for choosing a union's branch.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterator, Mapping

@@ -10,13 +10,11 @@ import math
 from collections import deque
 from collections.abc import Awaitable, Callable
 from itertools import count
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.channel.backoff import Backoff
 from minikafka.runtime.entropy import random_source
 from minikafka_client.errors import SchemaRegistryError
-
-T = TypeVar("T")
 
 _NOT_FOUND: Final = (40401, 40402, 40403)
 _FAILED_WAITS_PER_MINUTE: Final = 3
@@ -43,7 +41,9 @@ class LagAllowance:
         self._node_count = node_count
         self._failed_waits = deque([-math.inf] * _FAILED_WAITS_PER_MINUTE, _FAILED_WAITS_PER_MINUTE)
 
-    async def retry_not_found(self, ask: Callable[[], Awaitable[T]], *, is_new: bool = True) -> T:
+    async def retry_not_found[T](
+        self, ask: Callable[[], Awaitable[T]], *, is_new: bool = True
+    ) -> T:
         """Return the result of the schema registry lookup `ask()`, retrying "not found" errors for
         up to `max_lag_s`.
 

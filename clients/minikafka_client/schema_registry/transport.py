@@ -3,8 +3,6 @@
 Requests are rare because their results are cached, so connections are not reused.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

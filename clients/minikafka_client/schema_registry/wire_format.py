@@ -5,12 +5,10 @@ same prefix may be stored in a record header instead.
 """
 
 from collections.abc import Sequence
-from typing import Final, TypeVar
+from typing import Final
 from uuid import UUID
 
 from minikafka_client.serialization.interfaces import Deserializer, SerializationContext
-
-T_co = TypeVar("T_co", covariant=True)
 
 type SchemaId = int | UUID
 
@@ -66,7 +64,7 @@ def with_id_from_headers(
     return head + data
 
 
-class FramedDeserializer(Deserializer[T_co]):
+class FramedDeserializer[T](Deserializer[T]):
     """A deserializer that finds the schema id in a header or else in the payload.
 
     Confluent's deserializers look in the same order.

@@ -6,9 +6,7 @@ receives one batch at a time. See docs/design/sdk.md#small-batches.
 
 from collections.abc import Callable
 from types import MethodType
-from typing import Final, TypeGuard, TypeVar
-
-F = TypeVar("F", bound=Callable[..., object])
+from typing import Final, TypeGuard
 
 _MARK: Final = "_accepts_runs"
 

@@ -4,8 +4,6 @@ The broker delivers only the records within a fixed window after a partition's o
 record. Once that window is used up, later records have to wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -2,8 +2,6 @@
 time to handle.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

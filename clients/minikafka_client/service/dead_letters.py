@@ -6,8 +6,6 @@ dead letter that is still too large. The key, the value and the original headers
 truncated.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterator, Mapping

@@ -12,8 +12,6 @@ This module does no I/O, and times are in seconds.
 See docs/design/sdk.md#delivery-attempts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from typing import Final, NamedTuple

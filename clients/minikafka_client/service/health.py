@@ -4,8 +4,6 @@ Any thread may query the health, even while the event loop is blocked. Nothing i
 for the loop, and containers are copied atomically before they are iterated.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Final, Literal, NamedTuple

@@ -1,7 +1,5 @@
 """Runs a service in a background task for the duration of an `async with` block."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import sys

@@ -1,7 +1,5 @@
 """The lifecycle that `Service` and `ShareService` share, from startup to shutdown."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

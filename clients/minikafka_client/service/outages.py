@@ -11,8 +11,6 @@ every dead letter.
 This module does no I/O, and times are in seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from itertools import count
 from typing import Final, NamedTuple

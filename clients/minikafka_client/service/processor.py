@@ -3,8 +3,6 @@
 An attempt deserializes the record, calls the application's handler, and deals with any failure.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging
@@ -29,14 +27,14 @@ from minikafka_client.errors import (
 from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.observability.tracing import Tracer, records_spans
-from minikafka_client.serialization.records import K, RecordDeserializer, V
+from minikafka_client.serialization.records import RecordDeserializer
 from minikafka_client.service.dead_letters import DeadLetters, leaves
 from minikafka_client.service.outages import LastAttempts
 from minikafka_client.service.work import ThreadCall, Work
 
 logger = logging.getLogger(__name__)
 
-type Handler = Callable[[ConsumerRecord[K, V]], Awaitable[object] | None]
+type Handler[K = bytes, V = bytes] = Callable[[ConsumerRecord[K, V]], Awaitable[object] | None]
 """A plain or async function that processes one record. The record counts as finished when the
 function returns.
 """

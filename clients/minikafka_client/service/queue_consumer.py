@@ -1,7 +1,5 @@
 """Extends `ShareConsumer` with the internal methods that `ShareService` needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, Final

@@ -6,8 +6,6 @@ records below it are finished, so draining also runs the older jobs that newer j
 Otherwise the partition's next owner would repeat the newer jobs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

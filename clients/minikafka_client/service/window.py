@@ -1,7 +1,5 @@
 """Tracks a partition's records from the oldest unfinished record to the last one read."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Hashable
 from dataclasses import dataclass

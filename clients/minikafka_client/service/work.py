@@ -1,7 +1,5 @@
 """The state of handling one record, from the first attempt to the last."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Generator
 from contextvars import Context

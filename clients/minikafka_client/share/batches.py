@@ -1,7 +1,5 @@
 """Decodes the acquired records of a ShareFetch response, and encodes acknowledgements."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from enum import IntEnum

@@ -1,9 +1,7 @@
 """The share consumer's public interface. Its rules are in docs/reference/api/queues.md."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable
-from typing import Any, Generic, Literal, Self, Unpack
+from typing import Any, Literal, Self, Unpack
 
 from minikafka.records.limits import CONSUMER_LIMITS
 from minikafka_client.admin.share_groups import ShareOffset
@@ -16,7 +14,7 @@ from minikafka_client.errors import Closed, ConfigError
 from minikafka_client.fetched import ConsumerRecord, TopicPartition
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
-from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
+from minikafka_client.serialization.records import DeserializerLike, RecordDeserializer
 from minikafka_client.share.batches import AcknowledgeType
 from minikafka_client.share.group_configs import DELIVERY_LIMIT
 from minikafka_client.share.record import ShareRecord
@@ -24,7 +22,7 @@ from minikafka_client.share.runtime import ShareRuntime
 from minikafka_client.share.settings import ACKNOWLEDGEMENT_MODES, ACQUIRE_MODES, ShareSettings
 
 
-class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
+class ShareConsumer[K = bytes, V = bytes](AsyncContext, AsyncIteration):
     """A member of a share group, which reads topics as queues. Use it with `async with`.
 
     The broker locks each record for one member at a time. That member accepts, releases or rejects

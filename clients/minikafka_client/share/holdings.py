@@ -3,8 +3,6 @@
 This module does no I/O. Times are event loop times in seconds.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Container, Iterable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Partitions are never revoked, and partition leaders do not check membership. A c
 group has removed therefore joins again and keeps its records in the meantime.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -1,13 +1,10 @@
 """The record and partition types of the share consumer."""
 
-from __future__ import annotations
-
-from typing import Any, Generic, NamedTuple, Self
+from typing import Any, NamedTuple, Self
 from uuid import UUID
 
 from minikafka_client.errors import ClientError
 from minikafka_client.fetched import ConsumerRecord, TopicPartition
-from minikafka_client.serialization.records import K, V
 
 
 class SharePartition(NamedTuple):
@@ -17,7 +14,7 @@ class SharePartition(NamedTuple):
     topic_partition: TopicPartition
 
 
-class ShareRecord(ConsumerRecord[K, V], Generic[K, V]):
+class ShareRecord[K = bytes, V = bytes](ConsumerRecord[K, V]):
     """A `ConsumerRecord` that a share consumer has acquired.
 
     Attributes:

@@ -1,7 +1,5 @@
 """Builds the topic lists of ShareFetch and ShareAcknowledge requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from uuid import UUID
 

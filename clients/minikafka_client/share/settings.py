@@ -1,7 +1,5 @@
 """The share consumer's validated options. Durations are in milliseconds."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final, Protocol
 

@@ -1,7 +1,5 @@
 """Tracks a share consumer's operations that keep failing, for the log and for health checks."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from typing import Final

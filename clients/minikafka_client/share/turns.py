@@ -5,8 +5,6 @@ concurrently, it could acquire that many records from each of them. This module 
 times are in seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from typing import Final

@@ -4,8 +4,6 @@ The broker counts these deliveries too, and archives a record after its last one
 lack the permission to read the group's limit, so it assumes the lowest one that brokers allow.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable
 from typing import Final

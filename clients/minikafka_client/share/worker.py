@@ -1,7 +1,5 @@
 """The state that the sessions and the readers of a running share consumer have in common."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

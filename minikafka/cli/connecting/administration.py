@@ -1,7 +1,5 @@
 """Shared code for admin commands, which connect to a cluster, run an action and report failures."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 

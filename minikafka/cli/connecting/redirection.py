@@ -7,8 +7,6 @@ production. A command that deletes or resets something therefore refuses, and th
 `bench` and Kafka's scripts read neither variable, so the rule does not concern them.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

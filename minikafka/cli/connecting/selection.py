@@ -1,7 +1,5 @@
 """Resolves names and patterns from the command line to topics, partitions and groups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

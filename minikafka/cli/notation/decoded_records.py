@@ -8,8 +8,6 @@ schema. If that field is null, the key or value is written as it would be withou
 documents are kept as text, because parsing them would round their numbers.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """Decodes backslash escapes in the delimiters and format strings that users give."""
 
-from __future__ import annotations
-
 from string import hexdigits
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads a node's server.properties for the commands that take one as an argument."""
 
-from __future__ import annotations
-
 import os
 
 from minikafka.cli.exits import ToolError

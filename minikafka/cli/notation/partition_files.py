@@ -9,8 +9,6 @@ Columns may be separated by commas, semicolons, tabs or spaces. A single error c
 to be rejected.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import json
@@ -19,14 +17,13 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from minikafka.cli.exits import ToolError
 from minikafka.text.text_file import decode_text
 from minikafka.text.wording import some_of
 from minikafka_client import TopicPartition
 
-T = TypeVar("T")
 _Entry = tuple[str, Any, Any, Any]
 """An entry of a replicas file or an offsets file, before it is validated. It holds the entry's
 location in the file, its topic, its partition and its value.

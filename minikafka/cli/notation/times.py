@@ -1,7 +1,5 @@
 """Parses the times and durations that the commands accept, and formats timestamps."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Detects that the reading end of a pipe was closed, even while there is nothing to write."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import stat

@@ -2,8 +2,6 @@
 terminal proceeds without asking.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

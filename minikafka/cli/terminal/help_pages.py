@@ -4,8 +4,6 @@ A page is written as it is shown, within 79 columns. It has a description, then 
 starts with `examples:`, and then any further notes. The notes are printed after the options.
 """
 
-from __future__ import annotations
-
 from argparse import Action, ArgumentParser, RawDescriptionHelpFormatter
 from collections.abc import Iterable, Mapping
 from typing import Any

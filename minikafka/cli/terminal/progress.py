@@ -1,7 +1,5 @@
 """Shows a progress line on stderr when stderr is a terminal."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads stdin in chunks without blocking the event loop."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Final
 

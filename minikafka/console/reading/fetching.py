@@ -6,15 +6,13 @@ broker leaves out those that do not fit. Sizes are estimated from earlier respon
 estimate costs bytes or another round, but never a record.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from minikafka.console.watching.logs import leader_offsets
 from minikafka.console.watching.topology import Topology
@@ -59,9 +57,6 @@ class Read(ABC):
         """Return the offset for a fetch that has room for about `count` records."""
 
 
-R = TypeVar("R", bound=Read)
-
-
 class BatchFetcher:
     """Fetches the batches for one HTTP request, in rounds of concurrent Fetch requests.
 
@@ -80,7 +75,7 @@ class BatchFetcher:
         self._largest_bytes = 0
         self._typical = _Sizes(record_bytes=1024, batch_bytes=0)
 
-    async def fetch(self, reads: Sequence[R]) -> dict[R, Outcome]:
+    async def fetch[R: Read](self, reads: Sequence[R]) -> dict[R, Outcome]:
         """Run one round, and return the batches or the error of each read that it served.
 
         The first read is always served. Pass those that were left out to a later call.
@@ -97,7 +92,7 @@ class BatchFetcher:
                 outcomes.setdefault(read, timeout)
         return outcomes
 
-    def _by_request(self, reads: Sequence[R]) -> list[list[R]]:
+    def _by_request[R: Read](self, reads: Sequence[R]) -> list[list[R]]:
         """Group the reads by leader. A request can name each partition only once."""
         groups: dict[tuple[int, int], list[R]] = {}
         seen: Counter[TopicPartition] = Counter()
@@ -107,7 +102,7 @@ class BatchFetcher:
             seen[read.topic_partition] += 1
         return list(groups.values())
 
-    async def _request(self, reads: list[R], max_bytes: int) -> dict[R, Outcome]:
+    async def _request[R: Read](self, reads: list[R], max_bytes: int) -> dict[R, Outcome]:
         wanted, share_bytes = {}, int(max_bytes / len(reads) / _HEADROOM)
         for read in reads:
             record_bytes, batch_bytes = read.sizes or self._typical
@@ -138,7 +133,7 @@ class BatchFetcher:
         least = self._budget_bytes if elapsed_s < _ROUND_S else ROUND_MIN_BYTES
         self._budget_bytes = min(max(least, possible), ROUND_MAX_BYTES)
 
-    async def _unreachable(self, reads: Sequence[R]) -> list[R]:
+    async def _unreachable[R: Read](self, reads: Sequence[R]) -> list[R]:
         """Return the reads whose partitions no longer have a leader that responds. Each of them
         would otherwise wait for a timeout of its own.
         """

@@ -2,8 +2,6 @@
 the fields that the user chose to show as columns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

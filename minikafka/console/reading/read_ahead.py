@@ -1,7 +1,5 @@
 """Reads the records of an export, which are known in advance, in few round trips."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Looks up the schemas of the records that the console reads for one HTTP request."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress

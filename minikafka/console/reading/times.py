@@ -1,7 +1,5 @@
 """Finds the offset from which the console reads backwards, if the user has chosen a time."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

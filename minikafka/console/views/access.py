@@ -1,7 +1,5 @@
 """The request handler that lists SCRAM users, ACLs and quotas. Passwords are never available."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from typing import Final

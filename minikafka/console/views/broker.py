@@ -1,7 +1,5 @@
 """The request handler that shows one broker with its log directories and configs."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Request handlers for the cluster page: brokers, quorum, timeline, rates and doctor findings."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from minikafka.console.arguments import Arguments, Json, long

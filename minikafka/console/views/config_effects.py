@@ -1,7 +1,5 @@
 """Says what a change of one topic config does to the topic's records."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Formats the configs of a topic or a broker for display in the web console."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Compares two texts line by line, in bounded time."""
 
-from __future__ import annotations
-
 from difflib import SequenceMatcher
 from itertools import takewhile
 from typing import Final, Literal

@@ -1,7 +1,5 @@
 """Request handlers that provide the initial content of the form for writing or editing a record."""
 
-from __future__ import annotations
-
 from collections import Counter
 from http import HTTPStatus
 from typing import Final

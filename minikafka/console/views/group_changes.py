@@ -1,7 +1,5 @@
 """Request handlers that reset or delete a group's offsets, or delete the group."""
 
-from __future__ import annotations
-
 from minikafka.console.arguments import INT32_MAX, INT64_MAX, Arguments, Json, RequestError, long
 from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.operations import (

@@ -1,7 +1,5 @@
 """Request handlers that list groups with their members, topics and lag."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from operator import attrgetter
 from typing import Any, Final, NamedTuple

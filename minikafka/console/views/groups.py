@@ -1,7 +1,5 @@
 """Request handlers that show one group's members, offsets, lag and rebalances."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from http import HTTPStatus
 from operator import attrgetter

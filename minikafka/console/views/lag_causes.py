@@ -1,7 +1,5 @@
 """Explains why a group is behind, from its members, its offsets and their recent history."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Checks, before the console writes a record, that the target topic's consumers can read it."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Request handlers that list a schema registry's subjects, compare versions and check a schema."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Request handlers that list topics with their record counts, sizes and retention."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

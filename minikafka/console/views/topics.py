@@ -1,7 +1,5 @@
 """Request handlers that show one topic's partitions, consumer groups and configs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple

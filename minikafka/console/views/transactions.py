@@ -1,7 +1,5 @@
 """The request handler that shows open transactions and the partitions that they block."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from minikafka.console.arguments import Arguments, Json, long

@@ -2,16 +2,12 @@
 console.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from minikafka.runtime.tasks import Scope
 from minikafka_client import BrokerError, ClientError
-
-T = TypeVar("T")
 
 _WAIT_S: Final = 1.0
 _HEAD_START_S: Final = 0.3
@@ -34,7 +30,9 @@ class BrokerCalls:
         excludes a broker that is merely slow.
         """
 
-    async def each(self, ids: Iterable[int], call: Callable[[int], Awaitable[T]]) -> dict[int, T]:
+    async def each[T](
+        self, ids: Iterable[int], call: Callable[[int], Awaitable[T]]
+    ) -> dict[int, T]:
         """Send a request to the given brokers concurrently, and return the successful responses
         that arrive within one second, by broker id.
 
@@ -63,7 +61,9 @@ class BrokerCalls:
         self.silent |= {broker: task for broker, task in tasks.items() if not task.done()}
         return dict(found)
 
-    async def first(self, ids: Sequence[int], call: Callable[[int], Awaitable[T]]) -> tuple[int, T]:
+    async def first[T](
+        self, ids: Sequence[int], call: Callable[[int], Awaitable[T]]
+    ) -> tuple[int, T]:
         """Return the id and the response of the first broker that responds successfully.
 
         The other brokers are called only if the first broker in `ids` fails or is slow. If all

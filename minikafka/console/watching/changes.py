@@ -3,8 +3,6 @@
 The explanation of an event states only what the two snapshots show about its cause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

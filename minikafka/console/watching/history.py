@@ -1,17 +1,12 @@
 """Bounded in-memory history of rates and events, recorded while a console page is open."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from heapq import nsmallest
-from typing import Final, Literal, NamedTuple, TypeVar
+from typing import Final, Literal, NamedTuple
 
 from minikafka.console.arguments import Json
 from minikafka.text.wording import some_of
-
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
 
 Tone = Literal["good", "warn", "bad", "info", "gap"]
 

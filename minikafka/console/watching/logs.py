@@ -1,7 +1,5 @@
 """Fetches the offsets and sizes of partition logs for the console."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple

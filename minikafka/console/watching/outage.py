@@ -1,7 +1,5 @@
 """Describes what does not work in a cluster that lacks a controller or partition leaders."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 

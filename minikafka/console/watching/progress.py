@@ -1,7 +1,5 @@
 """Tracks how long a group has been waiting at its position in each partition."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

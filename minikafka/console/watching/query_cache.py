@@ -3,19 +3,15 @@
 Queries run only when a request needs them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from minikafka.console.arguments import RequestError
 from minikafka.console.watching.history import LruCache
 from minikafka.runtime.tasks import Scope
 from minikafka_client import ClientError
-
-T = TypeVar("T")
 
 _KEPT: Final = 64
 _FOLLOWED: Final = 8
@@ -66,7 +62,7 @@ class QueryCache:
         self._entries: LruCache[Hashable, _CacheEntry] = LruCache(_KEPT)
         self._followed: dict[Hashable, Query[Any]] = {}
 
-    async def get(self, query: Query[T]) -> T:
+    async def get[T](self, query: Query[T]) -> T:
         """Return the cached result of a cluster query, refreshing the result first if it has
         expired.
 
@@ -84,14 +80,14 @@ class QueryCache:
         value: T = entry.value
         return value
 
-    def peek(self, query: Query[T]) -> T | None:
+    def peek[T](self, query: Query[T]) -> T | None:
         """Return the cached result of a cluster query without waiting, or None if there is none.
         Start a background refresh if the result is missing or has expired.
         """
         value: T | None = self._renewed(query).value
         return value
 
-    async def get_briefly(self, query: Query[T]) -> T | None:
+    async def get_briefly[T](self, query: Query[T]) -> T | None:
         """Wait briefly for a fresh result of a query. Return the query's latest result, or None if
         it has no result yet.
         """
@@ -101,7 +97,7 @@ class QueryCache:
         value: T | None = entry.value
         return value
 
-    def follow(self, query: Query[T]) -> Query[T]:
+    def follow[T](self, query: Query[T]) -> Query[T]:
         """Add a query to those that `refresh_followed` keeps up to date, and return the query. Only
         the eight most recently added queries are kept.
         """
@@ -124,7 +120,7 @@ class QueryCache:
         """
         self._entries.keep(lambda entry: entry.outlives_changes)
 
-    def _renewed(self, query: Query[T]) -> _CacheEntry:
+    def _renewed[T](self, query: Query[T]) -> _CacheEntry:
         entry = self._entries.get(query.key, lambda: _CacheEntry(query.outlives_changes))
         is_idle = entry.task is None or entry.task.done()
         if is_idle and self._now_s() >= entry.expires_at_s:
@@ -134,7 +130,7 @@ class QueryCache:
             entry.task = self._scope.spawn(self._ask(query, entry), "reading")
         return entry
 
-    async def _ask(self, query: Query[T], entry: _CacheEntry) -> None:
+    async def _ask[T](self, query: Query[T], entry: _CacheEntry) -> None:
         try:
             entry.value, entry.error = await query.ask(), None
         except (ClientError, RequestError) as error:

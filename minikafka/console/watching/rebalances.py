@@ -1,7 +1,5 @@
 """Derives the steps of a group's rebalances from successive descriptions of the group."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -5,8 +5,6 @@ A session exists only while the console is open in a browser. The history of rat
 kept after the session closes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Hashable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """A snapshot of the cluster's brokers, its quorum, and each partition's leader and ISR."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from contextlib import suppress

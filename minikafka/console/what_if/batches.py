@@ -1,7 +1,5 @@
 """Describes the batches that a leader has received from a scene's producers, and its responses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from minikafka.console.arguments import Json, long

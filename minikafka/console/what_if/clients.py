@@ -2,8 +2,6 @@
 console), and the results that they observe.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from contextlib import AsyncExitStack

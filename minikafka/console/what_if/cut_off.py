@@ -4,8 +4,6 @@ The controller fences such a broker, so the cluster's metadata no longer leads c
 broker still answers a client that connects to its address, from the last metadata that it received.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress

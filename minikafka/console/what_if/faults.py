@@ -2,8 +2,6 @@
 that a test injected are left alone.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

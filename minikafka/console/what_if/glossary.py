@@ -4,8 +4,6 @@ demonstrations.
 Each term is explained before its first use, and each definition uses only earlier terms.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -2,8 +2,6 @@
 demonstrations can label the records in each log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Final

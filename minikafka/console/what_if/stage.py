@@ -2,8 +2,6 @@
 faults and report the state of the test cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import nullcontext

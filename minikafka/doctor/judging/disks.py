@@ -1,7 +1,5 @@
 """Diagnoses disks that are full or nearly full, and advises how to free space."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

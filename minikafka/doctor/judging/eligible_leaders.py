@@ -1,7 +1,5 @@
 """Notes a replicated cluster that could use eligible leader replicas (KIP-966) but does not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from minikafka.doctor.findings import Finding

@@ -1,7 +1,5 @@
 """Detects the addresses that nodes advertise to each other and that do not lead to them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Diagnoses replicas and voters that would fail together, because they share a host or a rack."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Diagnoses records that are deleted later or sooner than expected."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Notes the settings with which a cluster is less safe than it is by default."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from minikafka.doctor.findings import Finding

@@ -3,8 +3,6 @@
 In a very large cluster, configs and timestamps are collected only for the largest topics.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Collects the configs and ACLs that decide whether brokers can write dead letters."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial

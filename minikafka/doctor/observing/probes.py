@@ -5,8 +5,6 @@ If a step fails, further probes determine which protocol the port uses. Those pr
 credentials.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Awaitable, Callable, Collection, Iterable

@@ -3,8 +3,6 @@
 A consumer that commits after each record never commits past the latter, so they look like lag.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from minikafka.doctor.judging.groups import stalled_partitions

@@ -5,7 +5,7 @@ import gc
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import product
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.table import Row
@@ -16,8 +16,6 @@ from minikafka.sim.cluster.watcher import partitions_of, quorum_of
 from minikafka.sim.errors import SimulationError
 from minikafka.sim.loop import SimLoop, simulation
 from minikafka_client import Admin, Consumer, NewTopic
-
-T = TypeVar("T")
 
 TOPIC: Final = "events"
 _LIMIT_S: Final = 2_000

@@ -8,8 +8,6 @@ Any client can write to a dead-letter topic, so a header that is missing or malf
 unknown. No other module of the tools knows the names of the headers.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ either. It identifies the original topic only by name, not by topic id. To detec
 been recreated, this module compares the contents or the timestamps of the records.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Mapping
 from contextlib import aclosing, asynccontextmanager

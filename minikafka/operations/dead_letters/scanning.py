@@ -1,7 +1,5 @@
 """Reads the selected records of a dead-letter topic, one batch at a time."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
 from typing import Any

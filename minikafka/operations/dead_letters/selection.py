@@ -1,7 +1,5 @@
 """The criteria by which an operator chooses dead letters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -6,8 +6,6 @@ unless it would then be read back as a different branch. In that case the name i
 JSON encoding, such as `{"long": 5}`. That form is always accepted as input.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import struct

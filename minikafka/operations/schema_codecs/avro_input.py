@@ -4,8 +4,6 @@ The JSON is either plain, as `avro.py` prints it, or in Avro's standard JSON enc
 used for one document.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Callable, Mapping

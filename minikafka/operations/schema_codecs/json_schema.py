@@ -3,8 +3,6 @@
 Data is validated against the schema only when it is written, so reading needs no validator library.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from functools import cached_property

@@ -4,8 +4,6 @@ The message classes are built from the file descriptors that the registry return
 descriptors, messages are shown with field numbers instead of names, and cannot be written.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 from collections.abc import Mapping, Sequence

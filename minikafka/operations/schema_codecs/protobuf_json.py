@@ -5,8 +5,6 @@ its `@type` too. The library has no public hook for single fields, so this modul
 internal classes, whose methods are the same from Protobuf 4.25 to 7.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 from base64 import b64decode, b64encode

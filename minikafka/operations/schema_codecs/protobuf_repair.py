@@ -1,7 +1,5 @@
 """Salvages a Protobuf message that the library rejects because of some of its fields."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import count
 from typing import Any, Final

@@ -1,9 +1,7 @@
 """Finds the schema of a record's key or value, and decodes or replaces that key or value."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.operations.schema_codecs.codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.documents import Document, Encoded, Part
@@ -20,8 +18,6 @@ from minikafka_client.schema_registry.wire_format import (
     with_id_from_headers,
 )
 from minikafka_client.serializers import SerializationContext
-
-R = TypeVar("R", Record, Line)
 
 _LOOKUPS_KEPT: Final = 1024
 

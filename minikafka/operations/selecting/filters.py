@@ -7,8 +7,6 @@ If filters were code, they would run with the console's credentials. The server 
 because the browser would have to receive every record, and JavaScript would round 64-bit numbers.
 """
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable, Mapping

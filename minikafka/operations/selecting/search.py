@@ -2,8 +2,6 @@
 the cost of formatting every record for display.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Final

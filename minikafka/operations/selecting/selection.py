@@ -1,7 +1,5 @@
 """Decides which records are shown, by combining the user's text search and field filter."""
 
-from __future__ import annotations
-
 from minikafka.operations.selecting.decoding import Decoder
 from minikafka.operations.selecting.fields import Fields
 from minikafka.operations.selecting.filters import Filter

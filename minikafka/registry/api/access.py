@@ -3,8 +3,6 @@
 It checks HTTP basic authentication, and rejects browser requests that come from other websites.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Mapping

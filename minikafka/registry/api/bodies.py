@@ -4,10 +4,8 @@ Unknown settings are refused. Unknown fields beside a schema are ignored, becaus
 schemas send back whole responses.
 """
 
-from __future__ import annotations
-
 import json
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 from minikafka.registry.core.content import (
     AVRO,
@@ -30,8 +28,6 @@ from minikafka.registry.core.settings import (
 )
 from minikafka.registry.formats.limits import MAX_DEPENDENCY_COUNT
 from minikafka.registry.formats.schema import shortened
-
-T = TypeVar("T")
 
 BODY_MAX_BYTES: Final = 8 << 20
 CONTRACT_MAX_CHARACTERS: Final = 256 << 10

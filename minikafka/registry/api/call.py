@@ -1,12 +1,10 @@
 """Gives the request handlers access to the path, the query parameters and the body of a request."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.registry.api import bodies
 from minikafka.registry.core.analysis import Analyses
@@ -16,8 +14,6 @@ from minikafka.registry.core.proposal import SchemaRequest
 from minikafka.registry.core.settings import resolve_alias
 from minikafka.registry.core.state import RegistryState
 from minikafka.registry.core.subjects import DEFAULT_CONTEXT, qualified
-
-T = TypeVar("T")
 
 INTEGER: Final = re.compile(r"-?[0-9]{1,10}")
 _UNSUPPORTED: Final = {
@@ -114,7 +110,7 @@ class Call:
         """Return whether any of the named query parameters has the value `true`, ignoring case."""
         return any(self.text(name).lower() == "true" for name in names)
 
-    def page(self, items: Sequence[T]) -> list[T]:
+    def page[T](self, items: Sequence[T]) -> list[T]:
         """Return the part of a list that the parameters `offset` and `limit` select."""
         offset, limit = max(self._integer("offset", 0), 0), self._integer("limit", -1)
         return list(items[offset:] if limit < 0 else items[offset : offset + limit])

@@ -1,7 +1,5 @@
 """Maps the method and the path of a request to its handler."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote

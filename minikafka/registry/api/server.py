@@ -3,8 +3,6 @@
 Schemas are parsed and compared in a separate thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging
@@ -13,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor  # noqa: TID251  # The parsers would block the loop.
 from functools import partial
 from ssl import SSLContext
-from typing import Final, NoReturn, Self, TypeVar
+from typing import Final, NoReturn, Self
 
 from aiohttp import web
 
@@ -32,8 +30,6 @@ from minikafka.registry.store.topic import StoreOptions
 from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.http.web_server import WebServer
 from minikafka.runtime.tasks import Scope
-
-T = TypeVar("T")
 
 _LOG: Final = logging.getLogger("minikafka.registry")
 _MEDIA_TYPES: Final = (
@@ -147,7 +143,7 @@ class RegistryServer:
             self._log_once(logging.WARNING, call.warning)
         return result
 
-    async def _analysed(self, analyses: Analyses, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def _analysed[T](self, analyses: Analyses, attempt: Callable[[], Awaitable[T]]) -> T:
         """Return the result of `attempt`.
 
         If it raises AnalysisNeededError because it needs schemas parsed or compared, do that work

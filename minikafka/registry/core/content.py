@@ -2,8 +2,6 @@
 and rules.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from hashlib import md5

@@ -2,15 +2,11 @@
 that a write request appends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from minikafka.registry.core.content import Content, Json
-
-T = TypeVar("T")
 
 
 class Version(NamedTuple):

@@ -4,8 +4,6 @@ An application's serializer outlives a test, and goes on writing the id that it 
 retired schema is in no subject, but its id, its GUID and its references can still be resolved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -4,11 +4,9 @@ The fields of a record's key must always be written in the same order, because c
 keys as bytes.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
-from typing import Any, Final, TypeVar, assert_never
+from typing import Any, Final, assert_never
 from uuid import UUID
 
 from minikafka.registry.core.content import AVRO, NUMBER_MAX, Content, Json, Reference, canonical
@@ -24,8 +22,6 @@ from minikafka.registry.core.records import (
 )
 from minikafka.registry.core.settings import CONFIG_FIELDS
 from minikafka.registry.core.subjects import GLOBAL, qualified
-
-T = TypeVar("T")
 
 _ENCODER: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 RESUME_KEY: Final = b'{"magic":0,"keytype":"NOOP"}'

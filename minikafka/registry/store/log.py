@@ -6,8 +6,6 @@ partition leader appends a batch only if it has the next sequence number (KIP-98
 has not read all earlier batches therefore cannot append (docs/design/tools.md#concurrent-writers).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 from uuid import UUID

@@ -4,11 +4,9 @@ A connection is idle while the server waits for the client, for example for the 
 Anyone can open idle connections without authenticating, so they must never lock out other clients.
 """
 
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.runtime.descriptors import descriptor_shares
-
-C = TypeVar("C")
 
 IDLE_TIMEOUT_S: Final = 30.0
 """The time within which a client of the console or the test kit must send a complete request."""

@@ -6,8 +6,6 @@ request per connection. The constants below limit the descriptors, memory and ti
 use, and idle connections never lock out a probe.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket
@@ -15,14 +13,12 @@ import threading
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from http import HTTPStatus
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from minikafka.runtime.event_loop import SelectorLoop
 from minikafka.runtime.http.connection_table import ConnectionTable
 from minikafka.runtime.ports import listening_socket
 from minikafka.runtime.tasks import Scope
-
-T = TypeVar("T")
 
 _LOG = logging.getLogger("minikafka.http")
 
@@ -81,7 +77,7 @@ class HttpServer:
         self._thread = threading.Thread(target=self._run, name="http server", daemon=True)
         self._thread.start()
 
-    async def in_node_loop(self, work: Coroutine[Any, Any, T]) -> T:
+    async def in_node_loop[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run the coroutine `work` on the Kafka node's main event loop and return its result.
 
         HTTP request handlers need this because they run in another thread. Cancelling the caller

@@ -4,8 +4,6 @@ aiohttp's own server accepts any number of connections, so clients that never co
 could use up the file descriptors of the process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from contextlib import suppress

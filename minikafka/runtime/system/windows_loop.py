@@ -25,11 +25,10 @@ import time
 from array import array
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, TypeVarTuple
+from typing import Any, Final
 
 assert sys.platform == "win32", "this module is only for Windows"
 
-Ts = TypeVarTuple("Ts")
 
 _WINSOCK: Final = ctypes.WinDLL("ws2_32", use_last_error=True)
 _WORD: Final = "Q" if ctypes.sizeof(ctypes.c_void_p) == 8 else "I"
@@ -69,7 +68,9 @@ class WindowsLoop(asyncio.SelectorEventLoop):
     def time(self) -> float:
         return time.perf_counter()
 
-    def add_signal_handler(self, sig: int, callback: Callable[[*Ts], object], *args: *Ts) -> None:
+    def add_signal_handler[*Ts](
+        self, sig: int, callback: Callable[[*Ts], object], *args: *Ts
+    ) -> None:
         """Run `callback` on the event loop whenever the signal `sig` arrives. This method must be
         called in the main thread.
         """

@@ -1,7 +1,5 @@
 """The options of `kafka-consumer-groups`, and its actions that list and delete groups."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

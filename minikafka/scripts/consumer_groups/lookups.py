@@ -1,7 +1,5 @@
 """Fetches what `kafka-consumer-groups --describe` prints, for all selected groups together."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final, Self
 

@@ -1,7 +1,5 @@
 """The actions `--reset-offsets` and `--delete-offsets` of `kafka-consumer-groups`."""
 
-from __future__ import annotations
-
 import re
 import sys
 from functools import partial

@@ -1,7 +1,5 @@
 """Resolves the `--group`, `--all-groups` and `--topic` options of `kafka-consumer-groups`."""
 
-from __future__ import annotations
-
 from minikafka.cli.exits import UsageError
 from minikafka.scripts.options import Options, is_integer
 from minikafka_client import Admin, GroupListing, TopicPartition

@@ -1,7 +1,5 @@
 """Prints the padded tables of `kafka-consumer-groups`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

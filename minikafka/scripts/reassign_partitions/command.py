@@ -1,7 +1,5 @@
 """The options and the actions of `kafka-reassign-partitions`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final

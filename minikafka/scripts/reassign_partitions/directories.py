@@ -1,7 +1,5 @@
 """Moves replicas between the log directories of a broker, as a plan's `log_dirs` say (KIP-113)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final, Self
 

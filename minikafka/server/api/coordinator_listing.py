@@ -15,10 +15,11 @@ from minikafka.server.dispatch.coordinator_responses import CombinedResponse
 from minikafka.server.dispatch.handlers import refuse_with_error_code
 
 if TYPE_CHECKING:
-    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime, ShardT
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.coordinators.runtime.interfaces import CoordinatorShard
 
 
-def respond_with_listing(
+def respond_with_listing[ShardT: CoordinatorShard](
     context: RequestContext,
     request: Message,
     runtime: CoordinatorRuntime[ShardT],

@@ -15,7 +15,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from itertools import chain
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ChannelError, ConnectFailed, ConnectionLost, UnsupportedApi
@@ -37,7 +37,6 @@ logger = logging.getLogger("minikafka.api")
 MAX_ELEMENTS_PER_REQUEST = 50_000
 """The size at which a batch ends. It is far below the limit of the receiving broker."""
 
-T = TypeVar("T")
 
 OnResponse = Callable[[Message | ChannelError], None]
 """A callback that receives the response, or a `ChannelError` if the request failed."""

@@ -1,7 +1,5 @@
 """The interface through which request handlers reach the active controller."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from minikafka.protocol.types import Message

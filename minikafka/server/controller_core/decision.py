@@ -4,7 +4,7 @@ the resulting metadata records and response.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 from minikafka.server.state_machine import decision
@@ -14,8 +14,6 @@ if TYPE_CHECKING:
 
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.quotas.mutations import MutationQuota
-
-ResponseT = TypeVar("ResponseT", covariant=True)
 
 
 class ControllerRequestContext(NamedTuple):
@@ -40,7 +38,7 @@ class ControllerRequestContext(NamedTuple):
             self.mutation_quota.charge(partition_count)
 
 
-class Decision(decision.Decision["Sequence[MetadataRecord]", ResponseT]):
+class Decision[ResponseT](decision.Decision["Sequence[MetadataRecord]", ResponseT]):
     """The result of a controller request: the metadata records to write, and the response to send.
 
     If `atomic` is true, the records are written as a single batch. Otherwise a large number of

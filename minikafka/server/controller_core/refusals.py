@@ -3,8 +3,6 @@
 The elements, fields and messages match `getErrorResponse` in Kafka's request classes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ConnectFailed
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from minikafka.channel.channel import Channel
     from minikafka.server.raft_runtime.manager import RaftManager
 
-R = TypeVar("R", bound=Message)
 
 _LEADER_CHANGED: Final = "the active controller changed"
 
@@ -55,7 +54,7 @@ class ControllerConnection:
         self._endpoint: tuple[str, int] | None = None
         quorum.on_leader_change(self._leader_changed)
 
-    async def call(self, request: Message, response: type[R], version: int) -> R:
+    async def call[R: Message](self, request: Message, response: type[R], version: int) -> R:
         """Send `request` to the active controller and return the response.
 
         The request uses the highest API version that both nodes support, but at most `version`.

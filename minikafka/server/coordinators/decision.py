@@ -5,15 +5,11 @@ the JoinGroup requests of all members. Each response is therefore paired with a 
 that represents its pending request. Requests without a response keep waiting.
 """
 
-from __future__ import annotations
-
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.types import Message
 from minikafka.server.state_machine import decision
-
-ResponseT = TypeVar("ResponseT", contravariant=True)
 
 MAX_TOMBSTONES_PER_STEP: Final = 1000
 """The number of tombstones after which a coordinator may pause while it removes the data of deleted
@@ -42,7 +38,7 @@ class CoordinatorRecord(NamedTuple):
     """The record's offset in the log, set only when replaying a topic that is not compacted."""
 
 
-class Waiter(Protocol[ResponseT]):
+class Waiter[ResponseT](Protocol):
     """A request that is waiting for a coordinator's response.
 
     The coordinator calls exactly one of two methods, once: `answer` with the response, or `fail`
@@ -88,7 +84,9 @@ class Decision(decision.Decision[list[CoordinatorRecord], list[Answer]]):
         """
         self.log_lines += ((template, arguments),)
 
-    def answer(self, waiter: Waiter[ResponseT], response: ResponseT | KafkaError) -> None:
+    def answer[ResponseT](
+        self, waiter: Waiter[ResponseT], response: ResponseT | KafkaError
+    ) -> None:
         """Queue `response` for the pending request `waiter`. The coordinator sends it once this
         operation's records are committed.
         """

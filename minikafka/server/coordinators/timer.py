@@ -6,8 +6,6 @@ early, it is pushed again with the current deadline. A thousand members therefor
 event loop timer.
 """
 
-from __future__ import annotations
-
 from heapq import heappop, heappush
 from itertools import count
 

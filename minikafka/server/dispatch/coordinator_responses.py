@@ -4,8 +4,6 @@ A request handler passes one of these objects to a coordinator and returns. The 
 the object immediately, after replication, or much later, for example at the end of a rebalance.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Generator
 from typing import Any, Final, cast

@@ -16,15 +16,13 @@ Every handler must declare the permissions that its API requires
 (docs/design/security.md#authorization).
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from copy import copy
 from functools import wraps
 from importlib import import_module  # noqa: TID251  # Handlers load on first use.
 from operator import attrgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from minikafka.protocol.acls import CLUSTER_NAME, ResourceType
 from minikafka.protocol.apis import (
@@ -57,8 +55,6 @@ Codec = tuple[Decode[Message], Encode, int, int]
 header version and the response header version.
 """
 WrapDecoder = Callable[[Decode[Any], int], Decode[Any]]
-Item = TypeVar("Item")
-Answer = TypeVar("Answer")
 
 _registered: dict[
     tuple[ApiKey, str], tuple[Handler, Refusal, tuple[Permission, ...], WrapDecoder]

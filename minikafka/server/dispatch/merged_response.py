@@ -1,7 +1,5 @@
 """Combines the responses to the parts of a request into one response."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from minikafka.protocol.schema import fields_of

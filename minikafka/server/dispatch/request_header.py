@@ -1,7 +1,5 @@
 """Reads a request header (API key, version, correlation id, client id, tags) from a frame."""
 
-from __future__ import annotations
-
 from struct import Struct
 
 from minikafka.protocol.errors import ProtocolError

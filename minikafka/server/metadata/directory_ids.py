@@ -1,7 +1,5 @@
 """Log directory ids in the metadata (KIP-858). Ids below 100 are reserved for special values."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from uuid import UUID
 

@@ -42,5 +42,5 @@ other value starts a new leader epoch.
 
 RECOVERY_STATE_UNCHANGED = -1
 
-type MetadataRecord = "Message"
+type MetadataRecord = Message
 """A record of the metadata log. Its `api_key` is the record type."""

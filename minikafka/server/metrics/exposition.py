@@ -5,8 +5,6 @@ per sample, and renders everything in one call, which would block the event loop
 read changing state.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"

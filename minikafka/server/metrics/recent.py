@@ -1,7 +1,5 @@
 """Computes rates over roughly the last minute from counters that are read only during scrapes."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

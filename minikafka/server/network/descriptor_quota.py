@@ -12,8 +12,6 @@ out.
 See docs/design/requests.md#file-descriptors.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Collection

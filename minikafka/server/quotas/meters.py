@@ -2,12 +2,10 @@
 
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.server.quotas.lookup import QuotaGroup, Quotas, find_quota
 from minikafka.server.quotas.rates import Rate, TokenBucket, Window
-
-M = TypeVar("M", Rate, TokenBucket)
 
 METERS_MAX: Final = 20_000
 """The maximum number of client groups whose usage is tracked for one type of quota. Beyond this

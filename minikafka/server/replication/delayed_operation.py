@@ -1,7 +1,5 @@
 """The interfaces of the requests that wait in the purgatory, and of partition watchers."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from typing import Any, Protocol
 

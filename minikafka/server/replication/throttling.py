@@ -10,8 +10,6 @@ that are not in sync are left out of fetches. Throttling never removes a replica
 limit applies on average, and a single fetch may exceed it.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 UNLIMITED = 2**63 - 1

@@ -7,7 +7,7 @@ import logging
 import ssl
 from contextlib import ExitStack
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import NODE_SOFTWARE, connect, find_ips
@@ -27,8 +27,6 @@ connection_logger = logging.getLogger("minikafka.connections")
 
 _SLOW_LOOKUP_S = 2.0
 _REPORT_AGAIN_AFTER_S = 60.0
-
-C = TypeVar("C", bound=Channel)
 
 
 class ChannelBuilder:
@@ -103,7 +101,7 @@ class ChannelBuilder:
             on_failure.pop_all()
         return channel
 
-    async def _connect(
+    async def _connect[C: Channel](
         self,
         kind: type[C],
         address: tuple[str, int],

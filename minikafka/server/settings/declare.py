@@ -6,11 +6,9 @@ hides it, so reading a setting on a hot path is a plain attribute access.
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, ClassVar, Literal, TypeVar, cast, overload
+from typing import Any, ClassVar, Literal, cast, overload
 
 from minikafka.server.settings.kinds import LIST_TYPE, Kind, java_list, parse_list
-
-T = TypeVar("T")
 
 #: The level at which a broker key can be changed at run time (KIP-226). A key without one needs a
 #: restart.

@@ -8,8 +8,6 @@
 Error messages give a line number but never quote the line, because any word may be a password.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple

@@ -6,9 +6,7 @@ DescribeConfigs version 3 and later (KIP-569).
 """
 
 from collections.abc import Callable
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 #: The `config_type` of a list in DescribeConfigs.
 LIST_TYPE: Final = 7

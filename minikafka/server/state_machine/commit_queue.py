@@ -1,12 +1,7 @@
 """A queue of entries that wait, in log order, for their records to be committed."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 class CommitQueue[T]:

@@ -1,17 +1,10 @@
 """The result of a state machine command, which consists of records to append and a response."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, TypeVar
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-RecordsT = TypeVar("RecordsT", bound="Sequence[object]", covariant=True)
-ResponseT = TypeVar("ResponseT", covariant=True)
+from collections.abc import Sequence
+from typing import Final
 
 
-class Decision[RecordsT: "Sequence[object]", ResponseT]:
+class Decision[RecordsT: Sequence[object], ResponseT]:
     """The result of a request to the controller or a coordinator: the records to append to the log,
     and the response to send once they are committed.
 
@@ -23,7 +16,7 @@ class Decision[RecordsT: "Sequence[object]", ResponseT]:
 
     def __init__(self, records: RecordsT, response: ResponseT) -> None:
         self.records = records
-        self.response = response
+        self.response: Final = response  # This makes the type covariant.
 
     def __repr__(self) -> str:
         return f"Decision({len(self.records)} records, {self.response!r})"

@@ -7,7 +7,7 @@ one extreme setting.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Final, Literal, NamedTuple, TypeVar
+from typing import Final, Literal, NamedTuple
 
 from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.sim.cluster.topologies import TOPOLOGIES
@@ -53,7 +53,6 @@ Durability = Literal["page-cache", "fsync"]
 With "page-cache", a power loss may take unflushed records, but a kill may not.
 """
 Random = Callable[[], float]
-Item = TypeVar("Item")
 
 
 class TopicPlan(NamedTuple):

@@ -8,7 +8,7 @@ generator, so leaving one out does not change the others.
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters, Item, Random, between
+from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters, Random, between
 
 TARGETS: Final = ("any", "any", "controller", "leader", "follower", "coordinator")
 _STALL_SHARE: Final = 0.25
@@ -62,7 +62,7 @@ def draw_schedule(
     return sorted(kept, key=lambda fault: fault.at_s)
 
 
-def shrink(items: Sequence[Item], fails: Callable[[list[Item]], bool]) -> list[Item]:
+def shrink[Item](items: Sequence[Item], fails: Callable[[list[Item]], bool]) -> list[Item]:
     """Reduce the faults or parts of a failed run to a subset that still causes a failure.
 
     `fails` repeats the run with the given items and returns whether it failed. The search tries to

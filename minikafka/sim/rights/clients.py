@@ -34,7 +34,7 @@ from minikafka.protocol.types import Message
 from minikafka.records.builder import build_batch
 from minikafka.server.metadata.image import TOPIC_RESOURCE
 from minikafka.sim.cluster.cluster import SimCluster
-from minikafka.sim.cluster.parameters import Item, pick
+from minikafka.sim.cluster.parameters import pick
 from minikafka.sim.cluster.topologies import SASL_PORT
 from minikafka.sim.rights.checker import Attempt, AuthorizationChecker
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
@@ -73,7 +73,7 @@ class _Client:
     async def _step(self) -> None:
         raise NotImplementedError
 
-    def _any(self, items: Sequence[Item]) -> Item:
+    def _any[Item](self, items: Sequence[Item]) -> Item:
         return pick(self._random, items)
 
 

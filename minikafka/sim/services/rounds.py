@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import count
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.fault_injector import FaultInjector
@@ -18,8 +18,6 @@ from minikafka.sim.cluster.schedule import draw_schedule
 from minikafka.sim.process import Process
 from minikafka.sim.services.handlers import HandlerWatch
 from minikafka.sim.services.supervisor import Supervisor
-
-T = TypeVar("T")
 
 _BROKER_FAULTS: Final = {
     "kill": "{broker} is killed",
@@ -66,7 +64,7 @@ class FaultRounds:
         self._random = cluster.loop.stream("rounds").random
         self._numbers = count()
 
-    async def run(self, items: Sequence[T], *, crashes: bool) -> AsyncIterator[T]:
+    async def run[T](self, items: Sequence[T], *, crashes: bool) -> AsyncIterator[T]:
         """Yield a share of `items` during each round, and end when all faults are over."""
         # Each round has a fault, and the time over which its input is spread.
         rounds = [(self._disturb_cluster, _INPUT_S)] * 3
@@ -212,5 +210,5 @@ class FaultRounds:
         running = [service for service in self._services if not service.is_finished]
         return self._choose(running or self._services)
 
-    def _choose(self, choices: Sequence[T]) -> T:
+    def _choose[T](self, choices: Sequence[T]) -> T:
         return choices[int(self._random() * len(choices))]

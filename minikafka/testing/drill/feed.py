@@ -103,7 +103,7 @@ class Feed(ABC):
         """Remove the service from the group of its input, and return whether it was a member."""
         return False
 
-    def close(self) -> None:  # noqa: B027  # Only a feed that sends in the background needs it.
+    def close(self) -> None:  # Only a feed that sends in the background needs it.
         """Stop sending."""
 
     def has_connected(self) -> bool:

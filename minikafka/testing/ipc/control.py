@@ -4,8 +4,6 @@ A call is `(number, command, arguments)`, and its reply is `(number, error kind 
 Sequences are decoded as tuples, so they can be used as dict keys.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Sequence
 from typing import Any, Final

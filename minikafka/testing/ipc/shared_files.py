@@ -5,8 +5,6 @@ Windows, so they need a mutex there. The test process holds it while it pauses a
 paused node cannot have it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 from itertools import groupby

@@ -1,7 +1,5 @@
 """The values that the test process and its nodes exchange. They are transmitted as plain tuples."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 

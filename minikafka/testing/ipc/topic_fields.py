@@ -1,7 +1,5 @@
 """The fields in which each API's requests and responses list topics and partitions."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from minikafka.protocol.apis import ApiKey

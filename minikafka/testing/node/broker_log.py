@@ -4,8 +4,6 @@ By default, only warnings, errors, and messages about client connections and sha
 copied.
 """
 
-from __future__ import annotations
-
 import logging
 from copy import copy
 from typing import Final

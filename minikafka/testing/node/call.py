@@ -2,8 +2,6 @@
 test kit will make to its response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from copy import copy
 from typing import Any, Final

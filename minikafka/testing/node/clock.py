@@ -6,8 +6,6 @@ written according to the node's clock. That time is derived from the file's modi
 survives a restart.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """A real disk on which a test can simulate lack of space, latency and I/O errors."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterable, Sequence

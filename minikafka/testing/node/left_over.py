@@ -9,8 +9,6 @@ A consumer, a periodic metadata refresh or a client of a multi-broker cluster ca
 topic. In that case an event names the client.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

@@ -3,8 +3,6 @@
 The process runs the commands that arrive on its control channel, and exits when the channel closes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import inspect

@@ -8,8 +8,6 @@ distinguish them from nodes.
 See docs/design/testing.md#the-simulation-and-the-test-kit.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterable
 from typing import Any

@@ -6,8 +6,6 @@ OFFSET_OUT_OF_RANGE. It then answers the following ListOffsets with the offset a
 log ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from functools import partial
 from typing import Any

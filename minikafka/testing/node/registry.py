@@ -3,8 +3,6 @@
 It is a separate process, like a node, so that whatever a test patches does not affect it.
 """
 
-from __future__ import annotations
-
 import gc
 import logging
 import socket

@@ -1,7 +1,5 @@
 """Reads and replaces the share partition states in one partition of `__share_group_state`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from minikafka.server.coordinators.decision import CurrentTime, Decision

@@ -1,7 +1,5 @@
 """Reads and modifies the transactions in one partition of `__transaction_state`."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest

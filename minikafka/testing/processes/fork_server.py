@@ -8,8 +8,6 @@ When the test process exits for any reason, the fork server kills the nodes and 
 If the fork server is killed too, the next one removes the files.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal

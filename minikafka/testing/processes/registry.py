@@ -1,7 +1,5 @@
 """Controls the process of a cluster's schema registry from the test process."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from typing import Any

@@ -2,8 +2,6 @@
 `kafka` markers.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Supports runs whose tests find the cluster through an environment variable or a fixed port."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Any

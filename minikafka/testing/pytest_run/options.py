@@ -1,7 +1,5 @@
 """Parses pytest's `minikafka_*` options into `Cluster` arguments."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple

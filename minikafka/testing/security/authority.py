@@ -1,7 +1,5 @@
 """A throwaway certificate authority for one test cluster. It requires the `security` extra."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address

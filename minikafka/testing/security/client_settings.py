@@ -2,8 +2,6 @@
 a given user.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable
 from importlib import import_module  # noqa: TID251  # The client library is optional.

@@ -1,7 +1,5 @@
 """Validates and normalizes the `security` and `listeners` arguments of `Cluster`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple

@@ -4,8 +4,6 @@ Operators write such values to mean "never" or "unlimited". Each is added to a t
 timer or the operating system, or encoded in a request, and none of that may overflow.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 

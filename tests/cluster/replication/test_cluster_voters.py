@@ -1,7 +1,5 @@
 """The voter set of a running three-node cluster can be changed (KIP-853)."""
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64decode
 from pathlib import Path
 from uuid import UUID

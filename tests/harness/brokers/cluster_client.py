@@ -1,7 +1,7 @@
 """Sends requests to a running cluster to inspect it, to change it and to wait for its state."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from harness.brokers.broker import BrokerDied
 from harness.brokers.cluster_node import RESPONSE_TIMEOUT_S, Node
@@ -34,8 +34,6 @@ _TRANSIENT = (
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_CONTROLLER,
 )
-
-Found = TypeVar("Found")
 
 
 class ClusterClient:
@@ -87,7 +85,7 @@ class ClusterClient:
             nodes = slow
         raise ConnectionError("no node responds")
 
-    def until(
+    def until[Found](
         self, what: str, probe: Callable[[], Found | None], timeout_s: float = CLUSTER_TIMEOUT_S
     ) -> Found:
         """Call `wait_until`, tolerating failed connections and showing the nodes' logs on failure.

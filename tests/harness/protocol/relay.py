@@ -1,7 +1,5 @@
 """A proxy in front of a real broker that can hold back requests and drop responses."""
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from abc import ABC, abstractmethod

@@ -4,8 +4,6 @@ By default it stores produced batches as a broker would: in sequence for each pr
 and without duplicates.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import struct

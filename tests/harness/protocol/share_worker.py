@@ -8,7 +8,7 @@ import asyncio
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 from harness.sdk.consumer_scenario import Body, World, scenario
 from harness.waiting import eventually
@@ -29,7 +29,6 @@ from minikafka.server.broker_services.share.state_apis import STATE_APIS
 from minikafka.server.coordinators.share.state import SharePartitionKey, StateBatch
 from minikafka_client import Admin, NewTopic, Producer, ResourceType
 
-T = TypeVar("T")
 Acknowledgement = tuple[int, int, int | list[int]]
 """An acknowledgement: the first offset, the last offset, and one type or a type per offset."""
 Acquired = list[tuple[int, int, int]]

@@ -8,7 +8,7 @@ import struct
 import uuid
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from typing import NamedTuple, Self, TypeVar
+from typing import NamedTuple, Self
 
 from harness.waiting import WaitTimedOut, wait_until
 
@@ -29,8 +29,6 @@ SOCKET_TIMEOUT_S = 45.0
 """Long enough for a busy machine, but shorter than the 60 s `max_wait_ms` that tests send to show
 that a fetch is answered without waiting.
 """
-
-T = TypeVar("T")
 
 
 class AnswerError(Exception):

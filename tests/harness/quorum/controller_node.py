@@ -1,7 +1,5 @@
 """Runs one node's metadata storage, quorum and controller on a real directory, with no network."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack

@@ -1,7 +1,5 @@
 """An active controller with a real listener, and a channel to it from another node."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from random import Random

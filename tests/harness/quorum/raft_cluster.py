@@ -8,8 +8,6 @@ One seed determines the whole run. These invariants are checked as events happen
 - A node connects only to the listener that it is configured to use.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Iterable
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """A fixture for tests of the controller's liveness check, which watches broker 1."""
 
-from __future__ import annotations
-
 import asyncio
 from uuid import UUID
 

@@ -2,13 +2,10 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from typing import TypeVar
 from uuid import uuid4
 
 from harness.brokers.broker import RunningBroker
 from minikafka_client import Admin, Consumer, ConsumerRecord, NewTopic, Producer
-
-T = TypeVar("T")
 
 _END = b"end of the test's records"
 

@@ -6,12 +6,10 @@ import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from harness.foreign import install_packages
 from playwright.sync_api import Browser, ConsoleMessage, Locator, Page, expect, sync_playwright
-
-T = TypeVar("T")
 
 PATIENCE_MS = 60_000
 PATIENT = {"broker.session.timeout.ms": 60_000, "replica.lag.time.max.ms": 60_000}

@@ -4,14 +4,12 @@ import re
 import signal
 from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from harness.brokers.broker import RunningBroker, Software
 from harness.waiting import WaitTimedOut, wait_until
 
 from long_runs.failing_calls.interposer import Interposer
-
-T = TypeVar("T")
 
 _SETTINGS = {
     "auto.create.topics.enable": "false",
@@ -83,7 +81,7 @@ class Node:
     def _output(self, start: int) -> str:
         return self.broker.output_file.read_bytes()[start:].decode(errors="replace")
 
-    def until(self, probe: Callable[[], T], what: Callable[[], str]) -> T:
+    def until[T](self, probe: Callable[[], T], what: Callable[[], str]) -> T:
         """Return the first true result of `probe`. If the node exits, end the fault and restart."""
 
         def attempt() -> T:

@@ -21,8 +21,6 @@ broker or partition. Controller elections are left out, because the winner does 
 command's own result follows in square brackets.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine, Sequence
 from contextlib import ExitStack

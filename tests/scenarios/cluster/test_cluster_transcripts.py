@@ -1,7 +1,5 @@
 """Runs the transcripts in this directory. `cluster_stage` describes their format."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import closing

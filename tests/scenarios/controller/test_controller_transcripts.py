@@ -16,8 +16,6 @@
 Each command is followed by its response and by the changes to brokers and partitions.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

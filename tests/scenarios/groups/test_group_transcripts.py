@@ -3,8 +3,6 @@
 `group_stage` and `consumer_group_stage` describe the commands.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -16,8 +16,6 @@ Each command is followed by the resulting events and their times. A final line i
 leader and each node's log end offset.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -12,8 +12,6 @@ Lines that start with `>` are commands, and the other lines are the expected out
 The output lists the effects in execution order, followed by the node's state.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """The timing and frequency of the controller's liveness probes of brokers."""
 
-from __future__ import annotations
-
 import asyncio
 
 from harness.quorum.watched import Watched

@@ -1,10 +1,8 @@
 """Fixtures for a standalone controller whose decisions are replayed immediately."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 import pytest
@@ -17,7 +15,6 @@ from minikafka.server.controller_core.decision import ControllerRequestContext, 
 from minikafka.server.metadata.features import SUPPORTED
 from minikafka.server.settings.broker import BrokerSettings
 
-ResponseT = TypeVar("ResponseT")
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 
 
@@ -53,7 +50,7 @@ class ControllerBench:
         )
         return self.controller.decide(request, context)
 
-    def take(self, decision: Decision[ResponseT]) -> ResponseT:
+    def take[ResponseT](self, decision: Decision[ResponseT]) -> ResponseT:
         """Append and replay a decision's records, and return its response."""
         if decision.records:
             self.log += decision.records

@@ -1,7 +1,5 @@
 """Tests AlterPartition: valid and invalid ISR changes, and the completion of reassignments."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

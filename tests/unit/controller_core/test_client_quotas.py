@@ -1,7 +1,5 @@
 """Tests how AlterClientQuotas validates and stores quotas."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

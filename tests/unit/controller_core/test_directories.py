@@ -1,7 +1,5 @@
 """Tests AssignReplicasToDirs, in which brokers report the log directories of their replicas."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

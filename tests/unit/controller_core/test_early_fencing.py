@@ -1,7 +1,5 @@
 """Tests when the controller fences a broker that has closed its connection and stays away."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

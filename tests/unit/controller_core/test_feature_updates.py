@@ -1,7 +1,5 @@
 """Tests UpdateFeatures: upgrades, downgrades, supported ranges and atomicity."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the KIP-966 rules for a partition's ISR, leader and eligible leader replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Tests CreatePartitions and replica placement."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """AlterUserScramCredentials: credentials are stored as the keys that RFC 5802 derives."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests CreateTopics and DeleteTopics against the error codes and messages of Kafka 4.3.0."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Tests UnregisterBroker and UnregisterController, which remove a node from the metadata."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

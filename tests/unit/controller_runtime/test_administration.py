@@ -1,7 +1,5 @@
 """Tests that administrative commands are committed and published, and honor their timeouts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

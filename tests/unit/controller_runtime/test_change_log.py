@@ -1,7 +1,5 @@
 """Tests the log lines that the active controller writes for metadata changes."""
 
-from __future__ import annotations
-
 import logging
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests that the controller listener serves all advertised APIs, and tests Envelope requests."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests how the controller detects dead brokers from the behavior of their listeners."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress

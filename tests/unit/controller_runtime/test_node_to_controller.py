@@ -1,7 +1,5 @@
 """Tests requests to a controller in another process, including controller failover."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that the active controller responds in order, in time, and only after the commit."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

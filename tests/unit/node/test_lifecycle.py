@@ -1,7 +1,5 @@
 """Tests the broker lifecycle against an active controller in the same process."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Nodes find each other after their addresses or listeners have changed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the format of `.checkpoint` snapshot files."""
 
-from __future__ import annotations
-
 from struct import pack
 from uuid import UUID
 

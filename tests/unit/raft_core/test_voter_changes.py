@@ -1,7 +1,5 @@
 """Tests adding, removing and updating voters, and upgrading kraft.version."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

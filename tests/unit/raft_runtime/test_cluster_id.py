@@ -1,7 +1,5 @@
 """Tests how a node with empty directories discovers or derives its cluster id."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests the quorum leader's DescribeQuorum responses."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Tests a quorum of three voters on real directories and sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Argument parser for `minikafka acls`. The options match those of `kafka-acls.sh`."""
 
-from __future__ import annotations
-
 from argparse import ArgumentParser
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Runs plain `minikafka bench` on local brokers or an existing cluster, and prints its results."""
 
-from __future__ import annotations
-
 import math
 import os
 import sys

@@ -2,8 +2,6 @@
 directories and API versions.
 """
 
-from __future__ import annotations
-
 import asyncio
 from argparse import Namespace
 from typing import Any, Final

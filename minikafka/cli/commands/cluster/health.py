@@ -4,8 +4,6 @@ The command exits with status 0 only if every check could be run and none found 
 that its user may not describe do not affect the status.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from typing import Any
 

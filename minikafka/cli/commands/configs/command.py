@@ -1,7 +1,5 @@
 """Implements the list, describe and alter actions of `minikafka configs`."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from functools import partial
 from typing import Any, Final

@@ -4,8 +4,6 @@ Data that cannot be decoded is printed unchanged. If the registry is unavailable
 command stops. Otherwise it would commit the offsets of records that a later run could decode.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Mapping
 from typing import Final

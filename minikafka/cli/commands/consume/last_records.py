@@ -5,8 +5,6 @@ records removed by compaction also use up offsets. This module reads increasingl
 the end of the log until it has seen N records.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from collections.abc import Mapping

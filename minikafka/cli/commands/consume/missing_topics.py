@@ -3,8 +3,6 @@
 The command never creates a topic, because that would hide a mistyped name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from minikafka.cli.connecting.selection import missing_topics, require_topics

@@ -1,7 +1,5 @@
 """Parses the `-o` option of `minikafka consume` and resolves it to offsets in each partition."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple

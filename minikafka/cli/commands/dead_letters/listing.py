@@ -1,7 +1,5 @@
 """Prints dead letters as they are read, so that a topic of any size can be listed."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Implements `minikafka doctor`, which examines a cluster or node and prints a report."""
 
-from __future__ import annotations
-
 import logging
 import math
 import os

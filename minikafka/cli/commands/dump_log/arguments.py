@@ -1,7 +1,5 @@
 """Argument parser for `minikafka dump-log`. It accepts kafka-dump-log's options and `--json`."""
 
-from __future__ import annotations
-
 from argparse import ArgumentParser
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Implements `minikafka dump-log`, which prints the contents of each file on the command line."""
 
-from __future__ import annotations
-
 import json
 import sys
 from argparse import Namespace

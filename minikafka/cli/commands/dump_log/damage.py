@@ -2,8 +2,6 @@
 printed at the end of the output, grouped by file.
 """
 
-from __future__ import annotations
-
 
 class Findings:
     """The problems that `minikafka dump-log` has found in the files, which it prints on stderr at

@@ -5,8 +5,6 @@ for a tombstone, an explanatory sentence for an unknown record type, or None if 
 print.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any, Final

@@ -3,8 +3,6 @@
 For each entry, `text` is the line in Kafka's format and `data` is the object printed with `--json`.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any, NamedTuple, Protocol
 

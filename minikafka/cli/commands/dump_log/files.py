@@ -1,7 +1,5 @@
 """Read-only, memory-mapped access to the files in a log directory."""
 
-from __future__ import annotations
-
 import mmap
 from pathlib import Path
 

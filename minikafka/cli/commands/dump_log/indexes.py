@@ -2,8 +2,6 @@
 checkpoints. Offset and time indexes are also verified against their log segment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import Struct
 

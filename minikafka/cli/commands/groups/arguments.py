@@ -1,7 +1,5 @@
 """Argument parser for `minikafka groups`."""
 
-from __future__ import annotations
-
 from argparse import ArgumentParser
 from typing import Final
 

@@ -2,8 +2,6 @@
 lag.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from typing import Any, Final
 

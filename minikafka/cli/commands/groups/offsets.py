@@ -1,7 +1,5 @@
 """Implements the actions of `minikafka groups` that reset, export and delete committed offsets."""
 
-from __future__ import annotations
-
 import sys
 from argparse import Namespace
 from functools import partial

@@ -2,8 +2,6 @@
 `minikafka.server.metrics` and fills in the addresses of the nodes.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from argparse import Namespace

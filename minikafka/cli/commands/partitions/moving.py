@@ -1,7 +1,5 @@
 """Prints, starts and monitors partition reassignments for the command line."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection, Iterable
 from typing import Any, Final

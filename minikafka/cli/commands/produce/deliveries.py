@@ -1,7 +1,5 @@
 """Finds the first input record of `minikafka produce` that the brokers did not acknowledge."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from minikafka_client import ClientError, Delivery, Producer

@@ -1,7 +1,5 @@
 """Predicts whether a topic's retention will delete the records that `minikafka produce` copies."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Final

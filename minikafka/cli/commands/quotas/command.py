@@ -1,7 +1,5 @@
 """Implements the describe and alter actions of `minikafka quotas`."""
 
-from __future__ import annotations
-
 import math
 from argparse import Namespace
 from typing import Final

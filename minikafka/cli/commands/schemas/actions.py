@@ -1,7 +1,5 @@
 """Implements the actions of `minikafka schemas`."""
 
-from __future__ import annotations
-
 import sys
 from argparse import Namespace
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Implements `minikafka schemas`, which connects to a schema registry and not to a broker."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from minikafka.cli.connecting.client_configs import (

@@ -1,7 +1,5 @@
 """Reads the schema that `minikafka schemas` registers or checks."""
 
-from __future__ import annotations
-
 import json
 import sys
 from argparse import Namespace

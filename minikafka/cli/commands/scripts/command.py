@@ -2,8 +2,6 @@
 launcher runs `python -m minikafka.scripts`.
 """
 
-from __future__ import annotations
-
 import shlex
 import sys
 from argparse import Namespace

@@ -1,7 +1,5 @@
 """The sample settings that tutorials expect in the directory `config` of Kafka's distribution."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Container
 from contextlib import suppress

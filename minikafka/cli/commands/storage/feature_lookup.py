@@ -1,7 +1,5 @@
 """Implements the `version-mapping` and `feature-dependencies` actions of `minikafka storage`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

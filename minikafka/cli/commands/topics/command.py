@@ -1,7 +1,5 @@
 """Implements the actions of `minikafka topics`, except for `delete-records`."""
 
-from __future__ import annotations
-
 import sys
 from argparse import Namespace
 from functools import partial

@@ -2,8 +2,6 @@
 time, or before the offsets listed in a file.
 """
 
-from __future__ import annotations
-
 import re
 from argparse import Namespace
 from collections.abc import Mapping

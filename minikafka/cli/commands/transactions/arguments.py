@@ -1,7 +1,5 @@
 """Argument parser for `minikafka transactions`."""
 
-from __future__ import annotations
-
 from argparse import ArgumentParser
 from typing import Final
 

@@ -2,8 +2,6 @@
 (KIP-664).
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Checks the options of `minikafka up`, and fills in the defaults that depend on other options."""
 
-from __future__ import annotations
-
 import sys
 from argparse import Namespace
 from collections.abc import Callable, Mapping, Sequence

@@ -9,7 +9,7 @@ import re
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from google.protobuf import descriptor_pb2
 from google.protobuf.descriptor_pb2 import (
@@ -35,9 +35,6 @@ _VISIBILITIES: Final = {
 class _Numbered(Protocol):
     @property
     def number(self) -> int: ...
-
-
-_N = TypeVar("_N", bound=_Numbered)
 
 
 class _Scope(NamedTuple):
@@ -250,7 +247,7 @@ class _Printer:
     def _statements(self, options: Message, scope: str) -> list[str]:
         return [f"option {each};" for each in self._options.assignments(options, scope)]
 
-    def _by_number(self, items: Iterable[_N]) -> Iterable[_N]:
+    def _by_number[N: _Numbered](self, items: Iterable[N]) -> Iterable[N]:
         return sorted(items, key=lambda item: item.number) if self._normalize else items
 
 

@@ -6,8 +6,6 @@ requests fail with SECURITY_DISABLED. The node closes the connection if a filter
 an UNKNOWN enum value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from typing import Final
 

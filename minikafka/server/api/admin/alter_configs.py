@@ -7,10 +7,8 @@ configs of topics, brokers, groups and client metrics in the metadata log. Each 
 atomically, and errors are reported per resource.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -40,9 +38,6 @@ Outcome = tuple[int, str | None]
 """The error code and error message that result from changing the configs of one resource."""
 Response = incremental.IncrementalAlterConfigsResponse | replacing.AlterConfigsResponse
 Resource = incremental.AlterConfigsResource | replacing.AlterConfigsResource
-Result = TypeVar(
-    "Result", incremental.AlterConfigsResourceResponse, replacing.AlterConfigsResourceResponse
-)
 
 _FORWARDED_RESOURCES = (TOPIC_RESOURCE, BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE)
 _DONE: Outcome = (0, None)

@@ -3,8 +3,6 @@
 Quotas are part of the cluster metadata, so any broker can answer.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from minikafka.protocol.apis import ApiKey

@@ -3,8 +3,6 @@
 v1 adds the endpoint type (KIP-919). v2 can include fenced brokers (KIP-1073).
 """
 
-from __future__ import annotations
-
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterBroker,

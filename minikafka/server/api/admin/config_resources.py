@@ -4,8 +4,6 @@ v0 was called ListClientMetricsResources and lists only client metrics subscript
 resource type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final
 

@@ -6,8 +6,6 @@ describes only its own settings and loggers. An empty or null list of keys selec
 keys are silently omitted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Handler of DescribeCluster (key 60) on a controller listener (KIP-919)."""
 
-from __future__ import annotations
-
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_cluster import (

@@ -1,7 +1,5 @@
 """The endpoint type of DescribeCluster, which selects brokers or controllers (KIP-919)."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from minikafka.protocol.errors import ErrorCode, KafkaError

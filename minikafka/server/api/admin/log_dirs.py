@@ -5,8 +5,6 @@ directories (KIP-1066). A replica that is being moved is listed twice: in its cu
 as a future replica in the target directory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import groupby
 from operator import itemgetter

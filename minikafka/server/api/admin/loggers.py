@@ -4,8 +4,6 @@ Log levels belong to one process. A change takes effect immediately, is not stor
 restart. A logger without an explicit level inherits the level of the `root` logger.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable
 from typing import Final

@@ -3,8 +3,6 @@
 Any replica of a partition answers from the producer state of its log.
 """
 
-from __future__ import annotations
-
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_producers import (

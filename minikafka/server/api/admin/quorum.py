@@ -9,8 +9,6 @@ AddRaftVoter (key 80, v0-1) and RemoveRaftVoter (key 81, v0) change the set of v
 AddRaftVoter v1 may be answered before the change is committed.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from minikafka.protocol.apis import ApiKey, response_class

@@ -5,8 +5,6 @@ partitions in a response is limited by the request's `response_partition_limit` 
 `max.request.partition.size.limit`. The response's `next_cursor` marks the start of the next page.
 """
 
-from __future__ import annotations
-
 from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError

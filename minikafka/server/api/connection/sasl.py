@@ -4,8 +4,6 @@
 only on a listener without SASL, or on an authenticated connection that is not re-authenticating.
 """
 
-from __future__ import annotations
-
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.sasl_authenticate import (

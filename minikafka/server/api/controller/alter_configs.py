@@ -5,8 +5,6 @@ broker can read that node's files. It does so even if it is not the active contr
 therefore validate a change on the affected node and then send the change to the active controller.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

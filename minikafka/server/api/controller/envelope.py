@@ -6,8 +6,6 @@ active, the envelope itself fails with NOT_CONTROLLER, so that the broker retrie
 client never sees that error. Other errors of the inner request are reported in the inner response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Generator
 from ipaddress import ip_address
 from struct import Struct

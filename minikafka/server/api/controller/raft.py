@@ -6,8 +6,6 @@ Fetch of `__cluster_metadata` (key 1, v4-18), FetchSnapshot (key 59, v0-1) and U
 that it knows of.
 """
 
-from __future__ import annotations
-
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.types import Message
 from minikafka.server.dispatch.context import ControllerContext

@@ -6,8 +6,6 @@ the topic or a broker changes. Most partitions differ from another partition onl
 they share its encoded bytes too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import lru_cache
 from struct import Struct

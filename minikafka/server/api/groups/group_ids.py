@@ -1,7 +1,5 @@
 """Validation of group ids."""
 
-from __future__ import annotations
-
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
 

@@ -5,8 +5,6 @@ starts, and SyncGroup when the group leader has sent the assignment, so both can
 rebalance. The logic behind them is in `coordinators.group`.
 """
 
-from __future__ import annotations
-
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.hosts import java_address

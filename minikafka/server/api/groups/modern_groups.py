@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.apis import response_class
@@ -33,11 +33,6 @@ if TYPE_CHECKING:
         | share.ShareGroupDescribeRequest
         | streams.StreamsGroupDescribeRequest
     )
-
-GroupT = TypeVar(
-    "GroupT", "consumer.DescribedGroup", "share.DescribedGroup", "streams.DescribedGroup"
-)
-MemberT = TypeVar("MemberT", bound="Struct")
 
 
 def require_protocol(context: RequestContext, protocol: str, feature: str) -> None:

@@ -5,8 +5,6 @@ it receives both the name and the id of each topic. OffsetCommit v10 identifies 
 of by name.
 """
 
-from __future__ import annotations
-
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.offset_commit import (

@@ -7,7 +7,7 @@ each topic has a `name` and `partitions`, and each partition has a `partition_in
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.dispatch.coordinator_responses import PendingResponse
@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from minikafka.protocol.types import Message, Struct
     from minikafka.server.dispatch.context import RequestContext
     from minikafka.server.dispatch.handlers import Refusal
-
-ResponseTopic = TypeVar("ResponseTopic")
 
 
 def take_unknown_topic_ids[ResponseTopic](

@@ -3,8 +3,6 @@
 A response refers to byte ranges of segment files, and no batch is decoded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from operator import attrgetter

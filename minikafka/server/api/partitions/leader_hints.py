@@ -2,8 +2,6 @@
 (KIP-951).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

@@ -9,8 +9,6 @@ OffsetForLeaderEpoch (KIP-101, KIP-320) returns the end offset of a leader epoch
 follower uses it to detect and truncate records that the leader does not have.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import NamedTuple
 

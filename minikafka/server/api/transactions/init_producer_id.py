@@ -6,8 +6,6 @@ advertised. If the request has no transactional id, any broker returns a new pro
 0. Otherwise the transaction coordinator handles the request.
 """
 
-from __future__ import annotations
-
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.init_producer_id import (

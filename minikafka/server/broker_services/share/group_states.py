@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 from weakref import WeakValueDictionary
 
 from minikafka.protocol.errors import KafkaError, error_code
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
     from minikafka.server.metadata.image import MetadataImage
 
-T = TypeVar("T")
 Failures = dict[SharePartitionKey, KafkaError]
 
 logger = logging.getLogger("minikafka.coordinators")
@@ -240,7 +239,7 @@ class GroupStates:
         # The share coordinator removes the state of deleted topics automatically.
         return {each: errors.get(each) if each in topics else None for each in to_delete}
 
-    async def _decide(self, group_id: str, operation: Callable[[GroupsState, Decision], T]) -> T:
+    async def _decide[T](self, group_id: str, operation: Callable[[GroupsState, Decision], T]) -> T:
         """Run `operation` on the coordinator of a group, and return its result once the records
         that it wrote are committed.
         """

@@ -15,7 +15,7 @@ broker is left on its rack, and is never chosen as the leader.
 from __future__ import annotations
 
 from itertools import cycle, islice
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
@@ -24,8 +24,6 @@ if TYPE_CHECKING:
     from random import Random
 
     from minikafka.server.metadata.image import BrokerImage
-
-ItemT = TypeVar("ItemT")
 
 
 class _Candidate:

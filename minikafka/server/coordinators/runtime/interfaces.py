@@ -2,8 +2,6 @@
 the broker.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple, Never, Protocol

@@ -1,7 +1,5 @@
 """Adds partitions to a transaction, and verifies that partitions were added (KIP-890)."""
 
-from __future__ import annotations
-
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.coordinators.decision import CurrentTime, Decision

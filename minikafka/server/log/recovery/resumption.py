@@ -19,7 +19,7 @@ from minikafka.server.log.formats.transaction_index import (
     decode_aborted,
 )
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.segments.index_file import EntriesT, IndexFile
+from minikafka.server.log.segments.index_file import IndexFile
 from minikafka.server.log.segments.segment import Segment
 
 _SECTOR_BYTES = 512
@@ -61,14 +61,18 @@ def restore_indexes(segment: Segment, offset: int, index_interval_bytes: int) ->
     return (yield from _index_up_to(segment, offset, index_interval_bytes))
 
 
-def _truncate(index: IndexFile[EntriesT], relative_offset: int) -> Steps[None]:
+def _truncate[EntriesT: (OffsetIndex, TimeIndex)](
+    index: IndexFile[EntriesT], relative_offset: int
+) -> Steps[None]:
     window = yield from index.around(index.newest.entries.BY_OFFSET, relative_offset)
     index.truncate(relative_offset, window)
     if index and not index.newest.entries:
         raise NoBatchError(0, _NOT_ASCENDING)
 
 
-def _require_ascending(index: IndexFile[EntriesT]) -> Steps[None]:
+def _require_ascending[EntriesT: (OffsetIndex, TimeIndex)](
+    index: IndexFile[EntriesT],
+) -> Steps[None]:
     start, previous = 0, [-1, -1]
     while start < len(index):
         entries = yield from index.entries_from(start)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
-from minikafka.runtime.slices import ResultT, Steps, run_to_completion
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import (
     BatchLocation,
@@ -19,7 +19,7 @@ from minikafka.server.log.formats.batches import (
 )
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
-from minikafka.server.log.segments.index_file import EntriesT, IndexFile, Window
+from minikafka.server.log.segments.index_file import IndexFile, Window
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import (
@@ -74,7 +74,7 @@ def _replace_wrong(segment: Segment, indexes: SegmentIndexes, reason: str) -> St
     return rebuild_indexes(segment, reason)
 
 
-def _around(
+def _around[EntriesT: (OffsetIndex, TimeIndex)](
     segment: Segment,
     load: Callable[[Segment], Steps[IndexFile[EntriesT]]],
     name: str,
@@ -176,7 +176,7 @@ def find_offset(segment: Segment, offset: int) -> Steps[BatchLocation]:
     return _with_right_index(_search, segment, offset)
 
 
-def _with_right_index(
+def _with_right_index[ResultT](
     search: Callable[[Segment, int], Steps[ResultT]], segment: Segment, offset: int
 ) -> Steps[ResultT]:
     """Run `search`. At a mismatch, blame the `.log` file only if a rebuilt index has one too."""

@@ -17,7 +17,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, TIME_INDEX_SUFFIX
-from minikafka.server.log.segments.index_file import EntriesT, IndexFile
+from minikafka.server.log.segments.index_file import IndexFile
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import SegmentIndexes
 
@@ -109,7 +109,7 @@ def _keep_later_entries(segment: Segment, new: SegmentIndexes, position: int) ->
     new.largest = max(new.largest, old.largest)
 
 
-def _copy(
+def _copy[EntriesT: (OffsetIndex, TimeIndex)](
     old: IndexFile[EntriesT], new: IndexFile[EntriesT], start: int, column: int, above: int
 ) -> Steps[int]:
     """Add the entries from the number `start` on whose `column` exceeds `above`. Return the number

@@ -14,7 +14,7 @@ from bisect import bisect_left
 from collections.abc import Callable
 from contextlib import closing, suppress
 from enum import Enum, auto
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from minikafka.records.crc import crc32c
 from minikafka.runtime.slices import Steps, run_to_completion
@@ -100,9 +100,6 @@ class _Block:
 
     def __init__(self, number: int, crc: int, entries: AbortedEntries) -> None:
         self.number, self.crc, self.entries = number, crc, entries
-
-
-_CopyT = TypeVar("_CopyT", AbortedEntries, _Outline)
 
 
 class TransactionIndex:
@@ -245,7 +242,9 @@ class TransactionIndex:
         """Return a copy of all entries, for a repair. Check `needs_rebuild` afterwards."""
         return self._read_all(AbortedEntries)
 
-    def _read_all(self, new_copy: Callable[[], _CopyT]) -> Steps[_CopyT]:
+    def _read_all[CopyT: (AbortedEntries, _Outline)](
+        self, new_copy: Callable[[], CopyT]
+    ) -> Steps[CopyT]:
         """Add all entries to a new copy, and compare them with the checksum."""
         version, data = -1, b""
         while version != self._version or len(data) == _STEP_BYTES:

@@ -2,8 +2,6 @@
 `minikafka storage format`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from minikafka.server.metadata.features import (

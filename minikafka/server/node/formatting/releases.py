@@ -1,7 +1,5 @@
 """Maps Kafka releases to their metadata.version and to the default features of a new cluster."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from minikafka.server.metadata.features import (

@@ -5,8 +5,6 @@ leader's log end offset, either now or as of the follower's previous fetch. The 
 because a follower is always slightly behind while producers are writing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 UNKNOWN = -1

@@ -10,8 +10,6 @@ Each partition has at most one pending change. The change includes the partition
 based on, and the controller rejects it if the partition has changed since then (KIP-497).
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import NamedTuple
 

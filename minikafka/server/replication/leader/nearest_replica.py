@@ -5,8 +5,6 @@ requested offset. If there is no such follower, or the leader is in that rack, t
 fetch itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from minikafka.server.replication.partition import Partition

@@ -5,8 +5,6 @@ that need space, with `KAFKA_STORAGE_ERROR`, and retries the pending work once s
 Running out of file descriptors is handled in the same way.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

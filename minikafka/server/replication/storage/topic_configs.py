@@ -1,7 +1,5 @@
 """Resolves and caches the effective settings of each topic, which all its partitions share."""
 
-from __future__ import annotations
-
 import logging
 
 from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC

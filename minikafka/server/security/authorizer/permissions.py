@@ -1,7 +1,5 @@
 """Defines the permissions that requests need. Each is an operation on a resource type."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final
 

@@ -6,8 +6,6 @@ After a version 0 handshake, SASL messages are sent as raw frames without a head
 gets one attempt, and any invalid or out-of-order message closes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from math import inf

@@ -1,7 +1,5 @@
 """Tests of the share and streams assignors while members join and leave at random."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from uuid import UUID

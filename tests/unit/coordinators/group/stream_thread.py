@@ -1,7 +1,5 @@
 """A streams group member for the `Bench`, and a builder of test topologies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from unit.coordinators.group.bench import Bench, with_members

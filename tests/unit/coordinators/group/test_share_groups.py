@@ -3,8 +3,6 @@
 Share state is tested in `simulation/groups/test_share_group_states.py`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

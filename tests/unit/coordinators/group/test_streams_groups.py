@@ -1,7 +1,5 @@
 """Tests that streams groups (KIP-1071) behave as in Kafka 4.4, apart from its known bugs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

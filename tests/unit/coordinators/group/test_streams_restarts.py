@@ -1,7 +1,5 @@
 """Tests static members and task offsets, with which stream threads keep tasks over a restart."""
 
-from __future__ import annotations
-
 import pytest
 from unit.coordinators.group.bench import Bench
 from unit.coordinators.group.stream_thread import AT_ONCE, Thread, described, settle

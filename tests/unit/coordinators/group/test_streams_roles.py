@@ -1,7 +1,5 @@
 """Tests that the tasks of a streams group change their roles without being closed."""
 
-from __future__ import annotations
-
 from unit.coordinators.group.bench import Bench
 from unit.coordinators.group.stream_thread import AT_ONCE, Thread, settle, subtopology
 

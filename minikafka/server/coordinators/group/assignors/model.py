@@ -1,12 +1,9 @@
 """The input and output types of the group coordinator's partition assignors."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Generator, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from uuid import UUID
 
-ResultT = TypeVar("ResultT")
 type Computation[ResultT] = Generator[int, None, ResultT]
 """A generator that may be paused at each `yield`, and finally returns its result.
 

@@ -4,8 +4,6 @@ The previous assignment is ignored. Topics with the same partition count and sub
 identically, so a member gets the same partition numbers of each and can join them by key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from uuid import UUID
 

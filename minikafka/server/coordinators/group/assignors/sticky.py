@@ -7,8 +7,6 @@ tasks go to the least loaded processes. The standbys of a task with a changelog 
 processes, one per process, as long as there are enough processes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from heapq import merge

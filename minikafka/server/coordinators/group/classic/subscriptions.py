@@ -4,8 +4,6 @@ The broker normally treats these as opaque bytes. It decodes them only to find o
 in use and to support classic members in a KIP-848 consumer group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from struct import Struct, error
 

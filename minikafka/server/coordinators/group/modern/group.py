@@ -13,7 +13,7 @@ assignment epoch that the member has reached. `replay` rebuilds all of this stat
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.coordinators.decision import CoordinatorRecord
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.modern.member import Source, Target
     from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
 
-MemberT = TypeVar("MemberT", bound=ModernMember)
 
 FIRST_EPOCH = 1
 EMPTY = "Empty"

@@ -4,7 +4,7 @@ written.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from minikafka.server.coordinators.decision import CoordinatorRecord
 
@@ -14,10 +14,8 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.modern.group import ModernGroup
     from minikafka.server.coordinators.group.modern.member import CurrentAssignment, Target
 
-GroupT = TypeVar("GroupT", bound="ModernGroup[Any]")
 
-
-class GroupDraft[GroupT: "ModernGroup[Any]"]:
+class GroupDraft[GroupT: ModernGroup[Any]]:
     """A working copy of a group, which collects the log records of one coordinator operation and
     shows their effect.
 

@@ -4,8 +4,6 @@ The state consists of the member's metadata and its current assignment. Neither 
 place: a log record replaces a part as a whole.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from minikafka.server.coordinators.group.modern.member import Partitions, Source, Target
 
-type Owned = "Mapping[Source, Collection[int]] | None"
+type Owned = Mapping[Source, Collection[int]] | None
 """The partitions that a member reports as owned in its heartbeat. None means that they have not
 changed since the previous heartbeat.
 """

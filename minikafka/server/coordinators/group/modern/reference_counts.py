@@ -3,14 +3,9 @@
 With these counts, a change of one member takes time only for what that member refers to.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterable, Set
 from itertools import chain
-from typing import TypeVar
-
-KeyT = TypeVar("KeyT", bound=Hashable)
 
 
 class ReferenceCounts[KeyT: Hashable]:

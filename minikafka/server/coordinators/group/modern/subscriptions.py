@@ -1,7 +1,5 @@
 """Tracks the topics and patterns that the members of a consumer or share group subscribe to."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence, Set
 from typing import Any
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.modern.member import Target
     from minikafka.server.coordinators.group.state import GroupsState
 
-type Assignor = "Callable[[GroupsState, Any], Computation[Mapping[str, Target]]]"
+type Assignor = Callable[[GroupsState, Any], Computation[Mapping[str, Target]]]
 """Computes the target of each member of a group. The group does not change during a pause, but the
 rest of the state does.
 """
