@@ -8,9 +8,11 @@ exists only until the `with` block exits.
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from tempfile import TemporaryDirectory, TemporaryFile
-from typing import IO
+from typing import IO, Final
+
+_MFD_CLOEXEC: Final = 1
 
 
 @contextmanager
@@ -54,6 +56,13 @@ def as_path(content: bytes) -> Iterator[str]:
 
 
 def _anonymous_file() -> IO[bytes]:
-    if hasattr(os, "memfd_create"):  # A container may have no writable temporary directory.
-        return os.fdopen(os.memfd_create("content"), "w+b")
+    """Prefer a file in memory, because a container may have no writable temporary directory.
+
+    The call goes to the C library, because portable builds of Python lack `os.memfd_create`.
+    """
+    with suppress(ImportError, AttributeError):
+        import ctypes  # noqa: PLC0415  # It loads slowly, and some Pythons lack it.
+
+        if (fd := ctypes.CDLL(None).memfd_create(b"content", _MFD_CLOEXEC)) >= 0:
+            return os.fdopen(fd, "w+b")
     return TemporaryFile()

@@ -142,6 +142,14 @@ def test_content_is_readable_through_its_path() -> None:
             assert Path(path).read_bytes() == EVERY_BYTE
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has files in memory")
+def test_content_needs_no_temporary_directory(monkeypatch, tmp_path) -> None:
+    monkeypatch.delattr(os, "memfd_create", raising=False)
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "missing"))
+    with as_path(EVERY_BYTE) as path:
+        assert Path(path).read_bytes() == EVERY_BYTE
+
+
 @pytest.mark.parametrize("closed_end", [0, 1])
 async def test_closing_one_end_of_a_pipe_is_noticed_at_the_other(closed_end: int) -> None:
     ends, closed = os.pipe(), asyncio.Event()
