@@ -1,5 +1,5 @@
 # An image that replaces confluentinc/cp-kafka, apache/kafka and bitnami/kafka: docs/getting-started/containers.md.
-# BASE can be any Debian image that has Python 3.11 or later with its venv module.
+# BASE can be any Debian image that has python3.15 with its venv module.
 ARG BASE=docker.io/library/python:3.15-slim-bookworm
 
 FROM ${BASE} AS build
@@ -8,7 +8,7 @@ COPY pyproject.toml README.md LICENSE NOTICE /src/
 COPY clients /src/clients
 COPY minikafka /src/minikafka
 # The wheels of aiohttp, fastavro and uvloop contain tens of megabytes of debugging symbols.
-RUN python3 -m venv /opt/minikafka \
+RUN python3.15 -m venv /opt/minikafka \
     && /opt/minikafka/bin/pip install --no-cache-dir \
         '/src[avro,console,json-schema,opentelemetry,protobuf,registry,security]' \
     && /opt/minikafka/bin/pip uninstall --yes pip \
@@ -22,8 +22,8 @@ RUN apt-get update \
     && apt-get install --yes --no-install-recommends curl net-tools netcat-openbsd procps wget \
     && apt-get clean \
     && rm -rf /var/lib/apt/lists/* \
-    && python3 -m compileall -q -x '/(ensurepip|idlelib|lib2to3|site-packages|test|tkinter|turtledemo)/' \
-        "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
+    && python3.15 -m compileall -q -x '/(ensurepip|idlelib|site-packages|test|tkinter|turtledemo)/' \
+        "$(python3.15 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 COPY --from=build /opt/minikafka /opt/minikafka
 COPY container/root /
 RUN bash /usr/local/share/minikafka/lay-out

@@ -1,7 +1,8 @@
 """Builds the image and runs the checks against it. Further arguments are passed to pytest.
 
-It needs root on Debian or Ubuntu, and installs the missing tools with apt-get. The checks run in a
-network namespace that has only a loopback interface, so that they can contact nothing else.
+It needs root on Debian or Ubuntu and micromamba, and installs the other tools with apt-get. The
+checks run in a network namespace that has only a loopback interface, so that they can contact
+nothing else.
 """
 
 import os

@@ -8,8 +8,10 @@ import tempfile
 from pathlib import Path
 from typing import Any, Final
 
+from harness.root_python import add_python
+
 PROJECT = Path(__file__).parents[3]
-BASE, IMAGE = "localhost/minikafka-base", "localhost/minikafka"
+BASE, IMAGE = "localhost/minikafka-base-3.15", "localhost/minikafka"
 RELEASED_IMAGE: Final = "localhost/minikafka-0.5.0"
 """The last release that chose its data directory without looking at the mounts."""
 
@@ -39,7 +41,10 @@ def install_tools() -> None:
 
 
 def build_base() -> None:
-    """Make a minimal Debian with Python, unless it exists. `DEBIAN_MIRROR` selects a mirror."""
+    """Make a minimal Debian with Python 3.15, unless it exists. `DEBIAN_MIRROR` selects a mirror.
+
+    The released image uses Debian's own Python.
+    """
     if _exists(BASE):
         return
     root, partial = _CACHE / "rootfs", _CACHE / "rootfs.partial"
@@ -51,6 +56,7 @@ def build_base() -> None:
         command = ["debootstrap", "--variant=minbase", packages, "bookworm", str(partial), *mirror]
         subprocess.run(command, check=True)
         partial.rename(root)
+    add_python(root)
     # The build would remove these files, which would make the image seem smaller than it is.
     shutil.rmtree(root / "var/lib/apt/lists", ignore_errors=True)
     for archive in root.glob("var/cache/apt/archives/*.deb"):
