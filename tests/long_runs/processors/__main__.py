@@ -35,7 +35,10 @@ def main() -> int:
     parser.add_argument("--only", choices=("tests", "broker"), help="run only this part")
     options = parser.parse_args()
     if options.only != "tests":
-        _move_directory(install(options.broker))
+        python = install(options.broker)
+        if options.broker == "arm64":  # Its users get these wheels.
+            add_wheels(python, "aarch64", "cramjam", "crc32c", "msgpack", "uvloop")
+        _move_directory(python)
         sys.stdout.write(f"A data directory has moved to {options.broker} and back.\n")
         sys.stdout.flush()
     return 0 if options.only == "broker" else _run_tests()
@@ -73,9 +76,9 @@ def _move_directory(python: Path) -> None:
 
 def _run_tests() -> int:
     python = install("i386", "aiohttp", "cryptography", "lz4")
-    # Debian lacks cramjam, and its older pytest-asyncio leaves event loops unclosed.
-    add_wheels(python, "manylinux_2_28_i686", "cramjam", "pytest", "pytest-asyncio")
+    add_wheels(python, "i686", "cffi", "cramjam", "pytest", "pytest-asyncio")
     options = ["--quiet", "--timeout=600", "-p", "no:cacheprovider", "-m", "not slow"]
+    options.append("--ignore=tests/unit/runtime/test_stalls.py")  # uvloop has no build for i386.
     command = [str(python), "-m", "pytest", *options, *_TESTS]
     done = subprocess.run(command, cwd=PROJECT, env=os.environ | {"PYTHONHASHSEED": "0"})
     return 1 if done.returncode else 0

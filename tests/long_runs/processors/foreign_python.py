@@ -26,9 +26,10 @@ QEMU_NAMES = {
 }
 """Debian's name and qemu's name for each processor."""
 _HOME = Path.home() / ".cache" / "minikafka-processors"
-_SUITE = "trixie"
+_SUITE = "forky"
+_PYTHON = "python3.15"
 _KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
-_MODULES = "crc32c hypothesis msgpack pytest pytest-asyncio pytest-timeout uvloop"
+_MODULES = "crc32c hypothesis msgpack pytest pytest-asyncio pytest-timeout"
 
 
 def install(processor: str, *modules: str) -> Path:
@@ -37,11 +38,11 @@ def install(processor: str, *modules: str) -> Path:
     It is downloaded only once.
     """
     home = _HOME / processor
-    packages = ["python3", *(f"python3-{name}" for name in (*_MODULES.split(), *modules))]
+    packages = [_PYTHON, *(f"python3-{name}" for name in (*_MODULES.split(), *modules))]
     root = _unpacked(processor, home / "root", packages)
     if not (root / "lib").exists():
         (root / "lib").symlink_to("usr/lib")
-    real, script = (root / "usr/bin/python3").resolve(), home / "bin/python"
+    real, script = root / "usr/bin" / _PYTHON, home / "bin/python"
     libraries = next(root.glob("usr/lib/*/libc.so.6")).parent
     command = shlex.join(map(str, [*_runner(processor, root, libraries), script, real]))
     openssl = shlex.quote(str(libraries / "ossl-modules"))
@@ -56,12 +57,14 @@ def install(processor: str, *modules: str) -> Path:
     return script
 
 
-def add_wheels(python: Path, platform: str, *names: str) -> None:
+def add_wheels(python: Path, machine: str, *names: str) -> None:
     """Give a Python from `install` the versions of packages that this environment has."""
     (site,) = python.parents[1].glob("lib/python*/site-packages")
     version = site.parent.name.removeprefix("python")
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    build = [f"--platform={platform}", f"--python-version={version}", "--only-binary=:all:"]
+    # pip does not infer that a wheel for an older glibc also fits.
+    platforms = [f"--platform=manylinux{glibc}_{machine}" for glibc in ("_2_28", "2014")]
+    build = [*platforms, f"--python-version={version}", "--only-binary=:all:"]
     wanted = [f"{name}=={distribution(name).version}" for name in names]
     subprocess.run([*pip, *build, "--upgrade", f"--target={site}", *wanted], check=True)
 
