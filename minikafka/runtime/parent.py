@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final
 
 from minikafka.runtime.system import HANGUP, INTERRUPT_SIGNALS, is_detached, parent_exit_check
+lazy from minikafka.runtime.pipes import PipeWatch
 
 _CHECK_INTERVAL_S: Final = 0.2
 
@@ -50,8 +51,6 @@ def follow_stdin(callback: Callable[[], object]) -> None:
     The pipe also closes if the parent is killed. This function can be passed to
     `call_when_orphaned` as `parent`.
     """
-    from minikafka.runtime.pipes import PipeWatch  # noqa: PLC0415  # Few nodes need it.
-
     PipeWatch(0, callback)
 
 

@@ -16,6 +16,7 @@ from minikafka.runtime.printable import printable
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.text.text_file import TextFileError
 from minikafka_client import Timeout
+lazy from minikafka.scripts.jaas_login import jaas_login
 
 Table = Mapping[str, tuple[str, Callable[[str], Any]]]
 
@@ -49,8 +50,6 @@ def client_arguments(
     found.pop("bootstrap", None)
     uses_sasl = str(found.get("security_protocol")).upper().startswith("SASL")
     if uses_sasl and found.keys().isdisjoint(("sasl_username", "sasl_token_provider")):
-        from minikafka.scripts.jaas_login import jaas_login  # noqa: PLC0415  # Only SASL needs it.
-
         found |= jaas_login(os.environ)
     return found
 

@@ -14,7 +14,7 @@ from minikafka.server.log.reading.pending_read import PendingRead
 from minikafka.server.replication.fetch import implicit_session
 from minikafka.server.replication.fetch.fetched_partitions import FetchedPartitions
 from minikafka.server.replication.fetch.implicit_session import ImplicitSession
-from minikafka.server.replication.fetch.outcomes import CAUGHT_UP, NoRecords
+from minikafka.server.replication.fetch.outcomes import NoRecords
 from minikafka.server.replication.purgatory import Purgatory
 
 
@@ -69,7 +69,7 @@ def test_session_that_skips_a_partition_is_found(monkeypatch, is_mistaken, scena
     settle = FetchedPartitions.settle
 
     def settle_as_caught_up(self, fetch, outcome):
-        settle(self, fetch, CAUGHT_UP if is_mistaken(outcome) else outcome)
+        settle(self, fetch, NoRecords.CAUGHT_UP if is_mistaken(outcome) else outcome)
 
     monkeypatch.setattr(FetchedPartitions, "settle", settle_as_caught_up)
     with pytest.raises(AssertionError, match=message):

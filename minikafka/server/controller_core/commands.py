@@ -26,6 +26,7 @@ from minikafka.server.controller_core.refusals import (
     refuse_reassignments,
 )
 from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, Permission
+lazy from minikafka.server.controller_core.deciders import DECIDERS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -40,8 +41,6 @@ if TYPE_CHECKING:
 def _decide_after_startup(
     state: ControllerState, request: Message, context: ControllerRequestContext
 ) -> Decision[Message]:
-    from minikafka.server.controller_core.deciders import DECIDERS  # noqa: PLC0415  # It would slow the start.
-
     return DECIDERS[request.api_key](state, request, context)
 
 

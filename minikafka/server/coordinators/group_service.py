@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
+lazy from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 
 if TYPE_CHECKING:
     from random import Random
 
     from minikafka.regex.pattern import Pattern
-    from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
     from minikafka.server.settings.broker import BrokerSettings
 
 
@@ -27,8 +27,6 @@ def group_coordinators(
     running_patterns: set[Pattern] = set()
 
     def make_shard() -> GroupCoordinatorShard:
-        from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard  # noqa: PLC0415  # It would slow the start.
-
         return GroupCoordinatorShard(settings, random, broker.image, running_patterns)
 
     return CoordinatorRuntime(

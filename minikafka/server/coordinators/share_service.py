@@ -9,11 +9,11 @@ from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.runtime.slices import Steps
 from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig, Replica
+lazy from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
 
 if TYPE_CHECKING:
     from minikafka.protocol.errors import KafkaError
     from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
-    from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
     from minikafka.server.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.coordinators")
@@ -32,8 +32,6 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
 
     def __init__(self, settings: BrokerSettings, broker: BrokerParts) -> None:
         def make_shard() -> ShareCoordinatorShard:
-            from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard  # noqa: PLC0415  # Only share groups need it.
-
             return ShareCoordinatorShard(settings, broker.image)
 
         config = CoordinatorConfig(

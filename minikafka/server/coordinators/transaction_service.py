@@ -11,14 +11,15 @@ from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
 from minikafka.server.metadata.features import TRANSACTION_VERSION
+lazy from minikafka.server.coordinators.transaction.coordinator_shard import (
+    TransactionCoordinatorShard,
+)
+lazy from minikafka.server.coordinators.transaction.state import TransactionRules
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from minikafka.server.coordinators.decision import Waiter
-    from minikafka.server.coordinators.transaction.coordinator_shard import (
-        TransactionCoordinatorShard,
-    )
     from minikafka.server.coordinators.transaction.state import MarkersToWrite
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -42,9 +43,7 @@ def transaction_coordinators(
         return broker.image.features.get(TRANSACTION_VERSION, 0)
 
     def make_shard() -> TransactionCoordinatorShard:
-        from minikafka.server.coordinators.transaction import coordinator_shard, state  # noqa: PLC0415  # Only transactions need it.
-
-        rules = state.TransactionRules(
+        rules = TransactionRules(
             max_timeout_ms=settings.transaction_max_timeout_ms,
             expiration_ms=settings.transactional_id_expiration_ms,
             timeout_check_interval_ms=(
@@ -54,7 +53,7 @@ def transaction_coordinators(
             new_producer_id=new_producer_id,
             markers=markers(),
         )
-        return coordinator_shard.TransactionCoordinatorShard(rules)
+        return TransactionCoordinatorShard(rules)
 
     return CoordinatorRuntime(
         TRANSACTION_STATE_TOPIC,

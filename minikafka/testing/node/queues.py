@@ -12,12 +12,12 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.testing.errors import NotReadyError
 from minikafka.testing.ipc.specs import QueuePartition, QueueProgress
 from minikafka.testing.node.coordinators import active_contexts
+lazy from minikafka.testing.node.share_shard import ShareShard
 
 if TYPE_CHECKING:
     from minikafka.server.broker_services.node_services import BrokerServices
     from minikafka.server.broker_services.share.in_flight import Delivery, RecordRange
     from minikafka.server.broker_services.share.led_partition import LedSharePartition
-    from minikafka.testing.node.share_shard import ShareShard
 
 
 class Queues:
@@ -86,8 +86,6 @@ class Queues:
         runtime = self._services.share_coordinators
         if not (contexts := active_contexts(runtime, None)):
             return []
-        from minikafka.testing.node.share_shard import ShareShard  # noqa: PLC0415  # Only share groups need it.
-
         return [ShareShard(each, runtime, self._services.image) for each in contexts]
 
 

@@ -9,6 +9,9 @@ from minikafka.cli.commands.start_container.choice import choose
 from minikafka.cli.exits import USAGE, UsageError
 from minikafka.text.properties import format_properties
 from minikafka.text.text_file import TextFileError
+lazy from minikafka.runtime.memory_files import as_path
+lazy from minikafka.server.node.container import LocalFiles
+lazy from minikafka.server.settings.environment.translation import configures_broker
 
 
 def start_container(words: Sequence[str]) -> NoReturn:
@@ -22,8 +25,6 @@ def start_container(words: Sequence[str]) -> NoReturn:
         print(f"minikafka-start: warning: {text}", file=sys.stderr, flush=True)
     if not settings:
         os.execvp(command[0], command)
-    from minikafka.runtime.memory_files import as_path  # noqa: PLC0415  # Most commands start without it.
-
     # The settings contain passwords, which `ps` would show if they were arguments.
     with as_path(format_properties(settings).encode()) as path:
         os.set_inheritable(int(path.removeprefix("/dev/fd/")), True)
@@ -31,7 +32,4 @@ def start_container(words: Sequence[str]) -> NoReturn:
 
 
 def _configures_broker() -> bool:
-    from minikafka.server.node.container import LocalFiles  # noqa: PLC0415  # Most commands start without it.
-    from minikafka.server.settings.environment.translation import configures_broker  # noqa: PLC0415  # Most commands start without it.
-
     return configures_broker(os.environ, LocalFiles())

@@ -11,6 +11,8 @@ from minikafka.server.coordinators.group.consumer import migration
 from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
 from minikafka.server.coordinators.group.modern import membership
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+lazy from minikafka.server.coordinators.group.share.group import ShareGroup
+lazy from minikafka.server.coordinators.group.streams.group import StreamsGroup
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -33,12 +35,8 @@ def group_type(record_type: int) -> type[ModernGroup[Any]]:
     (docs/design/platforms.md#late-imports).
     """
     if record_type in _SHARE_RECORDS:
-        from minikafka.server.coordinators.group.share.group import ShareGroup  # noqa: PLC0415  # Few nodes need it.
-
         return ShareGroup
     if record_type in _STREAMS_RECORDS:
-        from minikafka.server.coordinators.group.streams.group import StreamsGroup  # noqa: PLC0415  # Few nodes need it.
-
         return StreamsGroup
     return ConsumerGroup
 

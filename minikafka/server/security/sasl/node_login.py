@@ -19,6 +19,7 @@ from minikafka.channel.sasl_mechanisms import (
 )
 from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 from minikafka.server.settings.keys.sasl import JWT_RETRIEVER
+lazy from minikafka.server.security.sasl.token_retriever import TokenRetriever
 
 if TYPE_CHECKING:
     from minikafka.runtime.clock import WallClock
@@ -119,8 +120,6 @@ def _with_password(config: MechanismConfig) -> NewExchange:
 def _with_providers_token(
     config: MechanismConfig, wall_clock: WallClock, scope: Scope
 ) -> NewExchange:
-    from minikafka.server.security.sasl.token_retriever import TokenRetriever  # noqa: PLC0415  # Only OAuth needs it.
-
     retriever = TokenRetriever(config, wall_clock, scope)
     extensions = _extensions(config, "extension_")
 
