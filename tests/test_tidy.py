@@ -35,7 +35,7 @@ PRODUCT: tuple[Rule, ...] = (
 )
 # The first pattern that matches a file's path decides.
 RULES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
-    ("minikafka/*", PRODUCT),
+    ("minikafka/*", (*PRODUCT, rules.absence)),
     ("clients/*", PRODUCT),
     ("bench/*", (*EVERYWHERE, rules.error_numbers, rules.suppressing)),
     ("tests/unit/*test_*.py", (*EVERYWHERE, rules.mocks, rules.sleeps)),
@@ -69,6 +69,12 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("*/for_kafka/replicas.py", rules.log_boundary, "private", "it only lists the files of a log"),
     ("*/storage/repair.py", rules.log_boundary, "segment", "it names the files of a closed log"),
     ("*/pattern_search.py", rules.releasing, "_match_all", "a late cleanup only shrinks a cache"),
+    ("*/space_monitor.py", rules.absence, "_ballast", "it asks a `Disk`, which raises its errors"),
+    ("*/runtime/late_imports.py", rules.absence, "entry.is_dir", "`DirEntry` raises its errors"),
+    ("minikafka/extras.py", rules.absence, "F_OK", "the answer only chooses the words of a hint"),
+    ("*/node/volumes.py", rules.absence, "F_OK", "it looks for the path that the user cannot use"),
+    ("*/observing/host.py", rules.absence, "F_OK", "it looks for the nearest visible parent"),
+    ("*/node/image_secrets.py", rules.absence, "F_OK", "an error could show a misplaced password"),
     ("minikafka/records/record.py", rules.sizes, "_decode", "a call costs as much as a field"),
     ("*/records/boundaries.py", rules.sizes, "walk_records", "a call costs as much as a field"),
     ("minikafka/sim/loop.py", rules.sizes, "SimLoop", _ASYNCIO),
@@ -199,6 +205,10 @@ PLANTED = {
     "a logged Exception": "'''doc'''\ntry:\n    f()\nexcept Exception:\n    log.exception('')\n",
     "__import__": "'''doc'''\nx = __import__('json')\n",
     "suppress(Exception)": "'''doc'''\nimport contextlib as c\nx = c.suppress(Exception)\n",
+    "Path.exists": "'''doc'''\nx = path.exists()\n",
+    "Path.is_dir, handed on": "'''doc'''\nfrom pathlib import Path\nx = filter(Path.is_dir, y)\n",
+    "os.path.isfile": "'''doc'''\nimport os\nx = os.path.isfile(y)\n",
+    "os.access": "'''doc'''\nimport os\nx = os.access(y, os.F_OK)\n",
     "a noqa without a reason": "'''doc'''\nimport os  # noqa: F401\n",
     "a registry": "'''doc'''\nhandlers: dict[str, int] = {}\n",
     "a queue": "'''doc'''\nimport collections\nQUEUE = collections.deque()\n",

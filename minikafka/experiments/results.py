@@ -11,6 +11,7 @@ from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.experiment import Environment, Experiment
 from minikafka.experiments.lab.meters import is_busy
 from minikafka.experiments.table import Cell, Row, Table
+from minikafka.runtime.disk.absence import path_exists
 
 
 @dataclass(frozen=True)
@@ -75,7 +76,7 @@ def load_results(experiments: Sequence[Experiment], directory: Path) -> list[Res
     Raises `ExperimentError` if a file is damaged or has an incompatible format.
     """
     paths = [(each, directory / f"{each.name}.json") for each in experiments]
-    return [_load(experiment, path) for experiment, path in paths if path.exists()]
+    return [_load(experiment, path) for experiment, path in paths if path_exists(path)]
 
 
 def _load(experiment: Experiment, path: Path) -> Result:

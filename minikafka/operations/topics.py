@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import batched
 from typing import Final
 
 from minikafka.operations.survey import Survey
@@ -82,8 +83,7 @@ def partition_states(topics: Topics) -> Iterator[tuple[TopicPartition, Partition
 
 def in_batches(topic_partitions: Sequence[TopicPartition]) -> Iterator[Sequence[TopicPartition]]:
     """Split partitions into groups that the controller can change in one request."""
-    for start in range(0, len(topic_partitions), BATCH_PARTITIONS):
-        yield topic_partitions[start : start + BATCH_PARTITIONS]
+    return batched(topic_partitions, BATCH_PARTITIONS, strict=False)
 
 
 def partition_name(topic_partition: TopicPartition) -> str:

@@ -10,10 +10,9 @@ WILDCARD_HOSTS: Final = ("", "0.0.0.0", "::")
 def is_loopback(host: str) -> bool:
     """Return whether `host` is "localhost" or a loopback address."""
     try:
-        address = ip_address(host)
+        return ip_address(host).is_loopback
     except ValueError:
         return host == "localhost"
-    return (getattr(address, "ipv4_mapped", None) or address).is_loopback
 
 
 def java_address(ip: str) -> str:

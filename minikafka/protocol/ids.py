@@ -17,7 +17,7 @@ _UUID_TEXT_LENGTH = 22
 
 def uuid_text(value: UUID) -> str:
     """Format a UUID as Kafka does: 22 characters of URL-safe base64 without padding."""
-    return urlsafe_b64encode(value.bytes).decode().rstrip("=")
+    return urlsafe_b64encode(value.bytes, padded=False).decode()
 
 
 def parse_uuid(text: str) -> UUID:

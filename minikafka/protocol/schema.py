@@ -43,15 +43,8 @@ PRIMITIVES: Final = {
 _MARKER: Final = re.compile(r"(\w+)(?:\(([^)]*)\))?")
 
 
-class _Fresh:
-    __slots__ = ()
-
-    def __repr__(self) -> str:
-        return "FRESH"
-
-
 # Marks a default that must not be shared. Each instance gets a new list or a new struct.
-FRESH: Final[Any] = _Fresh()
+FRESH: Final[Any] = sentinel("FRESH")
 
 
 class Field:

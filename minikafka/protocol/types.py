@@ -20,7 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Final, cast, dataclass_transform
-from uuid import UUID
+from uuid import NIL, UUID
 
 from minikafka.protocol.schema import FOREVER, FRESH, fields_of
 
@@ -84,7 +84,7 @@ type Buffer = bytes | bytearray | memoryview
 type Records = Buffer | Region
 type TopicPartition = tuple[str, int]
 
-ZERO_UUID: Final = UUID(int=0)
+ZERO_UUID: Final = NIL
 
 
 def since(version: int) -> None:

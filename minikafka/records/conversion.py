@@ -136,4 +136,4 @@ def _renumbered(data: Buffer, header: BatchHeader) -> tuple[bytes, int]:
         out += data[at:stop]
         at = stop
     assert base is not None, "a batch must have at least one record"
-    return bytes(out), base
+    return out.take_bytes(), base

@@ -12,12 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
 
-try:
-    from minikafka.regex.python_engines import is_safe_for_re, linear_searcher
-except ImportError:  # This Python lacks the private modules of `re`.
-    _HAS_PARSER = False
-else:
-    _HAS_PARSER = True
+from minikafka.regex.python_engines import is_safe_for_re, linear_searcher
 
 
 def search(pattern: str, text: str) -> bool:
@@ -34,6 +29,6 @@ def searcher(pattern: str, length: int, is_ascii: bool) -> Callable[[str], objec
     # `PatternError` is a ValueError. The other errors would come from a Python whose private
     # parser has changed, and that must not stop the validation.
     with suppress(ValueError, AttributeError, TypeError):
-        if _HAS_PARSER and not is_safe_for_re(pattern, length, is_ascii=is_ascii):
+        if not is_safe_for_re(pattern, length, is_ascii=is_ascii):
             return linear_searcher(pattern, length)
     return compiled.search

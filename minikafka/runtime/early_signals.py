@@ -1,7 +1,7 @@
 """Lets a container stop while its program is still being imported.
 
-A container's first process loses the signals that it neither handles nor blocks. This module
-imports almost nothing, so that it can be used first.
+A container's first process loses the signals that it does not handle. This module imports almost
+nothing, so that it can be used first.
 """
 
 import os
@@ -11,14 +11,8 @@ import sys
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
-def hold_stop_signals() -> None:
-    """Block SIGTERM and SIGINT. Unlike a handler, the block survives an exec."""
-    if sys.platform == "linux" and os.getpid() == 1:
-        signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
-
-
 def exit_on_stop_signal(*, is_failure: bool = False) -> None:
-    """Exit at once on SIGTERM or SIGINT, even a held one, until other handlers are installed.
+    """Exit at once on SIGTERM or SIGINT, until other handlers are installed.
 
     The exit status is 0, or with `is_failure`, 128 plus the signal's number.
     """
@@ -26,4 +20,3 @@ def exit_on_stop_signal(*, is_failure: bool = False) -> None:
         for number in _STOP_SIGNALS:
             # Python would discard an exception that is raised while a finalizer runs.
             signal.signal(number, lambda got, _: os._exit(128 + got if is_failure else 0))
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, _STOP_SIGNALS)

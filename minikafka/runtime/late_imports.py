@@ -37,6 +37,7 @@ from struct import Struct
 from types import CodeType, ModuleType
 from typing import Any
 
+from minikafka.runtime.disk.absence import is_directory
 from minikafka.runtime.system import open_unnamed_file, pread, pwrite
 
 _LOG = logging.getLogger("minikafka.imports")
@@ -110,7 +111,7 @@ def _steps(
 ) -> Iterator[None]:
     for spec in filter(None, map(find_spec, packages)):
         # A location that is not a directory is a zip archive, which zipimport handles.
-        for directory in filter(os.path.isdir, spec.submodule_search_locations or ()):
+        for directory in filter(is_directory, spec.submodule_search_locations or ()):
             for name, path in _modules(spec.name, directory, without):
                 if name not in sys.modules:
                     pin(name, path)
@@ -125,10 +126,10 @@ def _modules(package: str, directory: str, without: Sequence[str]) -> Iterator[t
     """Yield (module name, path) for each source file and extension module under a package."""
     with os.scandir(directory) as entries:
         found = [(entry.name, entry.is_dir()) for entry in entries]
-    for name, is_directory in found:
+    for name, is_folder in found:
         stem = name.partition(".")[0]
         module = package if stem == "__init__" else f"{package}.{stem}"
-        if not is_directory:
+        if not is_folder:
             if name.removeprefix(stem) in (_SOURCE_SUFFIX, *EXTENSION_SUFFIXES):
                 yield module, f"{directory}/{name}"
         elif name.isidentifier() and name != "__pycache__" and module not in without:

@@ -94,10 +94,8 @@ class Scope:
             if loop.get_task_factory() is None
             else self._start_after_registration(coroutine)
         )
-        if self.context is None:
-            task = loop.create_task(work, name=name)
-        else:  # Older task factories do not accept `context=`.
-            task = self.context.copy().run(loop.create_task, work, name=name)
+        context = None if self.context is None else self.context.copy()
+        task = loop.create_task(work, name=name, context=context)
         self._tasks[task] = awaits
         if work is not coroutine:
             # The coroutine may never have started.

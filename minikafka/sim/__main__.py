@@ -45,7 +45,7 @@ def main() -> int:
     start_logging()
     summary, started = Summary(workload, options), time.perf_counter()  # noqa: TID251  # This is real time.
     run, seeds = partial(run_seed, workload, options), _seeds(arguments, started)
-    jobs = arguments.jobs or os.cpu_count() or 1
+    jobs = arguments.jobs or os.process_cpu_count() or 1
     outcomes = run_in_processes(run, seeds, jobs, start_logging) if jobs > 1 else map(run, seeds)
     status = 0
     try:

@@ -7,7 +7,6 @@ import asyncio
 import socket
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
-from types import MappingProxyType
 from typing import NamedTuple
 
 from minikafka.sim.process import LoopServices, Machine
@@ -27,7 +26,7 @@ class LookupFault(NamedTuple):
     askers: Collection[str] | None = None
     delay_s: float = 0.0
     fails: bool = False
-    stale: Mapping[str, Machine] = MappingProxyType({})
+    stale: Mapping[str, Machine] = frozendict()
 
 
 class NameService:

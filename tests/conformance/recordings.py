@@ -13,8 +13,6 @@ VECTORS = Path(__file__).with_name("vectors")
 def unpack(name: str, directory: Path) -> None:
     """Unpack one of the archives in `vectors` into `directory`."""
     with tarfile.open(VECTORS / name) as archive:
-        # Python 3.12 warns if there is no filter, and versions before 3.11.4 have no filters.
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall(directory)
 
 

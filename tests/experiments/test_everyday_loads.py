@@ -102,7 +102,7 @@ def test_report_marks_the_implementation_that_saturated_the_machine(
         usage = Usage(5.0, 0.0, 1.0, compiling_s=0.0, machine_cpu_s=5.0 * cores)
         return figures_of(Outcome(usage, 10, 10)) | {"records_per_batch": 1}
 
-    monkeypatch.setattr(os, "cpu_count", lambda: 4)
+    monkeypatch.setattr(os, "process_cpu_count", lambda: 4)
     monkeypatch.setattr(report, "RESULTS", tmp_path)
     loads = [Load("orders", FranzGo(1, 1, records_per_s=2))]
     # One disturbed round does not cause a mark.

@@ -22,7 +22,7 @@ import pytest
 from minikafka.sim.loop import SimLoop
 
 _LOOP_CLASSES: list[type] = [asyncio.BaseEventLoop, SimLoop]
-with suppress(ImportError):  # Windows and PyPy lack it.
+with suppress(ImportError):  # Windows lacks it.
     import uvloop
 
     _LOOP_CLASSES.append(uvloop.Loop)

@@ -370,6 +370,26 @@ def hidden_imports(module: Module) -> Iterator[Offence]:
             yield Offence(node.lineno, "__import__ hides a dependency: use an import statement")
 
 
+_GUESSING_METHODS = ("exists", "is_dir", "is_file")
+_GUESSING_NAMES = {
+    "os.F_OK",
+    *(f"os.path.{name}" for name in ("exists", "lexists", "isdir", "isfile")),
+    *(f"pathlib.Path.{name}" for name in _GUESSING_METHODS),
+}
+
+
+def absence(module: Module) -> Iterator[Offence]:
+    """Find the tests for a file that answer "no" after any error, such as a lack of permission."""
+    for node in module.nodes:
+        # `Disk.exists` takes a path, and raises its errors.
+        method = node.func if isinstance(node, ast.Call) and not node.args else None
+        if module.dotted(node) in _GUESSING_NAMES or (
+            isinstance(method, ast.Attribute) and method.attr in _GUESSING_METHODS
+        ):
+            text = f"{ast.unparse(node)} takes an error for absence: use runtime.disk.absence"
+            yield Offence(_line(node), text)
+
+
 _BARE_NOQA = re.compile(r"(?m)# (?:ruff: )?noqa: [A-Z]+\d+(?:, [A-Z]+\d+)*$")
 
 

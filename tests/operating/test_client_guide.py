@@ -2,7 +2,6 @@
 
 import shutil
 import sqlite3
-import sys
 from contextlib import closing
 
 import pytest
@@ -23,7 +22,7 @@ OPTIONS = {
     "transactions": {"background": ("python audit.py",)},
     "queues": {"background": ("python renderer.py",), "any_order": ("python renderer.py",)},
     "admin": {},
-    "recipes": {"skip": ("python last_hour.py",) if sys.implementation.name == "pypy" else ()},
+    "recipes": {},
     "migrating": {},
 }
 """How to follow each page that needs no test of its own."""

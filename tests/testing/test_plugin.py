@@ -101,6 +101,17 @@ def test_only_tests_with_a_fixture_import_the_kit(project):
     assert "1 passed" in project.run(*project.pytest(project.write("test_it.py", WITHOUT_FIXTURE)))
 
 
+def test_old_pytest_runs_unrelated_tests_and_the_fixtures_ask_for_an_upgrade(project):
+    old = "import pytest; pytest.version_tuple = (8, 4, 2); raise SystemExit(pytest.main())"
+    source = "def test_a(): pass\ndef test_b(kafka): pass\ndef test_c(kafka_simulation): pass\n"
+    python, _, _, *words = project.pytest(
+        "--minikafka-seeds=1", project.write("test_it.py", source)
+    )
+    output = project.run(python, "-c", old, *words, code=1)
+    assert "1 passed, 2 errors" in output
+    assert output.count("_\nminikafka's test kit needs pytest 9 or later") == 2
+
+
 def test_fork_server_starts_with_the_first_file_that_uses_a_fixture(project):
     project.write("conftest.py", OWN_FIXTURE.format("kafka_producer"))
     cases = [

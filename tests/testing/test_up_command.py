@@ -242,9 +242,12 @@ def test_usage_errors(words, message, capfd):
 @pytest.mark.parametrize(("words", "status"), [([], 0), (["--", "true"], 143)])
 def test_a_container_that_is_stopped_before_its_command_has_run_fails(words, status):
     program = (
-        "import os, signal; os.getpid = lambda: 1\n"
-        "from minikafka import commands, runtime\n"
-        "runtime.early_signals.hold_stop_signals(); signal.raise_signal(signal.SIGTERM)\n"
+        "import os, signal, sys; os.getpid = lambda: 1\n"
+        "from minikafka import commands\n"
+        "def stop_at_import(event, arguments):\n"
+        "    if event == 'import' and arguments[0] == 'minikafka.cli.main':\n"
+        "        signal.raise_signal(signal.SIGTERM)\n"
+        "sys.addaudithook(stop_at_import)\n"
         "commands.minikafka()"
     )
     assert subprocess.call([sys.executable, "-c", program, "up", *words], timeout=60) == status

@@ -1,6 +1,7 @@
 """Request handlers that list groups with their members, topics and lag."""
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import batched
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
@@ -123,8 +124,8 @@ def _summaries_query(
 ) -> Query[_Summaries]:
     async def ask() -> _Summaries:
         survey, summaries, ttl_s = await session.survey(), {}, 0.0
-        for start in range(0, len(groups), _GROUPS_AT_ONCE):
-            found = await lags_of_listed(survey, groups[start : start + _GROUPS_AT_ONCE])
+        for some in batched(groups, _GROUPS_AT_ONCE, strict=False):
+            found = await lags_of_listed(survey, some)
             ttl_s += ttl_of(*found)
             for each in found:
                 summaries[each.group.group_id] = _summary(each)

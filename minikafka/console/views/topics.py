@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from itertools import batched
 from typing import Final, NamedTuple
 
 from minikafka.console.arguments import Arguments, Json, long
@@ -140,8 +141,7 @@ def _readership_query(session: Session) -> Query[_Readership]:
         first: dict[str, list[GroupListing]] = {}
         counts: Counter[str] = Counter()
         ttl_s = len(groups) / _GROUPS_A_SECOND
-        for start in range(0, len(groups), _GROUPS_A_REQUEST):
-            some = groups[start : start + _GROUPS_A_REQUEST]
+        for some in batched(groups, _GROUPS_A_REQUEST, strict=False):
             offsets = await _offsets_of(survey, some)
             ttl_s += _ttl_s(offsets)
             for group in some:

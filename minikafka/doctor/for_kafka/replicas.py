@@ -6,6 +6,7 @@ from pathlib import Path
 
 from minikafka.doctor.for_kafka.risks import Risks
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.disk.absence import is_directory, path_exists
 from minikafka.server.log.directories.partition_directories import (
     FUTURE_SUFFIX,
     own_suffix,
@@ -25,7 +26,7 @@ _ACCEPTED = re.compile(r".+-\d+(\.\w+-(delete|stray))?|remote-log-index-cache")
 def replica_risks(disk: Disk, log_dirs: list[Path], image: MetadataImage, node_id: int) -> Risks:
     """Compare the log directories with a broker's assignments. Raises OSError or ValueError."""
     found = set()
-    for directory in filter(Path.exists, log_dirs):
+    for directory in filter(path_exists, log_dirs):
         is_ours = False  # Kafka drops this checksum, and does not update the inventories.
         with suppress(FileNotFoundError):
             points = (directory / checkpoints.RECOVERY_POINTS).read_bytes()
@@ -34,7 +35,7 @@ def replica_risks(disk: Disk, log_dirs: list[Path], image: MetadataImage, node_i
             marker = (directory / checkpoints.FLUSHED_SHUTDOWN).read_bytes()
             for name, index in checkpoints.decode_flushed_shutdown(marker)[1]:
                 yield "replica-damaged", f"{name}-{index}"
-        for path in filter(Path.is_dir, directory.iterdir()):
+        for path in filter(is_directory, directory.iterdir()):
             topic = image.topics.get(path.name.rpartition("-")[0])
             if own_suffix(path.name) == FUTURE_SUFFIX:
                 yield "unfinished-copy", str(path)

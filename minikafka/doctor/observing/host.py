@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.doctor.observations import Directory, Host, Process
+from minikafka.runtime.disk.absence import is_directory, path_exists
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.system import descriptor_limits, disk_space, is_mounted_read_only
@@ -102,7 +103,7 @@ def observe_host(settings: BrokerSettings, user: User | None) -> Host:
 
 def _orphaned_metadata(path: Path) -> StoredMetadata | None:
     with suppress(OSError), closing(LocalDisk()) as disk:  # `_directory` finds unreadable files.
-        if not (path / META_PROPERTIES).exists():
+        if not path_exists(path / META_PROPERTIES):
             stored = inspect_stored(disk, str(path))
             return stored if stored.has_records else None
     return None
@@ -119,13 +120,13 @@ def _has_metadata(metadata_log: Path) -> bool:
             for each in metadata_log.iterdir()
         )
     except OSError as error:
-        return not isinstance(error, FileNotFoundError) or metadata_log.exists()
+        return not isinstance(error, FileNotFoundError) or path_exists(metadata_log)
 
 
 def _likely_user_id(process: Process | None, path: Path) -> int:
     if process is not None:
         return process.user_id
-    return path.stat().st_uid if current_user_id() == 0 and path.exists() else current_user_id()
+    return path.stat().st_uid if current_user_id() == 0 and path_exists(path) else current_user_id()
 
 
 def _text(path: Path) -> str | None:
@@ -167,7 +168,7 @@ def _directory(path: Path, user: User) -> Directory:
     )
     if link := next(filter(_is_dangling_link, (path, *path.parents)), None):
         return found._replace(damage=f"{link} is a link to {link.readlink()}, which does not exist")
-    if not there.is_dir():
+    if not is_directory(there):
         return found._replace(damage=f"{there} is not a directory")
     forbidden = [each for each in reversed(there.parents) if not user.may(each, os.X_OK)]
     if not user.may(there, _FULL_ACCESS):
@@ -218,7 +219,7 @@ def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Pat
     strays, marks, lost_offsets = [], [], {}
     for entry in sorted(path.iterdir()):
         with suppress(FileNotFoundError, PermissionError):
-            if entry.name.endswith(STRAY_SUFFIX) and entry.is_dir():
+            if entry.name.endswith(STRAY_SUFFIX) and is_directory(entry):
                 strays.append((entry.name, sum(each.stat().st_size for each in entry.iterdir())))
             elif entry.name == _LOCK:
                 forbidden += _forbidden([entry], user, os.W_OK)
@@ -243,12 +244,12 @@ def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Pat
         segment_count=segment_count,
         strays=strays,
         lost_offsets=lost_offsets,
-        damage_files=sorted(str(each) for each in marks if each.with_suffix(LOG_SUFFIX).exists()),
+        damage_files=sorted(str(e) for e in marks if path_exists(e.with_suffix(LOG_SUFFIX))),
     )
 
 
 def _forbidden(paths: list[Path], user: User, access: int) -> list[Path]:
-    return [path for path in paths if not user.may(path, access) and path.exists()]
+    return [path for path in paths if not user.may(path, access) and path_exists(path)]
 
 
 # --- the process
@@ -263,7 +264,7 @@ def find_process(directory: str) -> Process | None:
     for folder in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):  # The process has exited or belongs to another user.
             lock = (folder / "cwd").readlink() / directory / _LOCK
-            if not lock.exists():
+            if not path_exists(lock):
                 continue
             targets = _open_files(folder)
             if str(lock.resolve()) in targets and _is_this_node(folder, directory):
@@ -287,7 +288,7 @@ def _is_this_node(folder: Path, directory: str) -> bool:
     `log.dirs`. Return True if this process finds no lock file at that path to compare with.
     """
     ours = Path(directory) / _LOCK
-    return not ours.exists() or ours.samefile(folder / "cwd" / directory / _LOCK)
+    return not path_exists(ours) or ours.samefile(folder / "cwd" / directory / _LOCK)
 
 
 def _open_files(folder: Path) -> list[str]:

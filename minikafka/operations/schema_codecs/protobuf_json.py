@@ -2,10 +2,9 @@
 
 Such a field, like a Timestamp after the year 9999, becomes `{"@undecoded": BASE64}`. An `Any` keeps
 its `@type` too. The library has no public hook for single fields, so this module extends its
-internal classes, whose methods are the same from Protobuf 4.25 to 7.
+internal classes.
 """
 
-import inspect
 import json
 from base64 import b64decode, b64encode
 from typing import Any, Final
@@ -22,12 +21,6 @@ _LIBRARY: Final[Any] = json_format
 _ANY: Final = "google.protobuf.Any"
 _BYTES_VALUE: Final = "google.protobuf.BytesValue"
 _MAX_DEPTH: Final = 100
-# Protobuf 5.26 renamed this option.
-_WITH_DEFAULTS: Final = (
-    "including_default_value_fields"
-    if "including_default_value_fields" in inspect.signature(json_format.MessageToDict).parameters
-    else "always_print_fields_with_no_presence"
-)
 
 
 def to_json(kind: type[Message], data: bytes) -> tuple[object, list[str], bool]:
@@ -51,7 +44,10 @@ def parse_into(message: Message, text: str) -> None:
 class _Printer(_LIBRARY._Printer):  # type: ignore[misc]  # The stubs omit internal classes.
     def __init__(self, pool: object) -> None:
         # Default values are included, so that a search finds an enum's first symbol or a zero.
-        options = {_WITH_DEFAULTS: True, "preserving_proto_field_name": True}
+        options = {
+            "always_print_fields_with_no_presence": True,
+            "preserving_proto_field_name": True,
+        }
         super().__init__(descriptor_pool=pool, **options)
         self.warnings: list[str] = []
         self.repairs: list[str] = []

@@ -3,7 +3,6 @@ that a write request appends.
 """
 
 from collections.abc import Mapping, Sequence
-from types import MappingProxyType
 from typing import NamedTuple
 
 from minikafka.registry.core.content import Content, Json
@@ -28,7 +27,7 @@ class Version(NamedTuple):
     guid: str
     is_deleted: bool = False
     is_foreign: bool = False
-    other_fields: Json = MappingProxyType({})
+    other_fields: Json = frozendict()
 
 
 class RemoveVersion(NamedTuple):

@@ -8,7 +8,7 @@ has not read all earlier batches therefore cannot append (docs/design/tools.md#c
 
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
-from uuid import UUID
+from uuid import NIL, UUID
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_producers import (
@@ -140,7 +140,7 @@ class SchemaLog:
         )
         data = TopicProduceData(
             name=self.topic,
-            topic_id=self.topic_id or UUID(int=0),
+            topic_id=self.topic_id or NIL,
             partition_data=[PartitionProduceData(index=0, records=batch)],
         )
         timeout_ms = int(_REQUEST_TIMEOUT_S * 1000)
@@ -209,7 +209,7 @@ class SchemaLog:
                 last_fetched_epoch=self._last_epoch if version >= _LAST_FETCHED_EPOCH_SINCE else -1,
                 partition_max_bytes=_FETCH_BYTES,
             )
-            topic_id = self.topic_id or UUID(int=0)
+            topic_id = self.topic_id or NIL
             topic = FetchTopic(topic=self.topic, topic_id=topic_id, partitions=[wanted])
             return FetchRequest(isolation_level=_READ_COMMITTED, topics=[topic])
 

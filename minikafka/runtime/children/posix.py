@@ -10,13 +10,13 @@ import signal
 import socket
 import subprocess
 import sys
-import traceback
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from importlib import import_module
 
 from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.system import SHIELDED_CHILD
+from minikafka.runtime.tracebacks import traceback_text
 
 assert sys.platform != "win32", "this module is not for Windows"
 
@@ -117,8 +117,8 @@ class Children:
                 self._private.close()
                 signal.signal(signal.SIGTERM, signal.SIG_DFL)
                 getattr(import_module(module), function)(control, *arguments)
-            except BaseException:
-                traceback.print_exc()
+            except BaseException as error:
+                sys.stderr.write(f"{traceback_text(error)}\n")
                 raise
             finally:
                 os._exit(0)  # Skip the cleanup handlers, which belong to the helper.

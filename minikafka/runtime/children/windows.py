@@ -10,7 +10,6 @@ import os
 import socket
 import subprocess
 import sys
-import traceback
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from importlib import import_module
@@ -18,6 +17,7 @@ from typing import Any, Final
 
 from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.system import OPEN_FLAGS, SHIELDED_CHILD, lock_file
+from minikafka.runtime.tracebacks import traceback_text
 
 assert sys.platform == "win32", "this module is only for Windows"
 
@@ -186,8 +186,8 @@ def run_child() -> None:
     try:
         control, (module, function, arguments) = _read_start()
         getattr(import_module(module), function)(control, *arguments)
-    except BaseException:
-        traceback.print_exc()
+    except BaseException as error:
+        sys.stderr.write(f"{traceback_text(error)}\n")
         raise
     finally:
         os._exit(0)  # Like a forked child, do not wait for threads.

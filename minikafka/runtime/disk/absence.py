@@ -1,11 +1,13 @@
 """Tells a file that does not exist from one that cannot be examined.
 
-`os.path.exists`, `os.access` and `pathlib` answer "no" after an I/O error. A caller that believes
-that answer skips a file that holds records, or formats a directory that is in use.
+`os.path.exists`, `os.access` and `pathlib` answer "no" after any error. A caller that believes
+that answer skips a file that holds records, formats a directory that is in use, or tells an
+operator who lacks a permission that the data is gone.
 """
 
 import errno
 import os
+from stat import S_ISDIR, S_ISREG
 from typing import Final
 
 from minikafka.runtime.system import native_path
@@ -16,20 +18,34 @@ _NETWORK_ERRORS: Final = (53, 67)
 """Windows' ERROR_BAD_NETPATH and ERROR_BAD_NET_NAME, which Python reports as ENOENT."""
 
 
-def path_exists(path: str) -> bool:
-    """Implement `Disk.exists`."""
+def path_exists(path: str | os.PathLike[str]) -> bool:
+    """Return whether `path` leads to a file of any type. Raises `OSError` if that is unknown."""
+    return _mode(path) is not None
+
+
+def is_directory(path: str | os.PathLike[str]) -> bool:
+    """Return whether `path` leads to a directory. Raises `OSError` if that is unknown."""
+    return S_ISDIR(_mode(path) or 0)
+
+
+def is_regular_file(path: str | os.PathLike[str]) -> bool:
+    """Return whether `path` leads to a regular file. Raises `OSError` if that is unknown."""
+    return S_ISREG(_mode(path) or 0)
+
+
+def _mode(path: str | os.PathLike[str]) -> int | None:
+    path = os.fspath(path)
     try:
-        os.stat(native_path(path))
+        return os.stat(native_path(path)).st_mode
     except ValueError:  # The name contains a null character, or cannot be encoded.
-        return False
+        return None
     except OSError as error:
         # On Windows, `abspath` would replace a path that ends in `con.x` with the device's.
         if _proves_absence(error, os.path.normpath(path)):
-            return False
+            return None
         if isinstance(error, FileNotFoundError):  # Callers would tolerate an error of this type.
             raise OSError(errno.EIO, error.strerror, path) from error
         raise
-    return True
 
 
 def _proves_absence(error: OSError, path: str) -> bool:

@@ -7,6 +7,7 @@ durable, and takes no error away from the flush.
 
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 
 _START = 2  # This is SYNC_FILE_RANGE_WRITE.
@@ -14,8 +15,9 @@ _START = 2  # This is SYNC_FILE_RANGE_WRITE.
 
 def start_writing(fd: int) -> None:
     """Pass the unwritten data of an open file to its device, where that is possible."""
-    if sync_file_range := _sync_file_range():
-        sync_file_range(fd, 0, 0, _START)
+    with suppress(OSError):  # No descriptor is free to import ctypes, so the next call tries again.
+        if sync_file_range := _sync_file_range():
+            sync_file_range(fd, 0, 0, _START)
 
 
 @cache
@@ -26,7 +28,7 @@ def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
         import ctypes  # noqa: PLC0415  # It loads slowly, and some Pythons lack it.
 
         function = ctypes.CDLL(None).sync_file_range
-    except ImportError, AttributeError, OSError:
+    except ImportError, AttributeError:
         return None
     function.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
     return function

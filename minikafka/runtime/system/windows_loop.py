@@ -1,11 +1,11 @@
 """An event loop for Windows that behaves like asyncio's loop on Linux.
 
-asyncio's selector loop on Windows takes at most 512 sockets, has no signal handlers, and before
-Python 3.13 has a clock that advances in steps of 16 ms. This module removes the three limits.
+asyncio's selector loop on Windows takes at most 512 sockets, and has no signal handlers. This
+module removes both limits.
 
 The loop calls Winsock's `select` through `ctypes`, because `WSAPoll` does not report failed
-connection attempts before Windows 10 version 2004. The loop overrides two private members of the
-standard library, `_select` and `_clock_resolution`.
+connection attempts before Windows 10 version 2004. The loop overrides the private method `_select`
+of the standard library.
 
 The proactor loop is no alternative. Its transports hold 64 KiB per connection, and keep filling a
 `BufferedProtocol` that has paused reading, which would violate the memory limits. It also lacks
@@ -21,7 +21,6 @@ import selectors
 import signal
 import socket
 import sys
-import time
 from array import array
 from collections.abc import Callable
 from contextlib import suppress
@@ -57,16 +56,12 @@ class _LargeSelector(selectors.SelectSelector):
 
 
 class WindowsLoop(asyncio.SelectorEventLoop):
-    """A selector loop with signal handlers, a precise clock and no limit on its sockets."""
+    """A selector loop with signal handlers and no limit on its sockets."""
 
     def __init__(self) -> None:
         super().__init__(_LargeSelector())
-        self._clock_resolution = time.get_clock_info("perf_counter").resolution
         self._previous_handlers: dict[int, Any] = {}
         self._wakeup: tuple[socket.socket, ...] = ()
-
-    def time(self) -> float:
-        return time.perf_counter()
 
     def add_signal_handler[*Ts](
         self, sig: int, callback: Callable[[*Ts], object], *args: *Ts

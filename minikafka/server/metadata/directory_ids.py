@@ -1,9 +1,9 @@
 """Log directory ids in the metadata (KIP-858). Ids below 100 are reserved for special values."""
 
 from collections.abc import Collection
-from uuid import UUID
+from uuid import NIL, UUID
 
-MIGRATING = UUID(int=0)
+MIGRATING = NIL
 """The directory id of a replica that was created before the metadata recorded log directories, or
 whose directory an unclean election has cleared.
 """

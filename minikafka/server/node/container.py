@@ -6,6 +6,7 @@ import logging
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from itertools import batched
 from typing import Final
 
 from minikafka.runtime.descriptors import lacks_descriptors
@@ -109,8 +110,8 @@ def _report_variables(translation: Translation) -> None:
         _LOG.info("KAFKA_LOG4J_ROOT_LOGLEVEL does not hide the lines about startup and shutdown")
     for text in translation.warnings:
         _LOG.warning("%s", text)
-    for first in range(0, len(translation.ignored), _NAMES_PER_LINE):
-        names = ", ".join(translation.ignored[first : first + _NAMES_PER_LINE])
+    for some in batched(translation.ignored, _NAMES_PER_LINE, strict=False):
+        names = ", ".join(some)
         _LOG.warning("ignoring these environment variables, which have no effect: %s", names)
 
 

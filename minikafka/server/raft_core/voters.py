@@ -7,12 +7,12 @@ Static voters (kraft.version 0) come from `controller.quorum.voters`. Dynamic vo
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
-from uuid import UUID
+from uuid import NIL, UUID
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-NO_DIRECTORY: Final = UUID(int=0)
+NO_DIRECTORY: Final = NIL
 """The directory id of a static voter, which is identified by its node id alone."""
 
 KRAFT_VERSIONS: Final = (0, 1)

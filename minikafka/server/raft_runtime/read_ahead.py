@@ -102,7 +102,7 @@ class _Leader(NamedTuple):
             content += (chunk := _received(data.unaligned_records))
             if not chunk or len(content) >= data.size:
                 try:
-                    return Snapshot.decode(bytes(content))
+                    return Snapshot.decode(content.take_bytes())
                 except ValueError as error:
                     raise CorruptRecordError(f"the snapshot is corrupt: {error}") from error
 

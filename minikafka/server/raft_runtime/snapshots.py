@@ -9,8 +9,8 @@ As in Kafka, only retention deletes old data. It applies when the log and snapsh
 the next snapshot covers. One snapshot is always kept.
 
 The image's records are collected in one step, because the next commit changes the image. They are
-then encoded in small slices between other work. With 10,000 partitions on CPython 3.11, collecting
-takes a fifth of the time of encoding.
+then encoded in small slices between other work. With 10,000 partitions, collecting takes only a
+fraction of the time of encoding.
 """
 
 from __future__ import annotations

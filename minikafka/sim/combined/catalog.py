@@ -3,7 +3,6 @@
 import errno
 from collections.abc import Awaitable, Callable
 from functools import partial
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from minikafka.sim.cluster.deployment import NODE_USER
@@ -58,8 +57,8 @@ class PartSpec(NamedTuple):
     share: float
     make: Callable[[World], Part] | None = None
     prepare: Callable[[World], Awaitable[None]] | None = None
-    settings: Settings = MappingProxyType({})
-    configs: Settings = MappingProxyType({})
+    settings: Settings = frozendict()
+    configs: Settings = frozendict()
     needs: tuple[str, ...] = ()
 
 

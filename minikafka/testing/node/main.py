@@ -8,13 +8,13 @@ import gc
 import inspect
 import os
 import socket
-import traceback
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.system import raise_descriptor_limit
 from minikafka.runtime.tasks import Scope
+from minikafka.runtime.tracebacks import traceback_text
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.ipc.control import READ_BYTES, new_unpacker, pack
 from minikafka.testing.ipc.shared_files import EventLog
@@ -81,5 +81,5 @@ async def _execute(find: Commands, command: str, arguments: Any) -> tuple[str | 
         return ValueError.__name__, str(error)
     except ClusterError as error:
         return ClusterError.__name__, str(error)
-    except Exception:  # noqa: BLE001  # The error is raised again in the test process.
-        return ClusterError.__name__, f"{command} failed in a node:\n{traceback.format_exc()}"
+    except Exception as error:  # noqa: BLE001  # It is raised again in the test process.
+        return ClusterError.__name__, f"{command} failed in a node:\n{traceback_text(error)}"

@@ -25,6 +25,7 @@ from minikafka.runtime.children import (
     receive_with_descriptors,
 )
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.disk.absence import path_exists
 from minikafka.runtime.disk.local_disk import remove_paths
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.system import keep_exit_statuses
@@ -116,8 +117,8 @@ class ForkServer:
 def _remove_abandoned(temporary: str) -> None:
     for name in os.listdir(temporary):
         path = f"{temporary}/{name}"
-        if name.startswith(_PREFIX) and os.path.exists(f"{path}/{_LOCKED}"):
-            with suppress(OSError):  # The directory is in use, or belongs to another user.
+        with suppress(OSError):  # The directory is in use, or belongs to another user.
+            if name.startswith(_PREFIX) and path_exists(f"{path}/{_LOCKED}"):
                 os.close(claim_directory(path))
                 remove_paths((path,))
 

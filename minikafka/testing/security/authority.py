@@ -20,7 +20,7 @@ class Authority:
     """A certificate authority whose private key exists only in memory.
 
     `certificate` is the authority's own certificate in PEM format. All certificates have the
-    extensions that Python 3.13's strict verification requires.
+    extensions that Python's strict verification requires.
     """
 
     def __init__(self) -> None:

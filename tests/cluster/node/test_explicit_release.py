@@ -1,4 +1,4 @@
-"""Tests that a broker closes its files and sockets itself, as PyPy requires.
+"""Tests that a broker closes its files and sockets itself, without the garbage collector.
 
 See docs/design/platforms.md#releasing-resources.
 """
@@ -17,7 +17,7 @@ pytestmark = [
 
 
 def test_broker_leaves_no_descriptor_to_the_garbage_collector(tmp_path, monkeypatch):
-    # CPython warns when it frees a file, a socket or a directory listing that is still open.
+    # Python warns when it frees a file, a socket or a directory listing that is still open.
     monkeypatch.setenv("PYTHONWARNINGS", "always::ResourceWarning")
     broker = RunningBroker(tmp_path, software=Software.MINIKAFKA)
     churn = Churn(broker, kept_rounds=0)

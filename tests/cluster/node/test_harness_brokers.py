@@ -14,10 +14,6 @@ from harness.brokers.cluster import RunningCluster
 from harness.brokers.processes import FORK_SERVER, ForkedProcess
 
 on_linux = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc and Linux's bind rules")
-forking = pytest.mark.skipif(
-    "MINIKAFKA_BROKER_PYTHON" in os.environ or sys.implementation.name != "cpython",
-    reason="the brokers of another interpreter are not forked",
-)
 
 
 def observe(broker):
@@ -45,7 +41,6 @@ def observe(broker):
 
 
 @on_linux
-@forking
 def test_a_forked_broker_looks_like_a_started_one(tmp_path, monkeypatch):
     broker = RunningBroker(tmp_path, software=Software.MINIKAFKA)
     kind, seen = observe(broker)
@@ -64,7 +59,6 @@ def test_a_broker_gets_the_environment_that_a_test_has_changed(tmp_path, monkeyp
 
 
 @on_linux
-@forking
 def test_forks_resume_after_a_lasting_change_of_the_environment(tmp_path, monkeypatch):
     for zone in ("Asia/Tokyo", "Europe/Paris"):
         monkeypatch.setenv("TZ", zone)

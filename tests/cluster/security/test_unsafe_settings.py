@@ -60,7 +60,6 @@ async def test_doctor_and_node_name_the_setting_that_makes_the_node_start(tmp_pa
         "sasl.oauthbearer.expected.issuer": {"sasl.oauthbearer.expected.issuer": ""},
         HANDLER: {HANDLER: "", "sasl.oauthbearer.jwks.endpoint.url": ""},
         "ssl.truststore.location": {"ssl.truststore.location": ""},
-        "ssl.cipher.suites": {"ssl.cipher.suites": "TLS_CHACHA20_POLY1305_SHA256"},
         TOKEN_KEY: {TOKEN_KEY: "${undeclared:key}"},
     }
     node.configure(safe)
@@ -84,28 +83,23 @@ async def test_doctor_and_node_name_the_setting_that_makes_the_node_start(tmp_pa
 
 async def test_doctor_reports_unsafe_stored_configs_that_the_running_node_accepts(tmp_path):
     node, root = RunningBroker(tmp_path / "node"), Identity("CN=root")
-    suites, oauth = "listener.name.in.ssl.cipher.suites", "listener.name.in.oauthbearer."
+    oauth = "listener.name.in.oauthbearer."
     static = listener_settings(node, Listener("IN", free_port(), "SASL_SSL")) | {
         "ssl.keystore.location": Identity("CN=node", root).write_pem(tmp_path / "node.pem"),
         "sasl.enabled.mechanisms": "SCRAM-SHA-256",
         "listener.name.in.scram-sha-256.sasl.jaas.config": f"{SCRAM};",
-        "ssl.enabled.protocols": "TLSv1.2",
         "minikafka.metrics.port": str(free_port()),
     }
     stored = {
         "listener.name.in.sasl.enabled.mechanisms": "SCRAM-SHA-256,OAUTHBEARER",
         f"{oauth}sasl.jaas.config": f"{OAUTHBEARER};",
-        suites: "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_CHACHA20_POLY1305_SHA256",
     }
     node.configure(static)
     with node:
         async with Admin(node.bootstrap) as admin:
             await admin.alter_configs(ResourceType.BROKER, node.node_id, stored)
         assert not {"wrong-setting", "configs-unapplied"} & {*codes(await examine_at_home(node))}
-        # The changed files stand for an older node, which runs with what this version refuses.
-        node.configure(static | {"ssl.enabled.protocols": "TLSv1.2,TLSv1.3"})
-        finding = found(await examine_at_home(node), "configs-unapplied")
-        assert ("ssl.cipher.suites" in finding.problem, finding.is_note) == (True, False)
+        # The changed file stands for an older node, which runs with what this version refuses.
         node.configure(expecting := static | {"sasl.oauthbearer.expected.issuer": "shop"})
         assert HANDLER in found(await examine_at_home(node), "wrong-setting").problem
         node.stop()

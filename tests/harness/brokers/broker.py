@@ -63,11 +63,6 @@ def target() -> Software:
     return Software(os.environ.get("MINIKAFKA_INTEROP_TARGET", "minikafka"))
 
 
-def broker_python() -> str:
-    """Return the interpreter of minikafka nodes: MINIKAFKA_BROKER_PYTHON, or else this one."""
-    return os.environ.get("MINIKAFKA_BROKER_PYTHON") or sys.executable
-
-
 # These ports are below the kernel's ephemeral range, so no outgoing connection can take the port of
 # a broker that is restarting.
 LISTENING_PORTS = range(12_000, 32_000)
@@ -181,7 +176,7 @@ class RunningBroker:
         self.log_dir = directory / "data"
         self.properties_file = directory / "server.properties"
         self.output_file = directory / "broker.log"
-        self.python = broker_python()
+        self.python = sys.executable
         self.process: Process | None = None
         directory.mkdir(parents=True, exist_ok=True)
         self.configure(settings or {})

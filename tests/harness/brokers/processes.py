@@ -24,8 +24,7 @@ if sys.platform != "win32":
     import resource
 
 PROJECT = Path(__file__).parents[3]
-CAN_FORK = sys.platform != "win32" and sys.implementation.name == "cpython"
-"""On PyPy, a node first restarts its interpreter with other options."""
+CAN_FORK = sys.platform != "win32"
 _CURRENT_TEST = "PYTEST_CURRENT_TEST"
 
 

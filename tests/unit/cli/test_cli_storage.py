@@ -1,11 +1,13 @@
 """Tests that `minikafka storage` writes the same files and messages as kafka-storage."""
 
+import errno
 import json
 from pathlib import Path
 from random import Random
 from uuid import UUID
 
 import pytest
+from harness.system_calls import failing_stat
 
 from minikafka.cli.main import main
 from minikafka.protocol.ids import parse_uuid
@@ -275,6 +277,17 @@ def test_info_as_json(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None
     found = json.loads(capfd.readouterr().out)
     assert found["metadata"]["cluster.id"] == CLUSTER
     assert found["problems"] == [f"{node.paths[1]} is not formatted."]
+
+
+def test_directory_without_permission_is_not_called_absent(tmp_path: Path, capfd) -> None:
+    node = Node(tmp_path, STATIC)
+    assert node.format() == 0
+    with failing_stat(str(node.paths[1]), errno.EACCES):
+        assert node.info() == 1
+    assert f"{node.paths[1]} cannot be examined: Permission denied" in capfd.readouterr().out
+    with failing_stat("meta.properties", errno.EACCES):
+        assert main(["storage", "repair", str(node.paths[1])]) == 1
+    assert "Permission denied" in capfd.readouterr().err
 
 
 def test_random_ids(capfd: pytest.CaptureFixture[str]) -> None:

@@ -264,3 +264,9 @@ def test_the_stores_of_a_schema_registry_are_read(tmp_path: Path) -> None:
     words.append("schema.registry.ssl.truststore.password=wrong")
     with pytest.raises(UsageError, match=r"^schema\.registry\.ssl\.truststore\.location.*wrong"):
         new_registry(options, pop_registry_arguments(client_arguments(words, REGISTRY)))
+
+
+def test_a_command_offers_only_the_listed_tls_13_suite(tmp_path: Path) -> None:
+    text = with_stores(tmp_path, "JKS", AUTHORITY, "ssl.cipher.suites=TLS_AES_128_GCM_SHA256")
+    agreed = handshake(tmp_path, arguments(tmp_path, text)).cipher()
+    assert agreed == ("TLS_AES_128_GCM_SHA256", "TLSv1.3", 128)

@@ -145,7 +145,6 @@ def test_start_does_not_load_a_large_index(tmp_path: Path) -> None:
     for at in range(10_000):
         append(log, batch(timestamp=NOW_MS + at))
     log.close()
-    tracemalloc = pytest.importorskip("tracemalloc")  # PyPy lacks it.
     tracemalloc.start()
     try:
         log = open_log(tmp_path, clean=True, index_interval_bytes=0)

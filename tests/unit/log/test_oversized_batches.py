@@ -1,6 +1,5 @@
 """Lookups and compaction stay small and correct when a stored batch expands beyond their limits."""
 
-import sys
 import tracemalloc
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -225,7 +224,6 @@ async def test_small_node_limits_its_lookups_but_still_compacts_the_batch(log, d
     assert record_at(log, NOW_MS).offset == 1
 
 
-@pytest.mark.skipif(sys.implementation.name != "cpython", reason="PyPy copies the result")
 @pytest.mark.parametrize("codec", [Codec.LZ4, Codec.ZSTD])
 def test_large_result_is_not_copied(codec):
     content = b"abc" * (4 << 20) + b"end"

@@ -4,6 +4,8 @@ import json
 import logging
 import os
 import re
+import subprocess
+import sys
 from collections.abc import Iterator
 from datetime import datetime
 from pathlib import Path
@@ -101,3 +103,27 @@ def test_closed_pipe_only_drops_lines() -> None:
     while not writer.dropped_count:
         writer.flush()
     os.close(writing)
+
+
+WITHOUT_DESCRIPTORS = """
+import logging, resource, sys
+from minikafka.server.node.log_output import set_up_logging
+
+def work():
+    raise KeyError("the cause")
+
+set_up_logging("INFO", sys.argv[1])
+resource.setrlimit(resource.RLIMIT_NOFILE, (3, 3))
+try:
+    work()
+except KeyError:
+    logging.getLogger("minikafka.broker").exception("the work failed")
+"""
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no limit on descriptors")
+@pytest.mark.parametrize("line_format", ["text", "json"])
+def test_first_traceback_is_logged_although_no_descriptor_is_free(line_format: str) -> None:
+    command = [sys.executable, "-c", WITHOUT_DESCRIPTORS, line_format]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True)
+    assert re.search(r"(?s)the work failed.*line 6, in work.*KeyError: 'the cause'", done.stderr)

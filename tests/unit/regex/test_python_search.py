@@ -1,14 +1,11 @@
 """The safe search agrees with `re.search`, and ends for patterns on which `re` would not."""
 
 import re
-import runpy
-import sys
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.regex import python_search
 from minikafka.regex.errors import PatternError
 from minikafka.regex.pattern import Pattern
 from minikafka.regex.python_engines import linear_searcher
@@ -105,14 +102,6 @@ def test_safe_patterns_use_re_for_long_texts(pattern: str) -> None:
 )
 def test_slow_patterns_do_not_use_re(pattern: str) -> None:
     assert not uses_re(pattern, False)
-
-
-def test_a_python_without_the_private_parser_uses_re(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delitem(sys.modules, "minikafka.regex.python_engines")
-    monkeypatch.setitem(sys.modules, "re._parser", None)
-    monkeypatch.delattr(re, "_parser")
-    reloaded = runpy.run_path(python_search.__file__)["searcher"]
-    assert reloaded("^(a+)+$", 64, True) == re.compile("^(a+)+$").search
 
 
 def test_long_texts_take_linear_time() -> None:

@@ -308,7 +308,7 @@ def test_a_lost_windows_share_is_not_a_missing_file(tmp_path, monkeypatch, metho
         raise error
 
     monkeypatch.setattr(calls, "sys", SimpleNamespace(platform="win32"))
-    monkeypatch.setattr(absence, "os", SimpleNamespace(stat=stat, path=os.path))
+    monkeypatch.setattr(absence, "os", SimpleNamespace(stat=stat, path=os.path, fspath=os.fspath))
     with closing(LocalDisk()) as disk:
         try:
             outcome = getattr(disk, method)(f"{tmp_path}/file")

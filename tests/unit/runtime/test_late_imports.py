@@ -68,6 +68,15 @@ async def test_pinned_modules_import_after_their_files_are_deleted(
     assert late.__file__ == str(package / "rooms" / "late.py")
 
 
+async def test_lazy_import_statement_loads_the_pinned_module(package: Path) -> None:
+    names: dict[str, object] = {"__name__": "user"}
+    exec("lazy from lately.late import VERSION", names)
+    await pin_modules(["lately"])
+    shutil.rmtree(package)
+    assert "lately.late" not in sys.modules
+    assert eval("VERSION", names) == "old"
+
+
 async def test_tracebacks_show_the_current_path_of_a_moved_file(package: Path) -> None:
     source = package / "late.py"
     source.write_text("def version(): return 'old'\n")

@@ -1,9 +1,11 @@
 """Tests of page cache checks and prefetching on a real file system."""
 
+import ctypes
+import errno
 import os
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
 
@@ -23,22 +25,68 @@ def file(tmp_path: Path) -> Iterator[LocalFile]:
         yield opened
 
 
-async def test_prefetch_brings_evicted_data_back(file: LocalFile) -> None:
+def preadv2(fd: int, buffers: Sequence[bytearray], position: int, flags: int) -> int:
+    """Implement `os.preadv` for a Python that was built without Linux's flags."""
+    (buffer,) = buffers
+    address = ctypes.addressof(ctypes.c_char.from_buffer(buffer))
+    vector = (ctypes.c_size_t * 2)(address, len(buffer))
+    count = ctypes.CDLL(None, use_errno=True).preadv2(fd, vector, 1, ctypes.c_long(position), flags)
+    if count < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return count
+
+
+@pytest.fixture(params=[8, 0, 1 << 30], ids=["RWF_NOWAIT", "missing flag", "refused flag"])
+def any_build(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(page_cache, "_NOWAIT", request.param)
+    if sys.platform == "linux" and not hasattr(os, "RWF_NOWAIT"):
+        monkeypatch.setattr(os, "preadv", preadv2)
+
+
+@pytest.fixture
+async def cold(file: LocalFile) -> LocalFile:
     await file.fsync()
     if hasattr(os, "posix_fadvise"):
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
     if file.is_cached(5, len(DATA)):
         pytest.skip("this platform or file system does not evict pages on request")
-    await file.prefetch(5, 2 * len(DATA))
-    assert file.is_cached(5, 2 * len(DATA))
-    assert file.pread_cached(300, 5) == DATA[5:305]
+    return file
 
 
-@pytest.mark.parametrize("flag", [0, 1 << 30], ids=["other platform", "refused flag"])
-async def test_reads_work_without_the_linux_calls(
-    file: LocalFile, monkeypatch: pytest.MonkeyPatch, flag: int
-) -> None:
-    monkeypatch.setattr(page_cache, "_NOWAIT", flag)
+@pytest.mark.usefixtures("any_build")
+async def test_prefetch_brings_evicted_data_back(cold: LocalFile) -> None:
+    await cold.prefetch(5, 2 * len(DATA))
+    assert cold.is_cached(5, 2 * len(DATA))
+    assert cold.is_cached(5, 300)
+    assert cold.pread_cached(300, 5) == DATA[5:305]
+
+
+@pytest.mark.usefixtures("any_build")
+async def test_small_reads_do_not_wait_for_evicted_data(cold: LocalFile) -> None:
+    # `RWF_NOWAIT` starts a read in the background, which a fast device can finish during the call.
+    positions = range(0, len(DATA), len(DATA) // 8)
+    assert b"" in [cold.pread_cached(300, at) for at in positions[::2]]
+    assert False in [cold.is_cached(at, 300) for at in positions[1::2]]
+
+
+async def test_device_is_read_even_without_direct_io(cold: LocalFile, monkeypatch) -> None:
+    def refuse(*_: object) -> bytes:
+        raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
+
+    def pread(fd: int, size: int, position: int) -> bytes:
+        was_cached.append(page_cache.is_cached(fd, position, size))
+        return os.pread(fd, size, position)
+
+    was_cached: list[bool] = []
+    assert cold.pread(len(DATA), 0) == DATA
+    monkeypatch.setattr(page_cache, "_read_aligned", refuse)
+    monkeypatch.setattr(page_cache, "pread", pread)
+    assert page_cache.read_from_device(cold.path, 5, len(DATA) - 10) == DATA[5:-5]
+    assert was_cached == [False]
+
+
+@pytest.mark.usefixtures("any_build")
+async def test_reads_work_without_prefetching(file: LocalFile, monkeypatch) -> None:
     monkeypatch.setattr(page_cache, "_IS_SUPPORTED", False)
     await file.prefetch(0, 100)
     assert file.is_cached(5, 300)
@@ -71,7 +119,7 @@ async def test_prefetch_is_skipped_if_no_thread_can_start(file: LocalFile, monke
 
 async def test_queue_of_prefetches_is_bounded(file: LocalFile, monkeypatch) -> None:
     monkeypatch.setattr(page_cache, "_PENDING_MAX", 1)
-    # Since Python 3.14, the future of a load that has already ended is done at once.
+    # The future of a load that has already ended is done at once.
     may_end = threading.Semaphore(0)
     monkeypatch.setattr(page_cache.Prefetcher, "_load", lambda *_: may_end.acquire(timeout=60))
     for _ in range(2):

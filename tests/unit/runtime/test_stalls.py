@@ -1,7 +1,6 @@
 """Tests what counts as a slow disk call, a stalled disk and a blocked event loop."""
 
 import asyncio
-import gc
 import os
 import select
 import socket
@@ -205,20 +204,19 @@ def test_every_system_call_of_the_loop_is_published(tmp_path):
     assert disk.calls.on_loop is None
 
 
-async def test_watchdog_survives_an_error_and_reads_stacks_without_collecting(monkeypatch, caplog):
+async def test_watchdog_survives_an_error(monkeypatch, caplog):
     def current_frames(real=sys._current_frames):
-        collects.append(gc.isenabled())
-        if len(collects) == 1:
+        calls.append(None)
+        if len(calls) == 1:
             raise MemoryError
         return real()
 
-    collects, was_enabled = [], gc.isenabled()
+    calls = []
     monkeypatch.setattr(sys, "_current_frames", current_frames)
     monkeypatch.setattr("minikafka.runtime.watchdog._IDLE_INTERVAL_S", 0.01)
     with closing(ThreadWatchdog()) as watchdog:
         watchdog.start(lambda sample: ())
-        await eventually(lambda: len(collects) > 1 and "missed a sample" in caplog.text)
-    assert (any(collects), gc.isenabled()) == (False, was_enabled)
+        await eventually(lambda: len(calls) > 1 and "missed a sample" in caplog.text)
 
 
 def test_probe_that_ends_while_its_directory_is_scanned_causes_no_error(tmp_path, monkeypatch):

@@ -1,7 +1,6 @@
 """Tests that a `Scope` reports task failures immediately and leaves no task running."""
 
 import asyncio
-import sys
 from contextvars import Context, ContextVar, copy_context
 
 import pytest
@@ -105,10 +104,10 @@ async def test_awaitable_is_closed_if_its_task_never_starts() -> None:
 
 @pytest.mark.parametrize("factory", ["eager", "lazy"])
 async def test_under_a_task_factory_a_task_begins_after_spawn(factory: str) -> None:
-    # Avoid asyncio's eager task factory, which creates no task under uvloop on Python 3.13.0.
-    options = {"eager_start": True} if factory == "eager" and sys.version_info >= (3, 12) else {}
     asyncio.get_running_loop().set_task_factory(
-        lambda loop, coroutine, **_: asyncio.Task(coroutine, loop=loop, **options)
+        lambda loop, coroutine, **options: asyncio.Task(
+            coroutine, loop=loop, **options | {"eager_start": factory == "eager"}
+        )
     )
     scope, begun = Scope("host", Reports(), Context()), []
 

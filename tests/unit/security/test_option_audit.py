@@ -193,7 +193,6 @@ def test_missing_file_of_an_image_fails_only_where_it_is_used(variable, using, n
 @pytest.mark.parametrize(
     ("values", "options", "expected"),
     [
-        ({"ssl.cipher.suites": "TLS_AES_128_GCM_SHA256"}, "", "cannot disable TLS_AES_256"),
         (
             {OWN + "oauthbearer.sasl.jaas.config": f"{OAUTHBEARER} ssl.provider=BCJSSE;"},
             "",

@@ -34,7 +34,7 @@ async def run_benchmark(plan: Plan, where: Options, *, as_json: bool) -> None:
     benchmark = Benchmark(plan, print_message)
     async with stop_on_broken_pipe(sys.stdout.fileno()):
         other_cores = await (_on_given if where.bootstrap else _on_local)(benchmark, where)
-    warnings = list(limit_warnings(benchmark.results, plan, os.cpu_count() or 1))
+    warnings = list(limit_warnings(benchmark.results, plan, os.process_cpu_count() or 1))
     warnings += [notice.text for notice in load_notices(other_cores)]
     if as_json:
         print_json(

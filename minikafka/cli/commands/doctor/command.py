@@ -19,6 +19,7 @@ from minikafka.doctor import Finding, Report, examine_addresses
 from minikafka.doctor.for_kafka.examination import examine_for_kafka
 from minikafka.doctor.node_examination import NodeStart, examine_container, examine_node
 from minikafka.doctor.observing.host import User
+from minikafka.runtime.disk.absence import path_exists
 from minikafka.runtime.printable import printable
 from minikafka.text.properties import printable_stray
 
@@ -30,7 +31,7 @@ def run(options: Namespace) -> int:
         raise UsageError("--override, --cluster-id and --user require a server.properties file")
     if options.file is None and options.for_kafka:
         raise UsageError("--for-kafka requires a server.properties file")
-    if options.file and not os.path.exists(options.file):
+    if options.file and not path_exists(options.file):
         if printable_stray(options.file, options.overrides[-1:]) != options.file:
             raise ToolError("the settings file does not exist, or an --override is not KEY=VALUE")
         if re.fullmatch(r"[^/]+:[0-9]+", options.file):

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.runtime.disk.absence import path_exists
 
 _NAMES: Final = ("prometheus.yml", "alerts.yml", "dashboard.json")
 _SHIPPED_TARGETS: Final = '["127.0.0.1:9404"]'
@@ -23,7 +24,7 @@ def run(options: Namespace) -> int:
     for target in options.targets:
         if not re.fullmatch(r"[^\s/,]+:\d+", target):
             raise UsageError(f"a node's address must be HOST:PORT, not {target!r}")
-    if there := [name for name in _NAMES if (directory / name).exists()]:
+    if there := [name for name in _NAMES if path_exists(directory / name)]:
         raise ToolError(f"{directory} already contains {', '.join(there)}; nothing was written")
     directory.mkdir(parents=True, exist_ok=True)
     for name in _NAMES:

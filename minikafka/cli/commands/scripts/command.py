@@ -11,6 +11,7 @@ from typing import Final
 from minikafka.cli.commands.scripts.names import SCRIPTS
 from minikafka.cli.commands.scripts.samples import wants_samples, write_samples
 from minikafka.cli.exits import OK, ToolError
+from minikafka.runtime.disk.absence import is_regular_file, path_exists
 from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.system import RUNS_BATCH_FILES
 from minikafka.text.wording import some_of
@@ -59,7 +60,7 @@ def launchers(python: str, *, windows: bool) -> dict[str, str]:
 
 
 def _is_foreign(path: Path) -> bool:
-    if not path.is_file():
-        return path.exists() or path.is_symlink()
+    if not is_regular_file(path):
+        return path_exists(path) or path.is_symlink()
     with path.open("rb") as file:
         return _MARK.encode() not in file.read(100)

@@ -7,6 +7,7 @@ from typing import NoReturn
 
 from minikafka.cli.commands.start_container.choice import choose
 from minikafka.cli.exits import USAGE, UsageError
+from minikafka.runtime.disk.absence import path_exists
 from minikafka.text.properties import format_properties
 from minikafka.text.text_file import TextFileError
 lazy from minikafka.runtime.memory_files import as_path
@@ -17,7 +18,7 @@ lazy from minikafka.server.settings.environment.translation import configures_br
 def start_container(words: Sequence[str]) -> NoReturn:
     """Start the program, or exit with status 2 if the variables allow none."""
     try:
-        command, settings, warnings = choose(words, os.environ, _configures_broker, os.path.exists)
+        command, settings, warnings = choose(words, os.environ, _configures_broker, path_exists)
     except (UsageError, TextFileError, OSError) as error:
         print(f"minikafka-start: {error}", file=sys.stderr)
         sys.exit(USAGE)

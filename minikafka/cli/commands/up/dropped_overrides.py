@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from minikafka.cli.commands.up.variables import load_as_broker
 from minikafka.cli.exits import UsageError
+from minikafka.runtime.disk.absence import path_exists
 from minikafka.runtime.printable import printable
 from minikafka.server.node.configuration import LoadedConfig
 from minikafka.server.settings.broker import BrokerSettings
@@ -47,7 +48,7 @@ def check_dropped(previous: Path, overrides: Mapping[str, str]) -> None:
     Raises UsageError instead if the brokers could delete what they have kept so far, because an
     override or a variable is missing.
     """
-    file = previous.read_text("utf-8", "replace") if previous.exists() else ""
+    file = previous.read_text("utf-8", "replace") if path_exists(previous) else ""
     dropped = {key: text for key, text in _overrides_in(file).items() if key not in overrides}
     by_variables = _load({}).values
     unset = {key: text for key, text in _variables_in(file).items() if key not in by_variables}

@@ -74,7 +74,7 @@ class UnsecuredLogin:
     def token(self, wall_ms: int) -> str:
         times = {"iat": wall_ms // 1000, "exp": wall_ms / 1000 + self._lifetime_s}
         parts = (json.dumps(part).encode() for part in ({"alg": "none"}, self._claims | times))
-        return "".join(urlsafe_b64encode(part).decode().rstrip("=") + "." for part in parts)
+        return "".join(urlsafe_b64encode(part, padded=False).decode() + "." for part in parts)
 
 
 def read_token(token: str) -> tuple[dict[str, Any], dict[str, Any], str]:

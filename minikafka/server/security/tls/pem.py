@@ -12,8 +12,7 @@ from typing import Final
 from minikafka.server.security.tls.certificate import Certificate, read_certificate
 from minikafka.server.security.tls.entries import KeyEntry, StoreError
 
-# Header lines may contain single hyphens. Possessive quantifiers are avoided because they are buggy
-# before Python 3.11.5.
+# Header lines may contain single hyphens.
 _BLOCK: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----([^-]*(?:-[^-]+)*)-----END \1-----")
 #: OpenSSL's traditional format marks an encrypted key with these headers (RFC 1421).
 _ENCRYPTION: Final = re.compile(rb"\s*Proc-Type: 4,ENCRYPTED\s*(DEK-Info: [\w-]+,[0-9A-Fa-f]+)\s")

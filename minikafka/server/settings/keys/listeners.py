@@ -6,7 +6,6 @@ are always converted to uppercase.
 """
 
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from minikafka.server.settings.declare import Declared, SettingError, filled, optional, setting
@@ -236,7 +235,7 @@ class ListenerSettings(Declared):
     )
     max_connections_per_ip_overrides = setting(
         "max.connections.per.ip.overrides",
-        MappingProxyType({}),
+        frozendict(),
         kind=OVERRIDES,
         dynamic="cluster-wide",
         doc="Connection limits for individual hosts, as comma-separated host:count pairs. For "

@@ -178,6 +178,7 @@ AES_128 = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
         ("TLSv1.2,TLSv1.1,TLSv1", "", ("ECDHE-ECDSA-AES256-GCM-SHA384", "TLSv1.2"), TLS_13),
         ("TLSv1.2,TLSv1.3", AES_128, ("ECDHE-ECDSA-AES128-GCM-SHA256", "TLSv1.2"), TLS_13),
         ("", "TLS_AES_256_GCM_SHA384", ("TLS_AES_256_GCM_SHA384", "TLSv1.3"), TLS_12),
+        ("", "TLS_AES_128_GCM_SHA256", ("TLS_AES_128_GCM_SHA256", "TLSv1.3"), TLS_12),
     ],
 )
 async def test_versions_and_suites(tmp_path, caplog, protocols, suites, agreed, refused) -> None:
@@ -188,6 +189,17 @@ async def test_versions_and_suites(tmp_path, caplog, protocols, suites, agreed, 
         if refused is not None:
             with pytest.raises(ssl.SSLError, match="ALERT"):
                 await listener.principal(context_of(tmp_path, None, refused))
+
+
+def test_connections_between_nodes_offer_only_the_listed_tls_13_suites() -> None:
+    def contexts(suites: str):
+        settings = settings_of(MUTUAL | {"ssl.cipher.suites": suites})
+        return SslFactory(settings, "CLIENT", "SSL").contexts
+
+    own = contexts("TLS_AES_128_GCM_SHA256")
+    own.require_handshake_with(contexts(""))
+    with pytest.raises(SecurityConfigError, match="no cipher suite in common"):
+        own.require_handshake_with(contexts("TLS_AES_256_GCM_SHA384"))
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from harness.security.certificates import Identity, client_context, jks, pkcs12_trust_store
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, settings_of
 
-from minikafka.server.security.errors import HandshakeRefused, SecurityConfigError
+from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
 from minikafka.server.security.tls.expiry import list_expiries
 from minikafka.server.security.tls.factory import SslFactory
@@ -133,17 +133,6 @@ def test_jvm_options_supply_only_the_stores_that_the_settings_lack(tmp_path, cap
     assert subjects(MUTUAL) == ("CN=broker", "CN=root")
     assert "-Djavax.net.ssl.trustStore," in caplog.text
     assert "hush" not in caplog.text
-
-
-def test_a_tls_13_suite_that_is_not_listed_is_refused():
-    class Negotiated:
-        def cipher(self):
-            return "TLS_AES_128_GCM_SHA256", "TLSv1.3", 128
-
-    settings = settings_of(MUTUAL | {"ssl.cipher.suites": "TLS_AES_256_GCM_SHA384"})
-    contexts = NodeSecurity(settings).of_listener(settings.listeners[0]).tls.contexts
-    with pytest.raises(HandshakeRefused, match="TLS_AES_128_GCM_SHA256 is not in"):
-        contexts.require_enabled_suite(Negotiated())
 
 
 def test_the_longest_lasting_list_of_each_issuer_gives_its_expiry(tmp_path):
