@@ -92,3 +92,10 @@ def test_missing_file_is_reported(capfd: pytest.CaptureFixture[str], tmp_path: P
     path = tmp_path / "00000000000000000000.log"
     assert main(["dump-log", str(path)]) == 1
     assert capfd.readouterr().err == f"minikafka dump-log: {path}: No such file or directory\n"
+
+
+@pytest.mark.parametrize("module", ["main", "commands.start_container.command"])
+def test_starting_a_command_resolves_no_slow_lazy_import(module: str) -> None:
+    slow = "{'asyncio', 'logging', 'minikafka.server'}"
+    program = f"import sys, minikafka.cli.{module}; print(*{slow} & sys.modules.keys())"
+    assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == []

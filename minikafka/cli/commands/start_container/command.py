@@ -7,9 +7,9 @@ from typing import NoReturn
 
 from minikafka.cli.commands.start_container.choice import choose
 from minikafka.cli.exits import USAGE, UsageError
-from minikafka.runtime.disk.absence import path_exists
 from minikafka.text.properties import format_properties
 from minikafka.text.text_file import TextFileError
+lazy from minikafka.runtime.disk.absence import path_exists
 lazy from minikafka.runtime.memory_files import as_path
 lazy from minikafka.server.node.container import LocalFiles
 lazy from minikafka.server.settings.environment.translation import configures_broker
@@ -18,7 +18,7 @@ lazy from minikafka.server.settings.environment.translation import configures_br
 def start_container(words: Sequence[str]) -> NoReturn:
     """Start the program, or exit with status 2 if the variables allow none."""
     try:
-        command, settings, warnings = choose(words, os.environ, _configures_broker, path_exists)
+        command, settings, warnings = choose(words, os.environ, _configures_broker, _exists)
     except (UsageError, TextFileError, OSError) as error:
         print(f"minikafka-start: {error}", file=sys.stderr)
         sys.exit(USAGE)
@@ -30,6 +30,10 @@ def start_container(words: Sequence[str]) -> NoReturn:
     with as_path(format_properties(settings).encode()) as path:
         os.set_inheritable(int(path.removeprefix("/dev/fd/")), True)
         os.execvp(command[0], [*command, f"--command-config={path}"])
+
+
+def _exists(path: str) -> bool:
+    return path_exists(path)  # Passing that function itself would import it for every command.
 
 
 def _configures_broker() -> bool:
