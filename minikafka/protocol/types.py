@@ -127,6 +127,9 @@ class _StructType(type):
     def __new__(
         mcs, name: str, bases: tuple[type, ...], namespace: dict[str, Any], **keywords: Any
     ) -> _StructType:
+        assert "__annotate_func__" not in namespace, (
+            f"the module of {name} needs `from __future__ import annotations`"
+        )
         defaults = {
             field: namespace.pop(field)
             for field, annotation in namespace.get("__annotations__", {}).items()
