@@ -222,8 +222,7 @@ def test_lz4_frames_are_read_by_the_reference_library(level: int | None) -> None
         framed = compress(Codec.LZ4, content, level)
         assert lz4.frame.decompress(framed) == content
         assert len(framed) <= len(content) + 23  # Incompressible blocks are stored as they are.
-    has_levels = tuple(map(int, cramjam.__version__.split(".")[:2])) >= (2, 15)
-    is_fast = level in (None, 1, 9) or not has_levels
+    is_fast = level in (None, 1, 9)
     assert (compress(Codec.LZ4, LARGE, level) == compress(Codec.LZ4, LARGE)) == is_fast
 
 
