@@ -26,6 +26,8 @@ _TESTS = (
     "tests/simulation/sdk/consumer",
     "tests/platforms/test_large_offsets.py",
 )
+_WITHOUT_BUILDS = ("tests/unit/runtime/test_stalls.py", "tests/unit/runtime/test_web_server.py")
+"""These need uvloop or cffi, which have no build for Python 3.15 on i386."""
 _EMULATED_PATIENCE_S = 600
 
 
@@ -75,10 +77,10 @@ def _move_directory(python: Path) -> None:
 
 
 def _run_tests() -> int:
-    python = install("i386", "aiohttp", "cryptography", "lz4")
-    add_wheels(python, "i686", "cffi", "cramjam", "pytest", "pytest-asyncio")
+    python = install("i386", "aiohttp", "lz4")
+    add_wheels(python, "i686", "cramjam", "pytest", "pytest-asyncio")
     options = ["--quiet", "--timeout=600", "-p", "no:cacheprovider", "-m", "not slow"]
-    options.append("--ignore=tests/unit/runtime/test_stalls.py")  # uvloop has no build for i386.
+    options += [f"--ignore={path}" for path in _WITHOUT_BUILDS]
     command = [str(python), "-m", "pytest", *options, *_TESTS]
     done = subprocess.run(command, cwd=PROJECT, env=os.environ | {"PYTHONHASHSEED": "0"})
     return 1 if done.returncode else 0
