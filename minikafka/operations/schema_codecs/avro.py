@@ -26,7 +26,6 @@ from minikafka.operations.schema_codecs.avro_input import (
 from minikafka.operations.schema_codecs.documents import Document, Encoded
 from minikafka_client.schema_registry.avro import value_decoder, value_encoder
 from minikafka_client.schema_registry.avro_logical import from_underlying, to_underlying
-from minikafka_client.schema_registry.avro_reading import Resolution
 from minikafka_client.schema_registry.avro_types import AvroType, parse
 from minikafka_client.schema_registry.avro_writing import Checks
 from minikafka_client.schema_registry.schemas import ResolvedSchema
@@ -47,9 +46,8 @@ class AvroFormat:
 
     def __init__(self, schema: ResolvedSchema) -> None:
         root = self._root = parse(schema)
-        resolution = partial(Resolution, lambda union, _: len(branches_of(union)) > 1)
-        self._decode = value_decoder(root, root, resolution(), validate=True)
-        self._repair = value_decoder(root, root, resolution(), validate=True, errors="replace")
+        decoder = partial(value_decoder, root, root, validate=True, tags=_is_ambiguous)
+        self._decode, self._repair = decoder(), decoder(errors="replace")
         self._encode = value_encoder(root, validate=True)
         self._checks = Checks()
 
@@ -90,10 +88,16 @@ class AvroFormat:
         return _example(self._root, set())
 
 
+def _is_ambiguous(union: AvroType, branch: AvroType) -> bool:
+    return len(branches_of(union)) > 1
+
+
 def _plain(reader: PlainReader, of: AvroType, value: Any) -> Any:
     """Convert a decoded Avro value to a JSON value."""
     if value is None:
         return None
+    if of.kind == "union" and len(branches := branches_of(of)) == 1:
+        of = branches[0]  # A call would take frames that deep values need.
     match of.kind:
         case "record":
             return {each.name: _plain(reader, each.type, value[each.name]) for each in of.fields}
@@ -108,8 +112,6 @@ def _plain(reader: PlainReader, of: AvroType, value: Any) -> Any:
 
 
 def _plain_branch(reader: PlainReader, union: AvroType, value: Any) -> Any:
-    if len(branches := branches_of(union)) == 1:
-        return _plain(reader, branches[0], value)
     name, inner = value
     plain = _plain(reader, next(each for each in union.members if each.name == name), inner)
     try:

@@ -10,7 +10,6 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal, InvalidOperation
 from typing import Any, Final
-from uuid import UUID
 
 from minikafka_client.schema_registry.avro_logical import from_underlying, to_underlying
 from minikafka_client.schema_registry.avro_types import AvroType
@@ -122,7 +121,7 @@ class PlainReader:
             return parser(value)
         match of.kind, value:
             case "bytes" | "fixed", str():
-                return UUID(value).bytes if logical == "uuid" else value.encode()
+                return value.encode()
             case "bytes" | "fixed", {"base64": str(text)} if len(value) == 1:
                 return b64decode(text, validate=True)
             case "float" | "double", str() if value in _NOT_FINITE:

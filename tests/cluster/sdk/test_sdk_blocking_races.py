@@ -20,7 +20,7 @@ from harness.waiting import TIMEOUT_S, wait_until
 from minikafka_client import Closed, NewTopic
 from minikafka_client.blocking import Admin, Consumer, Producer, ShareConsumer
 from minikafka_client.blocking.process import Process
-from minikafka_client.schema_registry.avro_limits import _on_large_stack
+from minikafka_client.schema_registry.avro_limits import on_large_stack
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
 needs_fork = pytest.mark.skipif(sys.platform != "linux", reason="needs a safe fork")
@@ -248,5 +248,5 @@ def test_a_child_can_create_a_producer_while_another_thread_creates_one(no_broke
 
 @needs_fork
 def test_a_child_can_decode_deep_avro_while_another_thread_does():
-    decode = partial(_on_large_stack, len, b"")
+    decode = partial(on_large_stack, int)
     Holds("schema_registry").at_every_line(decode, partial(in_child, decode))

@@ -7,7 +7,6 @@ import pytest
 
 from minikafka_client.schema_registry import Schema
 from minikafka_client.schema_registry.avro import value_decoder, value_encoder
-from minikafka_client.schema_registry.avro_reading import Resolution
 from minikafka_client.schema_registry.avro_types import parse
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
@@ -38,5 +37,5 @@ def test_a_value_is_read_as_it_was_written(case: str) -> None:
     document, value = CASES[case]
     references = {each["name"]: Schema(json.dumps(each)) for each in REFERENCED}
     root = parse(ResolvedSchema(Schema(json.dumps(document)), references))
-    decode = value_decoder(root, root, Resolution(lambda *_: False), validate=True)
+    decode = value_decoder(root, root, validate=True)
     assert decode(value_encoder(root, validate=True)(value)) == value

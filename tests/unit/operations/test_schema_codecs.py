@@ -88,7 +88,8 @@ STRINGS = {"type": "map", "values": "string"}
     ],
 )
 def test_avro_value_is_readable_and_is_written_back_unchanged(kind, value, shown):
-    fastavro.schemaless_writer(buffer := BytesIO(), record("R", f=kind), {"f": value})
+    written_as = "string" if value == "none" else kind  # fastavro refuses a malformed UUID.
+    fastavro.schemaless_writer(buffer := BytesIO(), record("R", f=written_as), {"f": value})
     codec = avro(kind)
     text = codec.decode(buffer.getvalue()).text
     assert json.loads(text) == {"f": shown}

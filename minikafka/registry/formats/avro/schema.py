@@ -18,7 +18,7 @@ from minikafka.registry.formats.schema import (
 )
 
 _INTEGER_BOUNDS: Final = {"int": 2**31, "long": 2**63}
-_ABSENT: Final = object()
+_ABSENT: Final = sentinel("_ABSENT")
 _NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 
 

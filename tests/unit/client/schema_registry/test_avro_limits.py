@@ -10,6 +10,7 @@ import pytest
 from harness.schemas.registry_stand_in import StandIn, framed, read
 
 from minikafka.operations.schema_codecs.avro import AvroFormat
+from minikafka.records.varint import varint
 from minikafka_client.schema_registry import SchemaRegistry
 from minikafka_client.schema_registry.avro import AvroDeserializer, value_encoder
 from minikafka_client.schema_registry.avro_types import parse
@@ -52,9 +53,10 @@ REFUSED: dict[str, tuple[Any, bytes, str]] = {
     "symbol -1": ({"type": "enum", "name": "E", "symbols": ["A"]}, b"\1", "no symbol -1"),
     "empty items": (
         record("R", a=NOTHING, b=array("Nothing")),
-        TWO_TO_THE_41,
+        varint(100_001),
         "encoded in zero bytes",
     ),
+    "trillions of empty items": (array("null"), TWO_TO_THE_41, "array items that"),
     "a billion nulls": (doubled(30, "null"), b"", "expands to more than"),
     "a billion numbers": (["null", doubled(30, "int")], b"\2", "expands to more than"),
     "many large items": (array(doubled(12, "null")), b"\xd0\x0f\0", "zero bytes"),
@@ -95,14 +97,14 @@ async def test_depth_limit_resets_for_each_payload_and_sibling(
     server: StandIn, registry: SchemaRegistry
 ) -> None:
     schema_id = server.add("t-value", json.dumps(record("R", a=CHAIN, b="Link", c=array("null"))))
-    deserializer, deepest = AvroDeserializer(registry), b"\2" * 1000 + b"\0"
+    deserializer, deepest = AvroDeserializer(registry), b"\2" * 900 + b"\0"
     with pytest.raises(ValueError, match="nested"):
         await read(deserializer, framed(schema_id, b"\2" + deepest))
     value = await read(deserializer, framed(schema_id, deepest * 2 + b"\4\0"))
     link, depth = value["b"], 0
     while link := link["next"]:
         depth += 1
-    assert (depth, value["c"]) == (1000, [None, None])
+    assert (depth, value["c"]) == (900, [None, None])
 
 
 def test_large_ordinary_values_are_read_and_shown() -> None:
@@ -143,7 +145,6 @@ def chain_of_names(length: int) -> dict[str, Any]:
 READ_ON_A_SMALL_STACK = """
 import json, sys, threading
 from minikafka_client.schema_registry.avro import value_decoder
-from minikafka_client.schema_registry.avro_reading import Resolution
 from minikafka_client.schema_registry.avro_types import parse
 from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
 
@@ -156,7 +157,7 @@ def read(decode, payload):
 
 for schema, payload in json.load(open(sys.argv[1])):
     root = parse(ResolvedSchema(Schema(json.dumps(schema), "AVRO"), {}))
-    decode = value_decoder(root, root, Resolution(lambda *_: False), validate=True)
+    decode = value_decoder(root, root, validate=True)
     threading.stack_size(512 << 10)
     thread = threading.Thread(target=read, args=(decode, payload.encode()))
     thread.start()
@@ -166,14 +167,14 @@ for schema, payload in json.load(open(sys.argv[1])):
 
 def test_deep_payloads_do_not_overflow_a_small_stack(tmp_path: Path) -> None:
     cases = [
-        (CHAIN, "\2" * 1000 + "\0"),
+        (CHAIN, "\2" * 900 + "\0"),
         (record("Wide", inner=nested(100, "Wide")), "\2" * 200_000),
         (chain_of_names(2_000), "\0" * 2_000 + "\2"),
     ]
     (tmp_path / "cases").write_text(json.dumps(cases))
     command = [sys.executable, "-c", READ_ON_A_SMALL_STACK, str(tmp_path / "cases")]
     output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
-    assert output.splitlines() == ["read", "records are nested more than 193 deep", "read"]
+    assert output.splitlines() == ["read", "records are nested more than 195 deep", "read"]
 
 
 @pytest.mark.parametrize("validate", [True, False])

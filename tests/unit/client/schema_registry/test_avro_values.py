@@ -134,14 +134,22 @@ async def test_value_round_trips_with_the_expected_encoding(
     assert await read(AvroDeserializer(registry), data) == (value if as_read is SAME else as_read)
 
 
-async def test_duration_is_read_without_a_reader_from_fastavro(
-    registry: SchemaRegistry, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.delitem(LOGICAL_READERS, "fixed-duration", raising=False)  # As before 1.14.
+async def test_duration_that_no_timedelta_can_hold_stays_bytes(registry: SchemaRegistry) -> None:
     serializer, deserializer = AvroSerializer(registry, DURATION), AvroDeserializer(registry)
     has_months, has_too_many_days = b"\1" + bytes(11), bytes(4) + b"\xff" * 8
     for value in (timedelta(45, 3, milliseconds=7), has_months, has_too_many_days):
         assert await read(deserializer, await write(serializer, value)) == value
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [({"type": "fixed", "name": "Id", "size": 16}, bytes(range(16))), ({"type": "string"}, "none")],
+)
+async def test_uuid_that_is_fixed_or_malformed_keeps_its_underlying_type(
+    registry: SchemaRegistry, kind: dict[str, Any], value: Any
+) -> None:
+    data = await write(AvroSerializer(registry, kind | {"logicalType": "uuid"}), value)
+    assert await read(AvroDeserializer(registry), data) == value
 
 
 @pytest.mark.parametrize(
