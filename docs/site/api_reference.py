@@ -16,7 +16,7 @@ import sys
 import textwrap
 from enum import Enum
 from importlib import import_module
-from typing import Any
+from typing import Any, TypeAliasType
 
 from api_blocks import BLOCK, TABLES, is_fixture, public_names
 from docutils import nodes
@@ -35,6 +35,7 @@ PAGE = re.compile(r"(?<!`)\bdocs/[\w/-]+\.md(#[\w-]+)?")
 INTERNAL = re.compile(r"internal\s+use")
 CALLABLE_REPR = re.compile(r"<(?:function |class ')(?:[\w.]+\.)?(\w+)'?>")
 TYPE_VARIABLE = re.compile(r"^minikafka[\w.]+\.([A-Z])$")
+CLIENTS = ("Producer", "Consumer", "ShareConsumer")
 ARGUMENTS = re.compile(r"(?ms)^Args:\n.*?(?=^\S|\Z)")
 
 
@@ -49,7 +50,8 @@ def directive(module: str, name: str, flags: list[str]) -> str:
     if inspect.isfunction(member):
         return block(f"autofunction:: {name}", [])
     if not inspect.isclass(member):
-        value = member if isinstance(member, int) else stringify_annotation(member, "smart")
+        value = member.__value__ if isinstance(member, TypeAliasType) else member
+        value = value if isinstance(value, int) else stringify_annotation(value, "smart")
         value = re.sub(r"~[\w.]+\.", "", str(value))
         return block(f"py:data:: {name}", [f":value: {value}"], variable_docstring(name, member))
     member.__name__ = name  # Otherwise autodoc omits the members of a class with an alias.
@@ -141,6 +143,16 @@ def tidy_fields(app: Sphinx, tree: nodes.document) -> None:
             text.parent.replace(text, nodes.Text(tidied))
 
 
+def qualify_clients(app: Sphinx, tree: nodes.document) -> None:
+    """Link a bare `Producer` in the test kit to the asyncio client, which the kit means by it.
+
+    Sphinx leaves the names in a generic overload unresolved, and would find two such classes.
+    """
+    for link in tree.findall(pending_xref):
+        if link.get("py:module") == "minikafka.testing" and link["reftarget"] in CLIENTS:
+            link["reftarget"] = f"minikafka_client.{link['reftarget']}"
+
+
 def find_elsewhere(
     app: Sphinx, env: BuildEnvironment, link: pending_xref, text: nodes.Element
 ) -> nodes.reference | None:
@@ -169,5 +181,6 @@ def setup(app: Sphinx) -> None:
     app.connect("autodoc-process-signature", name_defaults)
     app.connect("autodoc-skip-member", skip_member)
     app.connect("doctree-read", tidy_fields)
+    app.connect("doctree-read", qualify_clients)
     app.connect("missing-reference", find_elsewhere)
     app.connect("env-check-consistency", check_completeness)

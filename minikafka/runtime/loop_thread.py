@@ -56,7 +56,7 @@ class _BackgroundLoop(SelectorLoop):
 
         try:
             start_thread(work, "minikafka-call")
-        except RuntimeError:  # Python 3.12 starts no threads while it is exiting.
+        except RuntimeError:  # The process has reached its limit of threads.
             work()
         return asyncio.wrap_future(future, loop=self)
 
@@ -67,17 +67,8 @@ class LoopThread:
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[Any]] = set()
         self._ended: Future[None] = ThreadFuture()
-        self._thread: threading.Thread | None = None
-        self.has_thread = True
-        """False if Python was already exiting. The loop then runs only while a caller waits."""
         started: SimpleQueue[asyncio.AbstractEventLoop | OSError] = SimpleQueue()
-        try:
-            self._thread = start_thread(partial(self._run, started), "minikafka-client")
-        except RuntimeError:
-            if threading.main_thread().is_alive():
-                raise
-            self.has_thread = False
-            started.put(_BackgroundLoop())
+        self._thread = start_thread(partial(self._run, started), "minikafka-client")
         if isinstance(loop := started.get(), OSError):
             raise loop
         self.loop = loop
@@ -117,7 +108,7 @@ class LoopThread:
         return ThreadFuture(self.new_waiter)
 
     def new_waiter(self) -> Waiter:
-        return Waiter() if self.has_thread else _LoopRunner(self.loop)
+        return Waiter()
 
     def spawn[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Start a task and keep it alive. This method must be called on the loop."""
@@ -137,12 +128,9 @@ class LoopThread:
 
     def close(self) -> None:
         """Cancel the remaining tasks and wait until the event loop is closed."""
-        if not self.has_thread:
-            self.loop.close()
-            return
         self.loop.call_soon_threadsafe(self.loop.stop)
         result_of(self._ended)
-        if self._thread is not None and asyncio._get_running_loop() is None:
+        if asyncio._get_running_loop() is None:
             self._thread.join()
 
     def _run(self, started: SimpleQueue[asyncio.AbstractEventLoop | OSError]) -> None:
@@ -169,17 +157,6 @@ def _run_until_stopped(loop: asyncio.AbstractEventLoop) -> None:
             # If the thread ended, every caller would wait forever.
             message = "a callback cannot exit the program from the clients' background thread"
             loop.call_exception_handler({"message": message, "exception": error})
-
-
-class _LoopRunner(Waiter):
-    """Waits by running a loop that has no thread of its own."""
-
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        super().__init__()
-        self._loop = loop
-
-    def wait(self, timeout_s: float = 0) -> None:
-        self._loop.run_until_complete(asyncio.sleep(0.001))
 
 
 def finish_call[T](future: Future[T]) -> T:

@@ -9,7 +9,6 @@ it, five seconds apart, since the name server may have recovered.
 
 import asyncio
 import socket
-import threading
 from contextlib import suppress
 from typing import Any, Final
 
@@ -87,8 +86,6 @@ def _start(loop: asyncio.AbstractEventLoop, host: str) -> _Lookup:
     try:
         start_thread(work, "minikafka-lookup")
     except RuntimeError:
-        if threading.main_thread().is_alive():
-            del _RUNNING[lookup]
-            raise
-        work()  # Python 3.12 starts no threads while it is exiting.
+        del _RUNNING[lookup]
+        raise
     return lookup

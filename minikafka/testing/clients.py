@@ -56,7 +56,7 @@ class Connection[Blocking, Client]:
 
 
 @overload
-def connect[K, V](
+def connect[K = bytes, V = bytes](
     client: type[Producer[Any, Any]],
     /,
     *arguments: Any,
@@ -65,7 +65,7 @@ def connect[K, V](
     **options: Any,
 ) -> Connection[BlockingProducer[K, V], Producer[K, V]]: ...
 @overload
-def connect[K, V](
+def connect[K = bytes, V = bytes](
     client: type[Consumer[Any, Any]],
     /,
     *arguments: Any,
@@ -74,7 +74,7 @@ def connect[K, V](
     **options: Any,
 ) -> Connection[BlockingConsumer[K, V], Consumer[K, V]]: ...
 @overload
-def connect[K, V](
+def connect[K = bytes, V = bytes](
     client: type[ShareConsumer[Any, Any]],
     /,
     *arguments: Any,

@@ -76,7 +76,11 @@ def _definition(module: str, name: str) -> tuple[Path, str]:
             case ast.ClassDef() | ast.FunctionDef() | ast.AsyncFunctionDef() if node.name == name:
                 if docstring := ast.get_docstring(node):  # An overload has none.
                     return path, docstring
-            case ast.Assign([ast.Name(assigned)]) | ast.AnnAssign(ast.Name(assigned)):
+            case (
+                ast.Assign([ast.Name(assigned)])
+                | ast.AnnAssign(ast.Name(assigned))
+                | ast.TypeAlias(ast.Name(assigned))
+            ):
                 if assigned == name and isinstance(following, ast.Expr):
                     return path, inspect.cleandoc(ast.literal_eval(following.value))
             case _:

@@ -3,7 +3,7 @@
 import inspect
 import re
 import sys
-from typing import Any, Literal, get_args, get_origin
+from typing import Any, Literal, TypeAliasType, get_args, get_origin
 
 from harness.project_files import ROOT
 
@@ -48,11 +48,16 @@ def literal_values(name: str, annotation: object, owner: Any) -> list[str]:
     return [f"value {name} {value}" for value in re.findall(r"[\w.-]+", listed)]
 
 
+def _without_alias(kind: object) -> object:
+    return kind.__value__ if isinstance(kind, TypeAliasType) else kind
+
+
 def _alias(name: str, owner: Any) -> str:
     """Return the `Literal` that a name stands for, or else the name."""
     scopes = [vars(sys.modules[owner.__module__])]
     if name not in scopes[0]:
         scopes = [vars(m) for path, m in list(sys.modules.items()) if path.startswith("minikafka")]
-    found = {str(scope[name]) for scope in scopes if get_origin(scope.get(name)) is Literal}
+    meanings = (_without_alias(scope.get(name)) for scope in scopes)
+    found = {str(each) for each in meanings if get_origin(each) is Literal}
     assert len(found) <= 1, f"cannot tell which {name} {owner} means: {found}"
     return found.pop() if found else name

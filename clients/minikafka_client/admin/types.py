@@ -2,9 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 from enum import IntEnum
-from types import MappingProxyType
 from typing import Final, NamedTuple
-from uuid import UUID
+from uuid import NIL, UUID
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client.cluster import Node, PartitionInfo
@@ -237,8 +236,8 @@ class QuorumReplica(_QuorumReplicaFields):
             for observers and before Kafka 3.9. This attribute is not an element of the tuple.
     """
 
-    directory_id: UUID = UUID(int=0)
-    listeners: Mapping[str, tuple[str, int]] = MappingProxyType({})
+    directory_id: UUID = NIL
+    listeners: Mapping[str, tuple[str, int]] = frozendict()
 
 
 class QuorumDescription(NamedTuple):

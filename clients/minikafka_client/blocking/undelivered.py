@@ -57,11 +57,11 @@ class UndeliveredReporter:
         self._failed_bytes = self._reported_bytes = 0  # Each is written by one thread only.
 
     def start(self) -> None:
-        """Start the thread before any failure, because Python 3.12 starts none while it exits."""
+        """Start the thread that calls `on_undelivered`, unless it is running."""
         if not self._has_thread:
             try:
                 start_thread(self._work_if_first, "minikafka-undelivered")
-            except RuntimeError:  # The threads that wait for the calls then make them.
+            except RuntimeError:  # At the limit of threads, those that wait make the calls.
                 return
             self._has_thread = True
 

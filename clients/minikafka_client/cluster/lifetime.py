@@ -2,13 +2,11 @@
 
 import asyncio
 import logging
-import threading
 from collections.abc import Callable, Coroutine
 from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from minikafka.runtime.system import after_fork
 from minikafka.runtime.tasks import Scope
 from minikafka_client.errors import ClientError, Closed, NotConnected
 from minikafka_client.options.calls import ExplainsMethods
@@ -78,17 +76,6 @@ def spawn_essential(
     return task
 
 
-class _CheckedLoop(threading.local):
-    loop_id = 0
-
-
-CHECKED: Final = _CheckedLoop()
-"""Identifies the loop that last passed `check_loop` in this thread and process. `send` looks here
-first, because `check_loop` makes a system call in Python 3.11.
-"""
-after_fork(partial(setattr, CHECKED, "loop_id", 0))
-
-
 def check_loop(loop: asyncio.AbstractEventLoop) -> None:
     """Raise ClientError if a client that was started on `loop` is used from another loop or thread.
 
@@ -102,7 +89,6 @@ def check_loop(loop: asyncio.AbstractEventLoop) -> None:
             "to asyncio.run_coroutine_threadsafe; for another loop or after a fork, create a new "
             "client"
         )
-    CHECKED.loop_id = id(running)
 
 
 class AsyncContext(ExplainsMethods):

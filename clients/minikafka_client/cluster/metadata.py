@@ -18,7 +18,7 @@ This module does no I/O. Times are event loop times in seconds.
 
 from collections.abc import Iterable
 from typing import Final, NamedTuple
-from uuid import UUID
+from uuid import NIL, UUID
 
 from minikafka.protocol.errors import ErrorCode, error_code
 from minikafka.protocol.messages.metadata import (
@@ -37,7 +37,6 @@ _ABSENT_REPLICA_S: Final = 30.0
 confirm the epoch is offline.
 """
 _DELETED_TOPICS_KEPT: Final = 1024
-_NO_ID: Final = UUID(int=0)
 
 
 class Node(NamedTuple):
@@ -215,7 +214,7 @@ class Metadata:
             info = known._replace(partitions=kept, error_code=code)
         elif known is not None and known.topic_id == info.topic_id:
             info.partitions.update(known.partitions)  # A topic never loses partitions.
-        elif known is not None and _NO_ID not in (known.topic_id, info.topic_id):
+        elif known is not None and NIL not in (known.topic_id, info.topic_id):
             recreated = True
             self._replaced_at[known.topic_id] = now
         if known is not None and (code or not info.partitions):

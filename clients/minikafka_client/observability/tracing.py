@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, NamedTuple, Protocol, TypeGuard, runtime_checkable
+from typing import Any, Final, NamedTuple, Protocol, TypeIs, runtime_checkable
 
 from minikafka.runtime.entropy import random_source
 from minikafka_client.serialization.interfaces import RecordLike
@@ -104,7 +104,7 @@ class SpanTracer(Tracer, Protocol):
         """
 
 
-def records_spans(tracer: object) -> TypeGuard[SpanTracer]:
+def records_spans(tracer: object) -> TypeIs[SpanTracer]:
     """Return whether the tracer's class implements `SpanTracer`.
 
     The class is checked instead of the instance, because a wrapper that delegates with

@@ -5,6 +5,7 @@ from functools import wraps
 from typing import Any, Literal, cast
 
 from minikafka_client.config import CallOptions, ConnectionOptions
+lazy from minikafka_client.options.translation import translate_call  # Few programs need it.
 
 
 def native_options(init: Callable[..., None]) -> frozenset[str]:
@@ -30,8 +31,6 @@ def accepts_aliases[F: Callable[..., None]](
         def construct(self: object, /, *arguments: Any, **options: Any) -> None:
             has_mapping = bool(arguments) and isinstance(arguments[0], Mapping)
             if has_mapping or not options.keys() <= native:
-                from minikafka_client.options.translation import translate_call  # noqa: PLC0415  # Only Kafka-style options need it.
-
                 arguments, options = translate_call(role, native, arguments, options)
             init(self, *arguments, **options)
 

@@ -4,11 +4,9 @@ The handle passes its `TransactionState` down the producer's usual path, where i
 the choice that `TransactionOwners` makes for a call on the producer.
 """
 
-from __future__ import annotations
-
-from collections.abc import Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final
 
 from minikafka_client.errors import (
     ClientError,
@@ -17,16 +15,16 @@ from minikafka_client.errors import (
     TransactionStateError,
 )
 from minikafka_client.fetched import TopicPartition
-from minikafka_client.method_proxy import Method, MethodProxy
 from minikafka_client.producer.bulk_send import send_many
+from minikafka_client.producer.callers import Method, surrounded
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.pipeline import Pipeline
 from minikafka_client.producer.record import HeadersLike, SentBatch
 from minikafka_client.producer.spans import TracedSends
 from minikafka_client.producer.transaction_state import Phase, TransactionState
 
-if TYPE_CHECKING:  # A program that only produces should not load the consumer.
-    from minikafka_client.consumer import Consumer
+# A program that only produces should not load the consumer.
+lazy from minikafka_client.consumer import Consumer
 
 _ARGUMENT_ERRORS: Final = (TypeError, ValueError, ConfigError, SerializationError)
 
@@ -36,21 +34,7 @@ def _must_finish[M: Method](method: M) -> M:
 
     The call counts even if its task has not started yet, or if it is never awaited.
     """
-    return cast("M", _MustFinish(method))
-
-
-class _MustFinish(MethodProxy):
-    def __call__(self, /, *arguments: Any, **keywords: Any) -> Coroutine[Any, Any, Any]:
-        self._method(*arguments, **keywords).close()  # This checks the arguments.
-        handle: TransactionHandle[Any, Any] = arguments[0]
-        call = handle._start_call(self._method.__name__)
-
-        async def run() -> Any:
-            with call:
-                return await self._method(*arguments, **keywords)
-
-        run.__qualname__ = self._method.__qualname__  # The "never awaited" warning shows this name.
-        return run()
+    return surrounded(method, lambda handle: handle._start_call(method.__name__))
 
 
 class TransactionHandle[K = bytes, V = bytes]:

@@ -235,7 +235,7 @@ class RecordProcessor:
             raise
         except (Exception, asyncio.CancelledError) as error:
             # `Task.cancelling` cannot identify the source of a cancellation. A handler's own
-            # timeout can leave the count raised, and so can a failing TaskGroup before Python 3.13.
+            # timeout can leave the count raised.
             if job.is_abandoned:
                 raise asyncio.CancelledError from error
             job.allowed_until = began

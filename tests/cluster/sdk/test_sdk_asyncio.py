@@ -187,12 +187,8 @@ async def test_a_record_that_waits_for_its_topic_keeps_its_context(stage: Stage)
     assert failed_for == [None]
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="there are no eager tasks")
 async def test_service_runs_with_the_eager_task_factory(stage: Stage) -> None:
-    loop = asyncio.get_running_loop()
-    if sys.version_info[:2] == (3, 13) and not isinstance(loop, asyncio.BaseEventLoop):
-        pytest.skip("uvloop passes eager_start, which the factory of 3.13.0 does not take")
-    loop.set_task_factory(asyncio.eager_task_factory)
+    asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
     async with asyncio.timeout(30):
         await stage.fill("ab" * 20)
     stage.start()

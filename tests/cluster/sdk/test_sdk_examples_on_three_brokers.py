@@ -210,7 +210,6 @@ def test_the_sink_resumes_where_its_database_ends(kafka, tmp_path):
         assert stored() == NUMBERS
 
 
-@pytest.mark.skipif(sys.implementation.name == "pypy", reason="pandas has no wheels for PyPy")
 def test_a_time_range_becomes_a_table(kafka):
     page = load_program("client/recipes.md", "last_hour.py", kafka.bootstrap)
     now_s = int(datetime.now(UTC).timestamp())

@@ -142,14 +142,8 @@ class Reader:
     async def read(self, name):
         """Return the records of one read, or none after a timeout or a stop."""
         program = self._program
-        # The manual warns that `wait_for` hides which task reads from a record iterator, so any
-        # other task's read or commit would finish the record.
-        has_other_tasks = program.has(
-            "workers", "fail", "cancel", "committer", "hook_commit", "manual"
-        )
-        may_wrap = self._style != "records" or not has_other_tasks
         try:
-            if may_wrap and program.maybe("wait_for", 0.5):
+            if program.maybe("wait_for", 0.5):
                 result = await asyncio.wait_for(self._call(), program.pick(1e-9, 0.003, 1))
             else:
                 result = await program.impatiently(self._call())

@@ -134,9 +134,7 @@ class Member:
                 tasks.create_task(copy_lists(2))
 
         if self._program.has("helpers"):
-            # In Python 3.11, a failed TaskGroup can leave its task marked as cancelled, and a
-            # timeout would then end the worker.
-            await asyncio.create_task(run_helpers())
+            await run_helpers()
         else:
             await copy_lists(1)
 

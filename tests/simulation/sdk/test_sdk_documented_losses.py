@@ -6,7 +6,6 @@ from contextlib import nullcontext, suppress
 import pytest
 from harness.promises import shows
 from simulation.groups.test_truncated_queues import crash_alone
-from simulation.sdk.test_sdk_returning_workers import return_with_a_pending_cancellation
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import run
@@ -23,7 +22,6 @@ from minikafka_client import (
     Service,
     TopicPartition,
 )
-from minikafka_client.consumer import leases
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -201,29 +199,6 @@ async def test_only_the_error_has_an_unreadable_record(world):
         assert [record.value async for record in consumer.records(2000)] == [1]
     assert await consume(world, value_deserializer=bytes) == []
     assert (raised.value.record.offset, raised.value.record.value) == (0, b"unreadable")
-
-
-@shows("Before Python 3.13", "Let `CancelledError` propagate.")
-@pytest.mark.parametrize("is_swallowed", [True, False])
-@simulated(1)
-async def test_a_swallowed_cancellation_ends_the_repeats(world, monkeypatch, is_swallowed):
-    async def handle():
-        seen.extend(record.value for record in await consumer.poll(max_records=1, timeout_ms=1000))
-        if is_swallowed:
-            await return_with_a_pending_cancellation()
-        else:
-            asyncio.current_task().cancel()
-            await asyncio.sleep(1)
-
-    seen = []
-    monkeypatch.setattr(leases, "_MISCOUNTS_CANCELLATIONS", True)
-    await world.create([1])
-    await write(world, 0)
-    async with member(world) as consumer:
-        await until(lambda: consumer.assignment)
-        for _ in range(20):
-            await asyncio.wait([asyncio.create_task(handle())])
-    assert (len(seen), await consume(world)) == ((11, []) if is_swallowed else (20, [0]))
 
 
 @shows("Code for another Python client", "Check those differences, and write `^orders.*`.")

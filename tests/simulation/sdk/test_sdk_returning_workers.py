@@ -1,7 +1,6 @@
 """A worker that quits has its records delivered again, but a task for each record advances."""
 
 import asyncio
-from collections import Counter
 from contextlib import suppress
 
 import pytest
@@ -9,7 +8,6 @@ from simulation.sdk.test_sdk_commit_races import INPUT, member, write
 from simulation.sdk_world import simulated
 
 from minikafka_client import Consumer, DeserializationError, Producer
-from minikafka_client.consumer import leases
 
 VALUES = [b"%d" % number for number in range(12)]
 
@@ -95,29 +93,25 @@ async def test_one_task_per_record_repeats_nothing(world, width):
     assert handled == [*range(11)]
 
 
-@pytest.mark.parametrize("is_miscounted", [False, True])
 @simulated(1)
-async def test_the_repeats_for_a_pending_cancellation_are_limited_where_python_miscounts(
-    world, monkeypatch, caplog, is_miscounted
-):
+async def test_a_task_that_has_handled_the_failure_of_its_task_group_repeats_nothing(world):
+    async def fail():
+        await asyncio.sleep(0.1)
+        raise LookupError
+
     async def handle_one():
         (record,) = await consumer.poll(max_records=1)
         seen.append(record.offset)
-        if record.offset < 2 and seen.count(record.offset) < 15:
-            asyncio.current_task().cancel()
-        with suppress(asyncio.CancelledError):
-            await asyncio.sleep(0.1)
+        with pytest.RaisesGroup(LookupError):
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(fail())
 
     seen = []
-    monkeypatch.setattr(leases, "_MISCOUNTS_CANCELLATIONS", is_miscounted)
     await write(world, b"0", b"1", b"2")
     async with member(world) as consumer:
-        while 2 not in seen:
+        for _ in range(3):
             await asyncio.create_task(handle_one())
-    assert Counter(seen) == {**dict.fromkeys([0, 1], 11 if is_miscounted else 15), 2: 1}
-    errors = [each.getMessage()[:16] for each in caplog.records if each.levelname == "ERROR"]
-    assert errors == ["in-0 at offset 0", "in-0 at offset 1"] * is_miscounted
-    assert caplog.text.count("will be delivered again because") == is_miscounted
+    assert seen == [0, 1, 2]
 
 
 async def return_with_a_pending_cancellation():
@@ -128,21 +122,16 @@ async def return_with_a_pending_cancellation():
 
 @pytest.mark.parametrize("way", ["poll", "fill", "batch", "deserialized batch"])
 @simulated(1)
-async def test_a_list_at_the_limit_of_repeats_is_delivered_record_by_record(
-    world, monkeypatch, caplog, way
-):
+async def test_a_task_that_swallows_its_cancellation_never_has_a_record_skipped(world, way):
     async def handle():
         if "batch" in way:
             records = await consumer.next_batch()
         else:
             records = await consumer.poll(max_records=3, timeout_ms=30_000, fill=way == "fill")
-        assert caplog.text.count("will be delivered again because") == bool(seen)
-        seen.append(offsets := [each.offset for each in records])
-        if offsets[0] < 2:
-            await return_with_a_pending_cancellation()
+        seen.append([each.offset for each in records])
+        await return_with_a_pending_cancellation()
 
     seen = []
-    monkeypatch.setattr(leases, "_MISCOUNTS_CANCELLATIONS", True)
     await world.create([1])
     options = {"value_deserializer": int} if way == "deserialized batch" else {}
     async with (
@@ -150,28 +139,8 @@ async def test_a_list_at_the_limit_of_repeats_is_delivered_record_by_record(
         Consumer(world.bootstrap, "t", group="g", start="earliest", **options) as consumer,
     ):
         await producer.send_many("t", VALUES[:3])
-        async with asyncio.timeout(10):  # A single record must not wait for its list to fill.
-            for _ in range(34):
-                await asyncio.create_task(handle())
-        await producer.send_many("t", VALUES[:3])
-        await handle()
-    assert seen == [[0, 1, 2]] * 11 + [[0]] * 11 + [[1]] * 11 + [[2], [3, 4, 5]]
-
-
-@simulated(1)
-async def test_the_limit_of_repeats_finishes_no_list_of_small_batches(world, monkeypatch):
-    async def hang():
-        sizes.append(len(await consumer.poll(max_records=12, timeout_ms=30_000, fill=True)))
-        await return_with_a_pending_cancellation()
-
-    sizes = []
-    monkeypatch.setattr(leases, "_MISCOUNTS_CANCELLATIONS", True)
-    await world.create([1], [1], [1])
-    async with Producer(world.bootstrap) as producer:
-        for number, value in enumerate(VALUES):
-            await producer.send("t", value, partition=number % 3)
-    async with Consumer(world.bootstrap, "t", group="g", start="earliest", until="end") as consumer:
-        for _ in range(21):
-            await asyncio.create_task(hang())
-        assert {each.value async for each in consumer} == set(VALUES)
-    assert sizes == [12] * 11 + [1] * 10
+        for _ in range(40):
+            await asyncio.create_task(handle())
+    assert seen == [[0, 1, 2]] * 40
+    async with Consumer(world.bootstrap, "t", group="g", until="end") as restarted:
+        assert [each.offset async for each in restarted] == [0, 1, 2]

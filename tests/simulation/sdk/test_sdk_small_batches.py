@@ -7,7 +7,7 @@ from simulation.sdk.test_sdk_returning_workers import return_with_a_pending_canc
 from simulation.sdk_world import simulated
 
 from minikafka_client import Consumer, Producer
-from minikafka_client.consumer import fetcher, leases
+from minikafka_client.consumer import fetcher
 from minikafka_client.serialization.interfaces import Deserializer
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -30,15 +30,14 @@ async def test_batches_are_returned_as_they_were_written(world):
 
 
 @simulated(1)
-async def test_the_limit_of_repeats_skips_only_one_record_of_a_run(world, monkeypatch):
+async def test_a_cancelled_task_has_its_part_of_a_run_repeated(world):
     async def handle():
         seen.append([each.offset for each in await consumer.poll(max_records=4)])
-        if 6 in seen[-1]:
+        if 6 in seen[-1] and len(seen) <= 15:
             await return_with_a_pending_cancellation()
 
     seen = []
-    monkeypatch.setattr(leases, "_MISCOUNTS_CANCELLATIONS", True)
-    expected = [[0, 1, 2, 3], *[[4, 5, 6, 7]] * 11, [4], [5], *[[6]] * 11, [7], [8, 9]]
+    expected = [[0, 1, 2, 3], *[[4, 5, 6, 7]] * 15, [8, 9]]
     async with await backlog(world, 10) as consumer:
         for _ in expected:
             await asyncio.create_task(handle())

@@ -19,7 +19,7 @@ from minikafka_client.consumer.callers import CALL, ReadTokens, notes_caller
 pytestmark = pytest.mark.usefixtures("quiet")
 
 HELPERS = {
-    "wait_for": lambda read: asyncio.wait_for(read, 5),
+    "wait_for": lambda read: asyncio.wait_for(asyncio.ensure_future(read), 5),
     "shield": asyncio.shield,
     "task": asyncio.ensure_future,
 }
