@@ -130,7 +130,7 @@ class LoopThread:
         """Cancel the remaining tasks and wait until the event loop is closed."""
         self.loop.call_soon_threadsafe(self.loop.stop)
         result_of(self._ended)
-        if asyncio._get_running_loop() is None:
+        if self._thread is not None and asyncio._get_running_loop() is None:
             self._thread.join()
 
     def _run(self, started: SimpleQueue[asyncio.AbstractEventLoop | OSError]) -> None:
