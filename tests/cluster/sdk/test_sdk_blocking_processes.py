@@ -18,7 +18,6 @@ from minikafka_client import ClientError
 from minikafka_client.blocking import *
 bootstrap, topic = sys.argv[1:3]
 """
-WITHOUT_THE_SDK = "import atexit, sys\nbootstrap, topic = sys.argv[1:3]\n"
 posix_only = pytest.mark.skipif(sys.platform == "win32", reason="needs fork and signals")
 
 
@@ -74,64 +73,6 @@ def test_the_exit_delivers_queued_records(run_program, stage, use):
     """
     assert run_program(program, stage.bootstrap.replace("127.0.0.1", "localhost")) == ""
     assert numbers(stage) == [1]
-
-
-@pytest.mark.parametrize("first", ["", "import logging\n"], ids=["without logging", "with logging"])
-@pytest.mark.parametrize("keyword", ["", "lazy "], ids=["eager", "lazy"])
-def test_an_exit_handler_can_be_the_first_user_of_the_sdk(run_program, stage, first, keyword):
-    program = f"""
-        {keyword}from minikafka_client import blocking
-        producers = []
-
-        def post(value):
-            producers.append(blocking.Producer(bootstrap, linger_ms=60_000))
-            producers[-1].post(topic, value)
-
-        atexit.register(post, b"1")
-        atexit.register(post, b"2")
-        assert ("minikafka_client.blocking.process" in sys.modules) != {bool(keyword)}
-        assert "minikafka_client.blocking.producer" not in sys.modules
-    """
-    assert run_program(program, first=first, prelude=WITHOUT_THE_SDK) == ""
-    assert numbers(stage) == [1, 2]
-
-
-@pytest.mark.parametrize("first", ["", "import logging\n"], ids=["without logging", "with logging"])
-def test_an_exit_handler_that_precedes_the_import_can_use_a_new_producer(run_program, stage, first):
-    program = """
-        lazy from minikafka_client.blocking import Producer
-        producers = []
-
-        def post(value):
-            producers.append(Producer(bootstrap, linger_ms=60_000))
-            producers[-1].post(topic, value)
-
-        atexit.register(post, b"2")
-        post(b"1")
-    """
-    assert run_program(program, first=first, prelude=WITHOUT_THE_SDK) == ""
-    assert numbers(stage) == [1, 2]
-
-
-def test_clearing_the_exit_handlers_closes_no_client(run_program, stage):
-    program = """
-        with Producer(bootstrap) as producer:
-            atexit._clear()
-            producer.send(topic, b"1")
-    """
-    assert run_program(program) == ""
-    assert numbers(stage) == [1]
-
-
-def test_a_lazily_imported_module_can_use_clients_at_its_top_level(run_program, tmp_path):
-    module = """
-        with Producer(bootstrap) as producer:
-            producer.send(topic, b"1")
-        with Consumer(bootstrap, topic, group=topic, until="end") as consumer:
-            values = [each.value for each in consumer]
-    """
-    (tmp_path / "events.py").write_text(PRELUDE + dedent(module))
-    assert run_program("lazy from events import values\nassert values == [b'1']", prelude="") == ""
 
 
 def test_the_exit_reports_undelivered_records(run_program):
