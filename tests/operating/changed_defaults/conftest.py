@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from harness.brokers.broker import PROJECT, Software
 from harness.brokers.cluster_node import Node
-from harness.installer import install
+from harness.installer import CONSTRAINTS, install
 from operating.changed_defaults.releases import Release
 
 RELEASE = "b8cf65ac"
@@ -24,10 +24,11 @@ def installations(tmp_path_factory: pytest.TempPathFactory) -> Path:
     root, source = tmp_path_factory.mktemp("installations"), tmp_path_factory.mktemp("source")
     archive = subprocess.check_output(["git", "archive", RELEASE], cwd=PROJECT)
     subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+    # Each release gets its own recorded versions, because 0.13.0 needs an older fastavro.
     for name, project in (("old", source), ("new", PROJECT)):
         venv.create(root / name, symlinks=True)
         packages = [f"{project}[avro,console,registry,security]", "pytest"]
-        assert install(packages, str(root / name / "bin/python"))
+        assert install(packages, str(root / name / "bin/python"), str(project / CONSTRAINTS))
     return root
 
 
