@@ -109,6 +109,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("*", rules.sizes, "Disk has", "it implements all of Disk"),
     ("tests/scenarios/*", rules.sleeps, "asyncio.sleep", "their time is simulated"),
     ("*/sdk/test_sdk_workers.py", rules.mocks, "", "users must be able to mock the consumer"),
+    ("*/client/test_introspection.py", rules.mocks, "", "users must be able to mock the clients"),
+    ("*/blocking/process.py", rules.waiting, "__del__", "nothing else follows a late exit handler"),
 )
 
 

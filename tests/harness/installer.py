@@ -17,7 +17,9 @@ from pathlib import Path
 
 PROJECT = Path(__file__).parents[2]
 # With recorded versions, a new release of a tool cannot fail an unchanged tree.
-_INSTALL = ("install", "--quiet", "--constraint", "tests/constraints.txt")
+CONSTRAINTS = "tests/constraints.txt"
+_QUIETLY = ("install", "--quiet")
+_INSTALL = (*_QUIETLY, "--constraint", CONSTRAINTS)
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check")
 
 _SECTIONS = ("global", "install", ":env:")
@@ -70,14 +72,17 @@ def _install_with_uv(arguments: Sequence[str], python: str) -> bool:
     uv = Path(sys.executable).with_name("uv")
     if not (uv.exists() or _succeeds(*_PIP, *_INSTALL, "--only-binary=uv", "uv")):
         return False
-    return _succeeds(str(uv), "pip", *_INSTALL, "--python", python, *arguments, variables=variables)
+    return _succeeds(str(uv), "pip", *_QUIETLY, "--python", python, *arguments, variables=variables)
 
 
-def install(arguments: Sequence[str], python: str = sys.executable) -> bool:
+def install(
+    arguments: Sequence[str], python: str = sys.executable, constraints: str = CONSTRAINTS
+) -> bool:
     """Install into the environment of `python`, and return whether that worked.
 
     pip and uv run in this process's environment, so that of `python` needs neither.
     """
+    arguments = ["--constraint", constraints, *arguments]
     if _install_with_uv(arguments, python):
         return True
     sys.stderr.write("uv cannot be used here, so pip installs the packages, which takes longer.\n")
@@ -85,7 +90,7 @@ def install(arguments: Sequence[str], python: str = sys.executable) -> bool:
         return False
     target = () if python == sys.executable else ("--python", python)
     # Most installed modules are never imported, so compiling them all would waste time.
-    return _succeeds(*_PIP, *target, *_INSTALL, "--no-compile", *arguments)
+    return _succeeds(*_PIP, *target, *_QUIETLY, "--no-compile", *arguments)
 
 
 if __name__ == "__main__":
