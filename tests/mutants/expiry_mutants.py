@@ -7,9 +7,10 @@ from mutants.combined_mutants import mutant
 from mutants.mutant import Plant
 
 from minikafka.runtime.clock import WallClock
+from minikafka.server.broker_services import log_offsets
 from minikafka.server.broker_services.share.dead_letters import writer
 from minikafka.server.controller_core import replication_defaults
-from minikafka.server.coordinators.group.offsets import expiry
+from minikafka.server.coordinators.group.offsets.stopped_groups import StoppedGroups
 from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.state import ProducerStates
@@ -21,6 +22,7 @@ from minikafka.sim.combined.ledger import ONLY_COMMITTED
 from minikafka.sim.combined.safeguards import (
     LETTER_WAITS,
     MOVES_FREELY,
+    OFFSETS_EXPIRE,
     OFFSETS_KEPT,
     REMEMBERED,
     REPLICATED,
@@ -54,7 +56,19 @@ def expire_on_followers(patch: pytest.MonkeyPatch) -> None:
 
 
 def expire_paused_offsets(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(expiry, "may_keep_idle_offsets", lambda _: False)
+    spare = StoppedGroups.spare
+
+    def spare_on_lasting_topics(self: StoppedGroups, *arguments: Any) -> Any:
+        return {each for each in spare(self, *arguments) if self._outlasts_the_week(each[0])}
+
+    patch.setattr(StoppedGroups, "spare", spare_on_lasting_topics)
+
+
+def ignore_log_starts(patch: pytest.MonkeyPatch) -> None:
+    async def find_nothing(*_: Any) -> dict[Any, int]:
+        return {}
+
+    patch.setattr(log_offsets, "log_offsets", find_nothing)
 
 
 def drop_dead_letters_at_once(patch: pytest.MonkeyPatch) -> None:
@@ -109,6 +123,7 @@ MUTANTS = {
         age_imports_by_their_timestamps, "writer, old timestamps, fsync", NOT_DELETED
     ),
     "paused group loses its offsets": mutant(expire_paused_offsets, SAFEGUARDS, OFFSETS_KEPT),
+    "overtaken group keeps its offsets": mutant(ignore_log_starts, SAFEGUARDS, OFFSETS_EXPIRE),
     "late topic misses its dead letter": mutant(
         drop_dead_letters_at_once, SAFEGUARDS, LETTER_WAITS
     ),

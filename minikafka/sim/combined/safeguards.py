@@ -25,7 +25,8 @@ CHECK_MS: Final = 300
 REPLICATED: Final = "a new topic has a replica on up to three brokers, and needs two of three"
 REMEMBERED: Final = "a producer that has just written survives the next expiry check"
 LETTER_WAITS: Final = "a dead letter waits for a topic that is created late"
-OFFSETS_KEPT: Final = "a paused group keeps its offsets for as long as its topic keeps records"
+OFFSETS_KEPT: Final = "a paused group keeps an offset until the log's start has passed it"
+OFFSETS_EXPIRE: Final = "a paused group loses an offset that the log's start has passed"
 MOVES_FREELY: Final = "a partition with one replica takes records while it is moved"
 STOPS_CLEANLY: Final = "a partition's only replica refuses no record that it has stored"
 BRANCHES: Final = (
@@ -37,6 +38,7 @@ BRANCHES: Final = (
     ),
 )
 _TOPIC: Final = "archive"
+_WEEKLY: Final = TopicPartition("weekly", 0)
 _SINGLE: Final = TopicPartition("single", 0)
 _DEAD_LETTERS: Final = f"dlq.{_TOPIC}"
 _WORKERS: Final = "archivists"
@@ -111,13 +113,23 @@ class Safeguards(Part):
         self._judge("late dead letter", LETTER_WAITS, is_kept=log.end_offset > 0)
 
     async def _pause_a_group(self, admin: Admin) -> None:
-        offsets = {TopicPartition(_TOPIC, 0): 1}
-        await admin.alter_group_offsets("paused", offsets)
-        self._world.log_event(f"{_PAUSE_S} s pass on the clocks of all nodes")
-        for node in self._world.cluster.nodes.values():
+        """Pause two groups on a topic with the default retention. One is behind the log's start."""
+        world = self._world
+        await admin.create_topic(NewTopic(_WEEKLY.topic, 1), if_not_exists=True)
+        with closing(ProtocolClient(world.cluster, "reports")) as client:
+            await client.call(_produce(_WEEKLY.topic, build_batch([(-1, None, b"report", ())])))
+        start = (await admin.delete_records({_WEEKLY: -1}))[_WEEKLY]
+        await admin.alter_group_offsets("paused", {_WEEKLY: start})
+        await admin.alter_group_offsets("overtaken", {_WEEKLY: start - 1})
+        world.log_event(f"{_PAUSE_S} s pass on the clocks of all nodes")
+        for node in world.cluster.nodes.values():
             node.machine.wall_offset_s += _PAUSE_S
         await asyncio.sleep(2 * CHECK_MS / 1000)
-        is_kept = await admin.list_group_offsets("paused") == offsets
+        deadline = world.loop.now + RECOVERY_TIMEOUT_S / 2
+        while await admin.list_group_offsets("overtaken"):
+            world.findings.require(world.loop.now < deadline, OFFSETS_EXPIRE, f"{start - 1} stays")
+            await asyncio.sleep(CHECK_MS / 1000)
+        is_kept = await admin.list_group_offsets("paused") == {_WEEKLY: start}
         self._judge("paused offset", OFFSETS_KEPT, is_kept=is_kept)
 
     async def _use_a_single_replica(self, admin: Admin) -> None:

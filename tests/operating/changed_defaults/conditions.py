@@ -95,6 +95,8 @@ def abandon_groups(release: Release, node: Node, settings: dict[str, str]) -> No
         for name, configs in (("archive", {"retention.ms": "-1"}), ("news", {})):
             admin.create_topic(NewTopic(name, configs=configs), if_not_exists=True)
             admin.alter_group_offsets(name, {TopicPartition(name, 0): 0})
+        import_old_records(node, "news")
+        admin.delete_records({TopicPartition("news", 0): -1})
     node.launcher = []
 
 

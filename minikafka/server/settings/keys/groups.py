@@ -164,8 +164,8 @@ class GroupSettings(Declared):
         at_least=1,
         doc="How long the coordinator keeps the committed offsets of a group that has no members. "
         "The time counts from each offset's commit, but in a classic group from when its last "
-        "member left. If this is unset, up to 50,000 such offsets also stay for as long as their "
-        "topics keep records.",
+        "member left. If this is unset, up to 50,000 such offsets also stay until the start of "
+        "their log has passed them.",
     )
     offsets_retention_check_interval_ms = setting(
         "offsets.retention.check.interval.ms",

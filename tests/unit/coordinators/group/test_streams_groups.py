@@ -353,6 +353,9 @@ def test_an_empty_group_expires_with_its_offsets(bench: Bench) -> None:
     assert written(bench) == []
     a.beat(member_epoch=-1)
     bench.decide(bench.shard.remove_expired)
+    stopped = bench.shard.state.stopped_groups
+    stopped.log_starts = dict.fromkeys(stopped.wanted_starts, 1000)
+    bench.decide(bench.shard.remove_expired)
     assert written(bench)[-4:] == [-1, -20, -17, -23]
     assert not bench.shard.state.has("g")
     assert not bench.shard.state.announcements
