@@ -11,7 +11,7 @@ from contextlib import ExitStack, asynccontextmanager, closing
 
 import confluent_kafka
 import pytest
-from harness.brokers.broker import new_id
+from harness.brokers.broker import Software, new_id, target
 from harness.promises import shows
 from harness.schemas.registry_stand_in import standing_in
 from harness.third_party.aio_consumer import AioConsumer
@@ -313,7 +313,7 @@ async def test_the_default_isolation_level_depends_on_the_client(stage, library,
     "group.",
 )
 @pytest.mark.parametrize("configs", [{}, {"share.isolation.level": "read_committed"}])
-async def test_librdkafkas_share_consumer_receives_aborted_jobs_by_default(stage, configs):
+async def test_librdkafkas_share_consumer_receives_aborted_jobs_only_from_kafka(stage, configs):
     await write_aborted_and_committed(stage)
     async with Admin(stage.bootstrap) as admin:
         start = {"share.auto.offset.reset": "earliest"}
@@ -324,4 +324,5 @@ async def test_librdkafkas_share_consumer_receives_aborted_jobs_by_default(stage
         jobs = await eventually(
             lambda: [job.value() for job in worker.poll(0.1) if not job.error()]
         )
-    assert jobs[0] == (b"committed" if configs else b"aborted")
+    is_kafka = target() is Software.APACHE
+    assert jobs[0] == (b"aborted" if is_kafka and not configs else b"committed")

@@ -13,7 +13,15 @@ from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import image, run
 
 from minikafka.doctor.examination import examine_cluster
-from minikafka_client import Admin, Consumer, Producer, ShareConsumer, ShareService
+from minikafka_client import (
+    Admin,
+    ConfigSource,
+    Consumer,
+    Producer,
+    ResourceType,
+    ShareConsumer,
+    ShareService,
+)
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -85,13 +93,21 @@ async def restrict_the_group(world, *, has_configs):
     "group.",
 )
 @pytest.mark.parametrize("has_configs", [False, True])
+@pytest.mark.parametrize("emulates", [False, True])
 @with_acls
-async def test_a_worker_without_permission_for_configs_gets_kafkas_defaults(world, has_configs):
+async def test_a_worker_without_permission_for_configs_gets_the_brokers_defaults(
+    world, has_configs, emulates
+):
+    await restart_with(world, {"minikafka.emulate.kafka": str(emulates).lower()})
+    async with Admin(world.bootstrap) as admin:
+        default = (await admin.describe_configs(ResourceType.GROUP, "g"))["share.isolation.level"]
+    assert default.value == ("read_uncommitted" if emulates else "read_committed")
+    assert default.source == ConfigSource.DEFAULT_CONFIG
     await fill(world, b"early")
     await restrict_the_group(world, has_configs=has_configs)
     assert await work(world) == [b"early"] * has_configs
     await write_aborted(world)
-    assert await work(world) == [b"aborted"] * (not has_configs)
+    assert await work(world) == [b"aborted"] * (emulates and not has_configs)
 
 
 @shows("An SDK worker that cannot store", "Store `share.auto.offset.reset=earliest`")

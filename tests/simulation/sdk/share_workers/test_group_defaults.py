@@ -141,7 +141,7 @@ async def test_only_a_start_that_changes_the_group_needs_the_permission(world):
     await run(world, f"{ALLOW} --operation DescribeConfigs")
     with pytest.raises(AuthorizationError):
         await work(world, start="latest")
-    assert await work(world, start="earliest") == [b"aborted", b"early"]
+    assert await work(world, start="earliest") == [b"early"]
 
 
 @simulated(1, SETTINGS)
