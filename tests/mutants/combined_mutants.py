@@ -438,7 +438,7 @@ def trust_compressed_batches(patch: pytest.MonkeyPatch) -> None:
 
 
 def ignore_record_lengths_on_compacted_topics(patch: pytest.MonkeyPatch) -> None:
-    check, rules = validation._check_decompressed, validation.ProduceRules(compacted=False)
+    check, rules = validation._check_decompressed, validation.ProduceRules(checks_lengths=False)
 
     def check_leniently(data: bytes, header: Any, _: Any, *rest: Any) -> int:
         return check(data, header, rules, *rest)

@@ -27,7 +27,7 @@ def warn_of_refusal(
     topic_partition: str,
     client_id: str | None,
 ) -> None:
-    """Log why `validate` has raised `error`, if the cause is in the body of a compressed batch."""
+    """Log why `validate` has raised `error`, if the cause is in the body of a batch."""
     header = read_header(batch)
     if header.codec and error.reason:
         logger.warning(
@@ -38,6 +38,14 @@ def warn_of_refusal(
             error.code.name,
             error.reason,
             _SETTING_HELPS if is_ordinary(header, rules, wall_ms) else _SETTING_DOES_NOT_HELP,
+        )
+    elif error.reason and not error.message:
+        logger.warning(
+            "refused a batch for %s from client %s with %s: %s. Correct the producer",
+            topic_partition,
+            client_id,
+            error.code.name,
+            error.reason,
         )
 
 

@@ -37,7 +37,8 @@ class InvalidBatches(Part):
     async def _send_all(self) -> None:
         record = build_batch([(0, b"key", b"value", ())])[batches.HEADER_BYTES :]
         await self._send("a truncated record", record[:-1])
-        if "compact" in self._world.image.topic_configs(MAIN).get("cleanup.policy", ""):
+        is_compacted = "compact" in self._world.image.topic_configs(MAIN).get("cleanup.policy", "")
+        if is_compacted or not self._world.emulates_kafka:
             await self._send("a wrong record length", varint(len(record)) + record[1:])
 
     async def _send(self, defect: str, record: bytes) -> None:

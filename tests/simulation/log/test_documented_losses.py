@@ -44,9 +44,11 @@ async def write(world, *values, **options):
 @shows(
     "An invalid compressed batch",
     "Keep batches within the limits, and leave `minikafka.trust.compressed.batches` off.",
-    "As in Kafka, a wrong record length still passes.",
+    "A wrong length that cuts only the last record's headers still passes.",
 )
-@pytest.mark.parametrize("cause", ["too large", "trusted", "wrong length", None])
+@pytest.mark.parametrize(
+    "cause", ["too large", "trusted", "cut headers", "emulated", "cut value", None]
+)
 @simulated(1)
 async def test_consumers_stop_at_an_invalid_batch_that_was_not_checked(world, cause):
     (node,) = world.nodes
@@ -54,7 +56,10 @@ async def test_consumers_stop_at_an_invalid_batch_that_was_not_checked(world, ca
         node.crash(power=False)
         node.configure({"minikafka.trust.compressed.batches": "true"})
         await world.start()
-    last = record(1, length=99) if cause == "wrong length" else record(1)[:-2]
+    elif cause == "emulated":
+        await restart_with(world, {"minikafka.emulate.kafka": "true"})
+    length = {"cut headers": 10, "cut value": 6, "emulated": 6}.get(cause)
+    last = record(1, headers=[(b"trace", b"id")], length=length) if length else record(1)[:-2]
     records = [record(value=bytes(9 << 20 if cause == "too large" else 9)), last]
     data = batch(
         records,
@@ -67,7 +72,7 @@ async def test_consumers_stop_at_an_invalid_batch_that_was_not_checked(world, ca
         broker.topic_id = image(world).topics["t"].topic_id
         is_stored = await produce_batch(broker, data) == ErrorCode.NONE
     await write(world, b"later")
-    assert is_stored == bool(cause)
+    assert is_stored == (cause not in (None, "cut value"))
     if is_stored:
         with pytest.raises(ClientError):
             await world.stored()

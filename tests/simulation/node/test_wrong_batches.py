@@ -50,7 +50,8 @@ async def test_writing_the_key_again_replaces_a_record_with_a_wrong_length(world
     async with Admin(world.bootstrap) as admin:
         await admin.create_topic(NewTopic("t", 1))
     assert await produce(world, record(value=b"readable")) == ErrorCode.NONE
-    assert await produce(world, record(value=b"wrong length", length=9)) == ErrorCode.NONE
+    cut = record(headers=[(b"trace", b"id")], length=10)
+    assert await produce(world, cut) == ErrorCode.NONE
     async with Admin(world.bootstrap) as admin:
         await admin.alter_configs(ResourceType.TOPIC, "t", COMPACTED)
     await compact(world)

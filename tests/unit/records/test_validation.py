@@ -169,7 +169,6 @@ def test_malformed_uncompressed_records_are_rejected(
 
 ACCEPTED = {
     "plain": batch(TWO),
-    "offset deltas are not looked at": batch([record(5), record(5)]),
     "record attributes": batch([record(attributes=0xFF)]),
     "null key and value": batch([record(key=None, value=None)]),
     "any negative length is null": batch(
@@ -461,7 +460,7 @@ def test_invalid_compressed_records_are_stored_only_if_they_are_trusted(payload:
 OPENED: dict[str, tuple[bytes, ErrorCode | None]] = {
     "good": (gzipped(TWO), None),
     "many": (gzipped([record(index) for index in range(9000)]), None),
-    "offsets out of order": (gzipped([record(5), record(0)]), UNKNOWN),
+    "offsets out of order": (gzipped([record(5), record(0)]), INVALID),
     "padded offset": (gzipped([sized(b"\x00\x00\x80\x00\x02k\x01\x00")]), None),
     "leftover bytes": (gzipped(body=b"".join(TWO) + b"\x00", count=2), INVALID),
     "leftover record": (gzipped(body=b"".join([*TWO, record(2)]), count=2), INVALID),
@@ -481,7 +480,7 @@ OPENED: dict[str, tuple[bytes, ErrorCode | None]] = {
         None,
     ),
     "zlib": (batch(TWO, compress=zlib.compress, attributes=1), UNKNOWN),
-    "unset offsets": (gzipped([record(0)] * 3), UNKNOWN),
+    "unset offsets": (gzipped([record(0)] * 3), INVALID),
 }
 
 
@@ -498,11 +497,34 @@ def test_compressed_records(payload: bytes, code: ErrorCode | None, rules: Produ
 
 
 @pytest.mark.parametrize("length", [-1, 0, 7, 9, 2**31 - 1])
-def test_only_a_compacted_topic_refuses_wrong_record_lengths(length: int) -> None:
-    sent = gzipped([record(length=length), TWO[1]])
+@pytest.mark.parametrize("is_last", [False, True])
+def test_wrong_record_lengths_pass_only_as_on_kafka(length: int, is_last: bool) -> None:
+    sent = gzipped(
+        [TWO[0], record(1, length=length)] if is_last else [record(length=length), TWO[1]]
+    )
+    assert refuse(sent).code == INVALID
+    assert accept(sent, ProduceRules(checks_lengths=False))[0] == sent
+    assert refuse(sent, ProduceRules(checks_lengths=False, compacted=True)).code == INVALID
+    unordered = gzipped([record(5, length=length), TWO[1]])
+    assert refuse(unordered, ProduceRules(checks_lengths=False)).code == INVALID
+
+
+def test_a_length_may_cut_only_the_last_records_headers() -> None:
+    cut = {"headers": [(b"trace", b"104,101")], "length": 12}
+    sent = gzipped([TWO[0], record(1, **cut)])
     assert accept(sent)[0] == sent
     assert refuse(sent, COMPACTED).code == INVALID
-    assert refuse(gzipped([record(5, length=length), TWO[1]])).code == UNKNOWN
+    assert refuse(gzipped([record(**cut), TWO[1]])).code == INVALID
+
+
+@pytest.mark.parametrize("deltas", [[1], [0, 0, 0], [1, 0], [0, 2], [*range(70), 71], [0] * 20])
+@pytest.mark.parametrize("rules", [PLAIN, TO_NONE, TO_GZIP])
+@pytest.mark.parametrize("build", [batch, gzipped])
+def test_offset_deltas_must_count_up_from_0(
+    deltas: list[int], rules: ProduceRules, build: Any
+) -> None:
+    error = refuse(build([record(each, key=None) for each in deltas]), rules)
+    assert (error.code, "offset deltas" in error.reason) == (INVALID, True)
 
 
 def test_header_cannot_hide_a_future_timestamp() -> None:
