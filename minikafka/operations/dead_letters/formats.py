@@ -40,8 +40,8 @@ class DeadLetter(NamedTuple):
     `origin` is None if the headers name no original topic. In that case the record either is not a
     dead letter, or was so large that the dead-letter headers could not be added.
 
-    `is_from_broker` is true if a broker wrote the dead letter. Such a dead letter lacks the headers
-    of the original record, and may also lack its key and value.
+    `is_from_broker` is true if a broker wrote the dead letter. Such a dead letter may lack the
+    headers of the original record, and also its key and value.
     """
 
     record: ConsumerRecord
@@ -81,9 +81,10 @@ def parse_dead_letter(record: ConsumerRecord) -> DeadLetter:
 
     The headers may have been written by a broker, by the SDK's services or by Spring.
     """
-    facts = _facts(record, _PREFIX)
-    # A record with both kinds of headers is a broker's dead letter on which a service has failed.
-    if not facts and (facts := _facts(record, _BROKER_PREFIX)):
+    # A dead letter that fails again has both kinds of headers, and each writer puts its own last.
+    names = (name for name, _ in reversed(record.headers))
+    last = next((each for each in names if each.startswith((_PREFIX, _BROKER_PREFIX))), "")
+    if last.startswith(_BROKER_PREFIX) and (facts := _facts(record, _BROKER_PREFIX)):
         return DeadLetter(
             record=record,
             key=record.key,
@@ -95,6 +96,7 @@ def parse_dead_letter(record: ConsumerRecord) -> DeadLetter:
             error_message=facts.get("message"),
             is_from_broker=True,
         )
+    facts = _facts(record, _PREFIX)
     if not facts and (letter := _of_spring(record)).origin:
         return letter
     origin, key = _origin(facts), record.key

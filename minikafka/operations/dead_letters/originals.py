@@ -1,6 +1,6 @@
 """Finds the original records of the dead letters that a broker has written (KIP-1191).
 
-Such a dead letter never has the headers of the original record, and by default has no key or value
+By default, such a dead letter does not have the headers of the original record, or its key or value
 either. It identifies the original topic only by name, not by topic id. To detect that the topic has
 been recreated, this module compares the contents or the timestamps of the records.
 """

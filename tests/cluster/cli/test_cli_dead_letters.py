@@ -148,16 +148,21 @@ def test_a_brokers_dead_letters_are_resent_from_their_originals(
     records = [(each.partition, each.key, each.value, each.headers) for each in found]
     assert records[3:] == records[:3]
 
-    async def delete_the_first() -> None:
+    async def delete_before(offset: int) -> None:
         async with Admin(shared_broker.bootstrap) as admin:
-            await admin.delete_records({TopicPartition(topics.original, 1): 1})
+            await admin.delete_records({TopicPartition(topics.original, 1): offset})
 
-    asyncio.run(delete_the_first())
+    asyncio.run(delete_before(1))
     if not copy:
         assert "0:0 cannot be resent" in topics.run("resend", "0:0", "0:2", code=1)[1]
     outcome, _ = topics.run("resend", "--all", code=0 if copy else 1)
-    assert (outcome["withoutOriginal"], outcome["withoutHeaders"]) == (int(not copy), int(copy))
+    assert (outcome["withoutOriginal"], outcome["withoutHeaders"]) == (int(not copy), 0)
     assert topics.resent()[5:] == [b"0", None, b"2"][not copy :]
+    if copy:
+        found = asyncio.run(committed_records(shared_broker, topics.original))
+        assert dict(found[5].headers) == {"own": b"h"}
+        asyncio.run(delete_before(2))
+        assert topics.run("resend", "--all")[0]["withoutHeaders"] == 1
 
 
 def test_records_of_a_recreated_topic_are_not_mistaken_for_originals(

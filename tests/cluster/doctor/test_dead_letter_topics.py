@@ -27,6 +27,11 @@ REASONS = {
 async def set_up(bootstrap: str) -> dict[str, tuple[str, str]]:
     """Give a group to each kind of topic, and return the problem and the remedy by topic."""
     async with Admin(bootstrap) as admin:
+        prefix = f"{NAME}.prefix"  # A group can name only a topic that is usable or missing.
+        await admin.alter_configs(ResourceType.BROKER, "", {prefix: "d"})
+        for name in (*REASONS, "dlq.right"):
+            await admin.alter_configs(ResourceType.GROUP, f"of {name}", {NAME: name})
+        await admin.alter_configs(ResourceType.BROKER, "", {prefix: "dlq."})
         for name, configs in {
             "dlq.closed": {},
             "dlq.compacted": {ENABLE: "true", "cleanup.policy": "compact"},
@@ -34,8 +39,6 @@ async def set_up(bootstrap: str) -> dict[str, tuple[str, str]]:
             "dlq.small": {ENABLE: "true", "max.message.bytes": "200"},
         }.items():
             await admin.create_topic(NewTopic(name, configs=configs))
-        for name in (*REASONS, "dlq.right"):
-            await admin.alter_configs(ResourceType.GROUP, f"of {name}", {NAME: name})
     report = await eventually(lambda: examine(bootstrap), lambda r: len(r.findings) >= len(REASONS))
     return {each.subjects[0]: (each.problem, each.remedy) for each in report.findings}
 

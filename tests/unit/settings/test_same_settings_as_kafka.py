@@ -26,10 +26,10 @@ KEYS, REASONS = KEYS_BY_KIND["broker"], REASONS_BY_KIND["broker"]
 
 #: minikafka's defaults for the keys whose default differs from Kafka's.
 OUR_DEFAULTS = {
-    "share.isolation.level": "read_committed",
     "queued.max.request.bytes": "268435456",  # Kafka has no limit.
     "log.flush.interval.messages": "1",  # Kafka acknowledges before it flushes.
     "flush.messages": "1",
+    "share.isolation.level": "read_committed",  # Kafka delivers aborted jobs.
 }
 
 #: The values that Kafka accepts and minikafka rejects, by key.

@@ -190,7 +190,7 @@ function confirm(choice, plan) {
     notice(
       "warn",
       `${plural(plan.withoutHeaders, "record")} will be sent without headers, because the ` +
-        "original is gone and the broker copies only the key and the value.",
+        "original is gone and the broker's copy has none.",
     );
   const reads =
     plan.readsFrom.length > 0 &&

@@ -8,6 +8,7 @@ from harness.protocol.share_worker import ACCEPT, REJECT, RELEASE, SETTINGS, Que
 from harness.waiting import eventually
 from simulation.security.rights.stage import acl, simulated
 
+from minikafka.operations.dead_letters.formats import parse_dead_letter
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import (
@@ -21,7 +22,7 @@ from minikafka.records.compression import Codec
 from minikafka.runtime.clock import WallClock
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.sim.node import PORT
-from minikafka_client import Admin, Consumer, NewTopic, Producer, ResourceType
+from minikafka_client import Admin, BrokerError, Consumer, NewTopic, Producer, ResourceType
 
 NAME = "errors.deadletterqueue.topic.name"
 COPY = "errors.deadletterqueue.copy.record.enable"
@@ -124,6 +125,61 @@ async def test_a_batch_that_cannot_be_decompressed_gets_dead_letters_without_cop
     assert await letters(queue) == [(0, 1, REJECTED, None)]
 
 
+@pytest.mark.parametrize("leader", [1, 2], ids=["the topic's limit", "its leader's limit"])
+@queue_scenario(simulated="1+3", settings=REPLICATED)
+async def test_a_copy_has_the_records_headers_unless_only_they_do_not_fit(queue, world, leader):
+    await queue.create(NewTopic(queue.name, assignments={0: [1]}))
+    limit = {"max.message.bytes": "2000"} if leader == 1 else {}
+    await name_topic(queue, copy=True, configs=limit, assignments={0: [leader]})
+    await world.admin.alter_configs(ResourceType.BROKER, 2, {"message.max.bytes": "2000"})
+    own = (("tenant", b"a"), ("tenant", None), ("dead-letter.topic", b"earlier"))
+    async with Producer(queue.bootstrap) as producer:
+        await producer.send(queue.name, b"0", headers=[("__dlq.errors.offset", b"9"), *own])
+        await producer.send(queue.name, b"1", key=b"k", headers={"large": bytes(1850)})
+    await reject_all(queue, 2)
+    await until_finished(queue, 2)
+    async with Consumer(queue.bootstrap, f"dlq.{queue.name}", start="earliest") as consumer:
+        whole, cut = [each async for each in consumer.records(1500)]
+    assert (whole.value, tuple(whole.headers[:-6])) == (b"0", own)
+    assert (cut.key, cut.value, len(cut.headers)) == (b"k", b"1", 6)
+    letter = parse_dead_letter(whole)
+    assert (letter.is_from_broker, letter.origin.offset, letter.headers) == (True, 0, own)
+    failed_again = whole._replace(headers=(*whole.headers[3:], own[2]))
+    assert parse_dead_letter(failed_again).origin.topic == "earlier"
+
+
+@pytest.mark.parametrize(("topic", "remedy"), [("dead", "begins with 'dlq.'"), ("dlq.x", ENABLE)])
+@queue_scenario(simulated="1")
+async def test_naming_a_topic_without_the_prefix_or_the_opt_in_is_refused(
+    queue, world, topic, remedy
+):
+    await queue.create()
+    await world.admin.create_topic(NewTopic("dlq.x"))
+    with pytest.raises(BrokerError, match=remedy) as caught:
+        await name_topic(queue, topic)
+    assert caught.value.code == ErrorCode.INVALID_CONFIG
+
+
+@queue_scenario(simulated="1", settings={"minikafka.emulate.kafka": "true"})
+async def test_an_emulating_node_stores_any_name(queue, world):
+    await queue.create()
+    await name_topic(queue, "dead")
+    assert (await world.admin.describe_configs(ResourceType.GROUP, queue.name))[
+        NAME
+    ].value == "dead"
+
+
+@queue_scenario(simulated="1")
+async def test_an_unchanged_name_blocks_no_other_change(queue, world):
+    await queue.create()
+    await name_topic(queue, "dlq.x")
+    await world.admin.create_topic(NewTopic("dlq.x"))
+    await name_topic(queue, "dlq.x", copy=True)
+    assert (await world.admin.describe_configs(ResourceType.GROUP, queue.name))[
+        COPY
+    ].value == "true"
+
+
 @queue_scenario()
 async def test_a_group_may_receive_its_own_dead_letters(queue, world):
     queue.name = f"dlq.{queue.name}"
@@ -151,7 +207,7 @@ async def test_a_compacted_topic_refuses_only_the_dead_letters_without_a_key(que
     ("topic", "advice"),
     [("dead", "begins with 'dlq.'"), ("dlq.missing", "create it"), ("dlq.a b", "name is invalid")],
 )
-@queue_scenario(simulated="1")
+@queue_scenario(simulated="1+3")  # Its controller does not know the brokers' prefix.
 async def test_an_unusable_topic_is_logged_and_blocks_nothing(queue, world, caplog, topic, advice):
     await queue.create()
     await name_topic(queue, topic)
