@@ -81,7 +81,8 @@ def _of_policy(now: _Values, old: set[str], new: set[str]) -> Iterator[Effect]:
     if "compact" in new - old:
         yield Effect(
             "Compaction will delete all but the latest record of each key, and every record "
-            "without a key. New records must have a key.",
+            "without a key, by default once it is older than retention.ms. New records must have "
+            "a key.",
             True,
         )
     if "compact" in old - new:

@@ -187,24 +187,37 @@ async def test_older_metadata_deletes_old_records_and_drops_new_ones(world, is_o
 
 @shows("After a change to `cleanup.policy=compact`", "Copy those records to another topic first.")
 @pytest.mark.parametrize("is_copied", [False, True])
+@pytest.mark.parametrize(
+    ("configs", "emulates", "is_kept"),
+    [
+        ("", False, True),
+        ("--set retention.ms=-1", False, True),
+        ("--set retention.ms=1000", False, False),
+        ("", True, False),
+    ],
+)
 @simulated(1, {"log.roll.ms": "1000"})
-async def test_compaction_deletes_the_records_without_a_key(world, is_copied):
+async def test_compaction_deletes_old_records_without_a_key(
+    world, is_copied, configs, emulates, is_kept
+):
     async def read(topic):
         async with Consumer(world.bootstrap, topic, start="earliest", until="end") as consumer:
             return [each async for each in consumer]
 
+    await restart_with(world, {"minikafka.emulate.kafka": str(emulates).lower()})
     await world.create([1])
     await run(world, "topics create copy")
     await write(world, b"no key")
+    await write(world, b"replaced", key=b"key")
     await write(world, b"keyed", key=b"key")
     if is_copied:
         async with Producer(world.bootstrap) as producer:
             await producer.send_many("copy", [r.value for r in await read("t") if r.key is None])
-    await run(world, "configs alter topic t --yes --set cleanup.policy=compact")
+    await run(world, f"configs alter topic t --yes --set cleanup.policy=compact {configs}")
     await asyncio.sleep(2)
     await write(world, b"next segment", key=b"other")
     await asyncio.sleep(60)
-    assert await world.stored() == [b"keyed", b"next segment"]
+    assert await world.stored() == [b"no key"] * is_kept + [b"keyed", b"next segment"]
     assert [each.value for each in await read("copy")] == [b"no key"] * is_copied
 
 
