@@ -1,7 +1,7 @@
 """Finds the original records of the dead letters that a broker has written (KIP-1191).
 
-By default, such a dead letter does not have the headers of the original record, or its key or value
-either. It identifies the original topic only by name, not by topic id. To detect that the topic has
+By default, such a dead letter lacks the key, the value and the headers of the original record.
+It identifies the original topic only by name, not by topic id. To detect that the topic has
 been recreated, this module compares the contents or the timestamps of the records.
 """
 

@@ -320,6 +320,11 @@ def test_filters_of_describe(
     assert passed_filters(state, move, min_isr=2) == {f"{name}-partitions" for name in expected}
 
 
+def test_isr_filters_cap_the_minimum_at_the_replica_count() -> None:
+    state = PartitionInfo(0, 1, 0, (1,), (1,), ())
+    assert passed_filters(state, None, min_isr=2) == {"at-min-isr-partitions"}
+
+
 def end_offsets(where: str) -> list[int]:
     return [int(line.split(":")[2]) for line in script(f"kafka-get-offsets {where}").out.split()]
 

@@ -137,9 +137,10 @@ def test_rebalancing_group_is_full_when_enough_members_have_joined() -> None:
     leader, follower = group.two_stable()
     group.join(leader)
     assert group.join().code is None
-    assert group.join(leader).code is None
+    assert (waiting := group.join(leader)).code is None
     assert group.join(follower).code == FULL
     assert follower not in group.shown[1]
+    assert waiting.code == OK, "the others wait for the refused member"
 
 
 def test_repeated_join_starts_no_rebalance(group: Group) -> None:
@@ -380,6 +381,13 @@ def test_classic_members_of_a_consumer_group_must_share_a_protocol(group: Group)
     first = group.join().response.member_id
     assert group.join(names=["sticky"]).code == INCONSISTENT
     assert group.join(first, ["sticky"]).code == OK
+
+
+def test_upgrade_before_the_sync_keeps_the_selected_protocol_valid(group: Group) -> None:
+    _, follower = group.two_joined(names=["sticky", "range"])
+    ConsumerMember(group, "new").beat()
+    assert group.sync(follower, 2, protocol_name="range").code == REBALANCE
+    assert group.sync(follower, 2, protocol_name="other").code == INCONSISTENT
 
 
 def test_static_classic_member_restarts_without_a_downgrade(group: Group) -> None:

@@ -61,7 +61,7 @@ class Coordinator:
         try:
             operation(waiter, decision)
         except KafkaError as error:
-            return error.code
+            decision.answers.append((waiter, error))
         for record in decision.records:
             self.log.append(record)
             self.shard.replay(record, self.wall_ms)
@@ -169,6 +169,21 @@ def test_a_transaction_of_version_1_keeps_its_epoch(coordinator: Coordinator) ->
     # This is version 1's known flaw: a delayed request ends the next transaction.
     coordinator.add(producer, Q, version=1)
     assert coordinator.end(producer, commit=False, version=1) == (-1, -1)
+
+
+@pytest.mark.parametrize("has_committed", [False, True])
+def test_refusal_of_a_commit_waits_for_a_record_of_the_unchanged_state(
+    coordinator: Coordinator, has_committed: bool
+) -> None:
+    producer = coordinator.init()
+    if has_committed:
+        coordinator.add(producer, P)
+        producer = coordinator.end(producer)
+        coordinator.write_markers()
+    before = list(coordinator.log)
+    assert coordinator.end(producer) == ErrorCode.INVALID_TXN_STATE
+    assert coordinator.log == [*before, before[-1]]
+    assert not coordinator.write_markers()
 
 
 def test_empty_transaction_can_be_aborted_but_not_committed(coordinator: Coordinator) -> None:
