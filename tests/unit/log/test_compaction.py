@@ -12,6 +12,7 @@ from unit.log.making import NOW_MS, append, batch, headers, open_log, record_at,
 from minikafka.records.batch import HEADER_BYTES, encode_batch, read_header
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
+from minikafka.records.record import Record
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.compaction.compaction_pass import compact
@@ -261,6 +262,13 @@ async def test_offset_map_distinguishes_short_and_long_keys(bench: Bench) -> Non
     assert offsets.is_full
 
 
+def survivors(bench: Bench) -> list[Record]:
+    """Return the newest record of each key, and the records without a key, which are recent."""
+    found = records(stored(bench.log))
+    newest = {each.offset if each.key is None else each.key: each for each in found}
+    return sorted(newest.values(), key=lambda record: record.offset)
+
+
 async def test_records_of_every_varint_width_are_compacted(bench: Bench) -> None:
     draw = Random(1)
     written = [
@@ -276,8 +284,7 @@ async def test_records_of_every_varint_width_are_compacted(bench: Bench) -> None
     for part in (written[:8300], written[8300:]):
         append(bench.log, memoryview(bytearray(build_batch(part))))
     bench.log.roll(NOW_MS)
-    newest = {each.key: each for each in records(stored(bench.log)) if each.key is not None}
-    expected = sorted(newest.values(), key=lambda record: record.offset)
+    expected = survivors(bench)
     for _ in range(2):  # In the second pass, the batches have gaps.
         await bench.clean(keys_max=10_000)
         assert list(records(stored(bench.log))) == expected
@@ -296,8 +303,7 @@ async def test_runs_of_similar_records_are_compacted(bench: Bench, codec: Codec)
             written.append((NOW_MS + delay_ms, key, value, ()))
     append(bench.log, memoryview(bytearray(build_batch(written, codec=codec))))
     bench.log.roll(NOW_MS)
-    newest = {each.key: each for each in records(stored(bench.log)) if each.key is not None}
-    expected = sorted(newest.values(), key=lambda record: record.offset)
+    expected = survivors(bench)
     for _ in range(2):  # In the second pass, the batch has gaps.
         await bench.clean(keys_max=10_000)
         assert list(records(stored(bench.log))) == expected
