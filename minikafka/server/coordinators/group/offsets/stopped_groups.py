@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 
 if TYPE_CHECKING:
+    from minikafka.protocol.records.group import OffsetCommitValue
     from minikafka.protocol.types import TopicPartition
-    from minikafka.server.coordinators.group.state import Offsets
     from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -67,7 +67,10 @@ class StoppedGroups:
         self._claims, self._is_lasting = [], {}
 
     def spare(
-        self, group_id: str, offsets: Offsets, overdue: list[TopicPartition]
+        self,
+        group_id: str,
+        offsets: dict[str, dict[int, OffsetCommitValue]],
+        overdue: list[TopicPartition],
     ) -> set[TopicPartition]:
         """Return the partitions among `overdue` whose offsets a group without members keeps."""
         if not self._is_enabled:
