@@ -1,9 +1,8 @@
 """Recompresses a produced batch with the codec that the topic's `compression.type` requires.
 
-Like Kafka, the broker rebuilds such a batch completely. Offset deltas are renumbered from 0, the
-first record's timestamp becomes the base timestamp, and unknown attribute bits are cleared. The
-producer id, epoch and sequence number are preserved, so that retries are still detected as
-duplicates.
+Like Kafka, the broker rebuilds such a batch completely. The first record's timestamp becomes the
+base timestamp, and unknown attribute bits are cleared. The producer id, epoch and sequence number
+are preserved, so that retries are still detected as duplicates.
 """
 
 from minikafka.protocol.errors import ErrorCode
@@ -35,12 +34,11 @@ def convert(
     rules: ProduceRules,
     smallest: int,
     max_timestamp: int,
-    is_in_order: bool,
 ) -> memoryview:
     """Build a new batch in the topic's codec from `data`, a well-formed uncompressed body.
 
     `smallest` is a lower bound for the record timestamps, and `max_timestamp` is written to the new
-    header. `is_in_order` says whether the offset deltas count up from 0.
+    header.
 
     Raises `InvalidRecordsError` with `UNKNOWN_SERVER_ERROR` for batches that pass Kafka's
     validation but fail in its batch builder.
@@ -48,7 +46,7 @@ def convert(
     codec = rules.codec
     assert codec is not None, "conversion requires the topic to specify a codec"
     _check_producer(header)
-    body, base_timestamp = _records(data, header, smallest, is_in_order)
+    body, base_timestamp = _records(data, header, smallest)
     if codec != Codec.NONE:
         level = {
             Codec.GZIP: rules.gzip_level,
@@ -96,25 +94,19 @@ def _check_producer(header: BatchHeader) -> None:
         raise InvalidRecordsError(ErrorCode.UNKNOWN_SERVER_ERROR)
 
 
-def _records(
-    data: Buffer, header: BatchHeader, smallest: int, is_in_order: bool
-) -> tuple[Buffer, int]:
-    """Renumber the offset deltas of a batch's records from 0.
-
-    Return the renumbered records and their base timestamp.
-    """
+def _records(data: Buffer, header: BatchHeader, smallest: int) -> tuple[Buffer, int]:
+    """Return a batch's records with timestamps relative to the first one, and that timestamp."""
     if (
         smallest >= 0
         and header.timestamp_type != LOG_APPEND_TIME
-        and is_in_order
         and read_record(data, 0).timestamp_delta == 0
     ):
         # Almost all producers already write their records this way.
         return data, header.base_timestamp
-    return _renumbered(data, header)
+    return _rebased(data, header)
 
 
-def _renumbered(data: Buffer, header: BatchHeader) -> tuple[bytes, int]:
+def _rebased(data: Buffer, header: BatchHeader) -> tuple[bytes, int]:
     sent_base = header.base_timestamp
     fixed = header.max_timestamp if header.timestamp_type == LOG_APPEND_TIME else None
     base = None
