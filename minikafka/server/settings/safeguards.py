@@ -23,7 +23,8 @@ class Safeguard(NamedTuple):
     """A default that prevents a loss which Apache Kafka's default allows.
 
     Attributes:
-        key: The setting whose explicit value replaces the safeguard, on both programs.
+        key: The setting that the safeguard concerns. Without `applies`, an explicit value replaces
+            the safeguard, on both programs.
         loss: A clause that says what can happen without the safeguard.
         on_kafka: A sentence that says how to prevent that loss on Apache Kafka.
         role: The value in `process.roles` of the nodes that have the safeguard.
@@ -67,14 +68,33 @@ SAFEGUARDS: Final = (
     ),
     Safeguard(
         "errors.deadletterqueue.topic.name",
-        "a dead letter is dropped at once if its topic is unusable",
+        "a group can name an unusable topic, and a dead letter is dropped at once then",
         "Create each dead-letter topic before a group names it, and run the doctor.",
+        applies=lambda settings: True,
+    ),
+    Safeguard(
+        "share.isolation.level",
+        "a share group receives aborted records",
+        "Store share.isolation.level=read_committed in each share group.",
+        applies=lambda settings: True,
+    ),
+    Safeguard(
+        "compression.type",
+        "a compressed record with a wrong length is stored, and stops consumers",
+        "Give kafkajs a Buffer instead of a Uint8Array.",
+        applies=lambda settings: True,
+    ),
+    Safeguard(
+        "cleanup.policy",
+        "a topic that becomes compacted loses its records without a key at once",
+        "Copy those records to another topic before you turn on compaction.",
         applies=lambda settings: True,
     ),
 )
 
 #: The values that replace the declared defaults on a node that emulates Kafka.
 EMULATED_DEFAULTS: Final[Mapping[str, object]] = {BROKER_FLUSH_COUNT: LONG_MAX}
+EMULATED_GROUP_DEFAULTS: Final[Mapping[str, str]] = {"share.isolation.level": "read_uncommitted"}
 
 
 def flushes_late(configs: Mapping[str, str]) -> bool:

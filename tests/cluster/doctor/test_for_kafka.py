@@ -492,7 +492,12 @@ def test_a_safer_default_is_a_note_until_the_file_has_its_remedy(node: Node) -> 
     remedies |= {"log.retention.hours": "-1", "offsets.retention.minutes": "100000"}
     assert {"log.retention.ms", "offsets.retention.minutes"} < notes.keys()
     node.edit(remedies)
-    (note,) = node.report()["notes"]  # No setting makes Kafka retry a dead letter.
-    assert "dead letter is dropped" in note["problem"]
+    left = {each["subjects"][0] for each in node.report()["notes"]}
+    assert left == {  # No setting of the node gives Kafka these safeguards.
+        "errors.deadletterqueue.topic.name",
+        "share.isolation.level",
+        "compression.type",
+        "cleanup.policy",
+    }
     node.edit(dict.fromkeys(remedies) | {"minikafka.emulate.kafka": "true"})
     assert [each["code"] for each in node.report()["notes"]] == ["kafka-ignored"]

@@ -36,7 +36,7 @@ REFUSED = {
     "unterminated lz4": (UNKNOWN, Codec.LZ4, TWO, lambda body: compress(Codec.LZ4, body)[:-4]),
     "zlib as gzip": (UNKNOWN, Codec.GZIP, TWO, zlib.compress),
     "zstd window of 256 MiB": (UNKNOWN, Codec.ZSTD, TWO, partial(zstd_with_window, 28)),
-    "unset offset deltas": (UNKNOWN, Codec.SNAPPY, [record(), record()]),
+    "unset offset deltas": (INVALID, Codec.SNAPPY, [record(), record()]),
     "hidden future": (ErrorCode.INVALID_TIMESTAMP, Codec.GZIP, [record(), record(1, delta=10**8)]),
     "surplus bytes": (INVALID, Codec.GZIP, TWO, lambda body: gzip(body + b"\0")),
 }
