@@ -3,7 +3,7 @@
 A *statement* is a row of a table, or the prose of a section. A test names it by its first words,
 and quotes what the test shows::
 
-    @shows("With `acks=0` or `acks=1`, a failover", "Use `acks=all`")
+    @shows("With `acks=0`, a failover", "Use `acks=all`")
     def test_...
 
 The quotes of a row must together cover its last cell, so that no part of a remedy can change or

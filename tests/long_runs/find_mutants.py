@@ -20,6 +20,7 @@ from mutants import (
     combined_mutants,
     expiry_mutants,
     queue_mutants,
+    replica_mutants,
     transaction_mutants,
 )
 from mutants.mutant import SEEDS
@@ -35,7 +36,8 @@ FAMILIES = {
     "combined": combined_mutants.MUTANTS
     | address_mutants.MUTANTS
     | careless_mutants.MUTANTS
-    | expiry_mutants.MUTANTS,
+    | expiry_mutants.MUTANTS
+    | replica_mutants.MUTANTS,
 }
 MUTANTS = {
     f"{family}: {name}": each for family, found in FAMILIES.items() for name, each in found.items()

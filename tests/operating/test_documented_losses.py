@@ -69,7 +69,7 @@ def test_two_nodes_overwrite_each_others_records_through_different_mounts(tmp_pa
         assert (b"first." in data, b"second" in data) == (True, False)
 
 
-@shows("With `acks=0` or `acks=1`", "which is not aiokafka's default.")
+@shows("With `acks=0`, a failover", "which is not aiokafka's default.")
 @pytest.mark.parametrize("options", [{}, {"acks": "all"}])
 async def test_a_failover_loses_what_aiokafka_sends_by_default(options):
     async with Cluster(3, topics=["t"]) as kafka:

@@ -56,6 +56,12 @@ SAFEGUARDS: Final = (
         is_stored=True,
     ),
     Safeguard(
+        "acks",
+        "even a planned change of leader can lose records that were acknowledged with acks=1",
+        "Give every producer acks=all, which is not the default of aiokafka and sarama.",
+        applies=lambda settings: not flushes_late(settings.originals),
+    ),
+    Safeguard(
         "log.retention.ms",
         "records with old timestamps are deleted within minutes of their arrival",
         "Give each topic that has such records a retention.ms above their age.",

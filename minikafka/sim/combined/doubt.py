@@ -5,7 +5,8 @@ Its successor may have newer records, so it must not call their offsets out of r
 """
 
 import asyncio
-from contextlib import closing
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -22,18 +23,25 @@ async def isolate_leader(world: World, random: Random) -> None:
     leaders = [each for each in serving_replicas(world) if each.partition.is_leader]
     if not leaders:
         return
-    replica, network = pick(random, leaders), world.loop.network
-    node = world.cluster.nodes[replica.partition.node_id]
+    replica = pick(random, leaders)
+    async with isolated(world, replica.partition.node_id):
+        await _fetch_beyond_the_end(world, replica)
+
+
+@asynccontextmanager
+async def isolated(world: World, node_id: int) -> AsyncIterator[None]:
+    """Cut a broker off from all other nodes, and run the block once it must doubt itself."""
+    node, network = world.cluster.nodes[node_id], world.loop.network
     others = [each.machine.name for each in world.cluster.nodes.values() if each is not node]
     settings = node.settings
     # An active controller answers its own heartbeats until it resigns.
     wait_ms = 1.5 * settings.controller_quorum_fetch_timeout_ms + settings.broker_session_timeout_ms
-    world.log_event(f"{replica.name} is isolated")
+    world.log_event(f"{node.machine.name} is isolated")
     for other in others:
         network.cut(node.machine.name, other)
     try:
         await asyncio.sleep((wait_ms + 2 * settings.replica_fetch_wait_max_ms) / 1000)
-        await _fetch_beyond_the_end(world, replica)
+        yield
     finally:
         for other in others:
             network.heal(node.machine.name, other)

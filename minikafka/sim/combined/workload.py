@@ -29,6 +29,7 @@ from minikafka.sim.combined import (
     damage,
     failed_restart,
     file_actions,
+    leader_changes,
     lost_jobs,
     operations,
     probes,
@@ -55,6 +56,7 @@ BRANCHES: Final = (
     *operations.BRANCHES,
     *failed_restart.BRANCHES,
     *file_actions.BRANCHES,
+    *leader_changes.BRANCHES,
     *lost_jobs.BRANCHES,
     *returned_files.BRANCHES,
     *safeguards.BRANCHES,
@@ -222,6 +224,7 @@ def _make_parts(names: set[str], cluster: SimCluster) -> list[Part]:
         RestoredCluster(world),
         InvalidBatches(world),
         Neighbours(world),
+        leader_changes.LeaderChanges(world),
         safeguards.Safeguards(world),
     )
     return [world, *drawn, redeployments.ListenerChoice(world), probes.Probes(world), *checks]

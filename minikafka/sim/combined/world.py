@@ -111,6 +111,11 @@ class World(Part):
         """Whether the nodes have Kafka's defaults, and may therefore lose what Kafka loses."""
         return self.cluster.parameters.settings.get(EMULATE_KAFKA) == "true"
 
+    def judge_safeguard(self, subject: str, guarantee: str, *, is_kept: bool) -> None:
+        """Require a guarantee that only nodes which emulate Kafka may break."""
+        self.findings.reach(f"{subject} {'kept' if is_kept else 'lost'}")
+        self.findings.require(is_kept or self.emulates_kafka, guarantee, f"a {subject} is lost")
+
     @property
     def suspects(self) -> set[int]:
         """The brokers that have a reason to report damage."""

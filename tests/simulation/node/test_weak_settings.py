@@ -42,7 +42,7 @@ def test_the_page_lists_every_safeguard():
         ({"log.flush.interval.ms": "1000"}, "1", None, None),
         ({COUNT: "100"}, "100", f"{COUNT} is 100, so a power failure can lose", "weak-flushing"),
         (EMULATE, NEVER, "defaults, with which a power failure can lose", "emulates-kafka"),
-        (EMULATE | {COUNT: "1"}, "1", "defaults, with which records with old", "emulates-kafka"),
+        (EMULATE | {COUNT: "1"}, "1", "defaults, with which even a planned", "emulates-kafka"),
     ],
 )
 @simulated(1)

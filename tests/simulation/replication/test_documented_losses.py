@@ -142,14 +142,14 @@ async def test_a_leader_that_was_alone_in_sync_needs_eligible_replicas(world, le
     assert await world.stored() == OLD + NEW * level
 
 
-@shows("With `acks=0` or `acks=1`", "Use `acks=all`")
+@shows("With `acks=0`, a failover", "Use `acks=all`")
 @pytest.mark.parametrize("acks", [0, 1, "all"])
 @simulated("1+3", SAFE | {"replica.lag.time.max.ms": "30000"})
 async def test_a_failover_loses_what_only_the_leader_had(world, acks):
     await begin(world)
     cut_followers(world, lambda *ends: world.network.cut(*ends, lose=True))
     writing = asyncio.ensure_future(write(world, NEW, acks=acks))
-    await asyncio.sleep(1)
+    await asyncio.sleep(2)
     assert writing.done() == (acks != "all")
     await kill(world, 1)
     await writing

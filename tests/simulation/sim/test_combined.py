@@ -20,7 +20,7 @@ from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.sim import __main__ as program
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, ClusterOutcome
 from minikafka.sim.cluster.watcher import partitions_of
-from minikafka.sim.combined import audit, readers, workload
+from minikafka.sim.combined import audit, leader_changes, readers, workload
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import FAULTS, PARTS, THEMES
 from minikafka.sim.combined.ledger import ID_HEADER
@@ -183,6 +183,13 @@ def test_only_nodes_that_emulate_kafka_lose_letters_and_offsets(more: str, outco
     run = run_only(0, "1", f"safeguards, producers expire{more}")
     assert run.violations == []
     assert {f"late dead letter {outcome}", f"paused offset {outcome}"} <= run.reached.keys()
+
+
+@pytest.mark.parametrize(("more", "outcome"), [(", fsync", "kept"), ("", "lost")])
+def test_only_nodes_that_emulate_kafka_lose_at_a_change_of_leader(more: str, outcome: str) -> None:
+    run = run_only(0, "3", f"safeguards, producers expire{more}")
+    assert run.violations == []
+    assert {each for each in leader_changes.BRANCHES if outcome in each} <= run.reached.keys()
 
 
 def test_one_more_part_or_fault_changes_no_other_choice() -> None:

@@ -180,7 +180,8 @@ ACKS: Final = Scene(
     lambda _: 4,
     (
         "With acks=1, an acknowledgement means only that the leader has the record. If the leader "
-        "fails before a follower has fetched it, the record is lost and nobody is told.",
+        "fails before a follower has fetched it, the record is lost and nobody is told. This "
+        "cluster emulates Kafka. By default, minikafka first waits a second for the followers.",
         "With acks=all, the producer keeps each record until it is committed, and resends it to "
         "the new leader. That costs one round trip to the followers. Combine it with three "
         "replicas and min.insync.replicas=2.",

@@ -98,6 +98,7 @@ TWO_LEADERS: Final = Scene(
         "new leader, which no longer fetches from it.",
         "With acks=all, an acknowledged record is on every replica in the ISR, so the new leader "
         "has it. The producer resends any other record, or reports an error. With acks=1, the old "
-        "leader acknowledges records that it will later truncate.",
+        "leader acknowledges records that it will later truncate. This cluster emulates Kafka. By "
+        "default, minikafka stops that after half a session.",
     ),
 )
