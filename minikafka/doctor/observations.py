@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -140,8 +140,7 @@ class ClusterState(NamedTuple):
     lists the partitions whose records have all been deleted. `own_min_isr` has each node's static
     `min.insync.replicas`, and `stored_min_isr` is the cluster-wide dynamic value.
     `leaders_without_log` has the partitions whose leader reports no log, with that broker's id.
-    `weakly_flushed` has the topics that set their own `flush.messages` above 1, and
-    `own_retention` has those that set their own `retention.ms`.
+    `weakly_flushed` has the topics that set their own `flush.messages` above 1.
     """
 
     wall_ms: int
@@ -161,7 +160,6 @@ class ClusterState(NamedTuple):
     stored_min_isr: int | None = None
     leaders_without_log: Mapping[TopicPartition, int] = {}
     weakly_flushed: Sequence[str] = ()
-    own_retention: Collection[str] = ()
 
 
 class OpenTransaction(NamedTuple):

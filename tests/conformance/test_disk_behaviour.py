@@ -436,3 +436,14 @@ async def test_error_of_a_cancelled_flush_is_not_lost(disk_root: DiskRoot, by_pa
     disk.rename(f"{root}/log", f"{root}/moved")
     with pytest.raises(OSError, match="written data may be lost"):
         disk.require_no_lost_write(f"{root}/moved")
+
+
+def test_trimming_keeps_the_time_that_was_set(disk_root: DiskRoot) -> None:
+    path = f"{disk_root.root}/a"
+    file = disk_root.disk.open(path)
+    file.append((b"12",))
+    file.reserve(10)
+    file.set_modified(1_600_000_000_000)
+    file.trim()
+    status = disk_root.disk.stat(path)
+    assert (status.size, status.modified_ms) == (2, 1_600_000_000_000)

@@ -2,17 +2,29 @@
 
 import pytest
 from mutants.combined_mutants import mutant, never_doubt
-from mutants.expiry_mutants import SAFEGUARDS
+from mutants.expiry_mutants import SAFEGUARDS, age_imports_by_their_timestamps
 
+from minikafka.server.replication.follower import fetcher
 from minikafka.server.replication.partition import Partition
-from minikafka.sim.combined.leader_changes import HANDS_OVER, REFUSES_ACKS_1
+from minikafka.sim.combined.audit import NOT_DELETED
+from minikafka.sim.combined.leader_changes import HANDS_OVER, NOT_RENEWED, REFUSES_ACKS_1
 
 
 def acknowledge_without_the_followers(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Partition, "delays_acks_1", lambda *_: False)
 
 
+def renew_copies(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(fetcher, "backdate_copies", lambda *_: None)
+
+
 MUTANTS = {
+    "short retention ignores arrivals": mutant(
+        age_imports_by_their_timestamps,
+        "writer, auditor, old timestamps, retention, fsync",
+        NOT_DELETED,
+    ),
+    "move renews the retention": mutant(renew_copies, SAFEGUARDS, NOT_RENEWED, topology="3"),
     "handover loses acks=1": mutant(
         acknowledge_without_the_followers, SAFEGUARDS, HANDS_OVER, topology="3"
     ),

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -51,6 +52,13 @@ async def write_old_events(cluster: RunningCluster, count: int) -> None:
     async with Producer(cluster.bootstrap, delivery_timeout_ms=5000) as producer:
         for _ in range(count):
             await producer.send("events", bytes(500_000), timestamp_ms=yesterday_ms)
+
+
+def date_events_yesterday(cluster: RunningCluster) -> None:
+    """Make the events arrive at their timestamps, because retention spares a recent import."""
+    for node in cluster.nodes:
+        for segment in node.log_dir.glob("events-0/*.log"):
+            os.utime(segment, (time.time() - 86_400,) * 2)
 
 
 async def read_orders(cluster: RunningCluster, group: str, count: int) -> list[bytes | None]:
@@ -109,6 +117,7 @@ async def test_full_nodes_restart_and_recover_with_the_doctors_advice(
         remedy = found(await examine(cluster.bootstrap), "disk-full").remedy
         (line,) = (each for each in re.findall("`(.*?)`", remedy) if advice in each)
         assert f"`{line}`" in MANUAL.read_text()
+        date_events_yesterday(cluster)
         done = run(cluster, line)
         assert done.returncode == 0, done.stderr
         async with Producer(cluster.bootstrap, delivery_timeout_ms=30_000) as producer:

@@ -53,7 +53,8 @@ async def hours(cluster):
         "log.retention.check.interval.ms": 1000,
         "log.flush.start.offset.checkpoint.interval.ms": 1000,
     },
-    given={"log.initial.task.delay.ms": 100},
+    # By default, minikafka would count from the arrival of the probe's backdated records.
+    given={"log.initial.task.delay.ms": 100, "minikafka.emulate.kafka": "true"},
 )
 async def retention(cluster):
     await cluster.create_topic()

@@ -95,11 +95,11 @@ async def retention_by_size(cluster):
     await cluster.until(lambda: not cluster.files(".deleted"), 3)
 
 
-@probe({"log.retention.ms": 100_000}, given=RETENTION)
+@probe({"log.retention.ms": 2000}, given=RETENTION)
 async def retention_by_time(cluster):
     await cluster.create_topic()
     with cluster.takes(1.9):
-        await cluster.produce(age_s=98)
+        await cluster.produce()
         await cluster.until(lambda: not cluster.log(), 3)
 
 

@@ -55,7 +55,7 @@ def _ways_to_delete(state: ClusterState, sizes: Counter[str]) -> str:
         retention_ms = int(configs.get("retention.ms", -1))
         shorter_ms = 3_600_000 if retention_ms < 0 else min(retention_ms // 2, 3_600_000)
         ways += [
-            f"its segments that are older than {duration(shorter_ms)} with "
+            f"its segments that were written over {duration(shorter_ms)} ago with "
             f"{set_config(topic, 'retention.ms', shorter_ms)}",
             f"all its records with {command('topics', 'delete-records', topic)}",
         ]

@@ -8,7 +8,6 @@ from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.disks import judge_brokers_disks
 from minikafka.doctor.judging.wording import command, duration, named, set_config
 from minikafka.doctor.observations import ClusterState, RecordTimes
-from minikafka.server.settings.keys.topic import TopicKeys
 from minikafka.server.settings.safeguards import EMULATE_KAFKA
 from minikafka.text.wording import size_text
 
@@ -239,7 +238,7 @@ def _past_times(state: ClusterState, topics: list[_Topic], now_ms: int) -> Itera
     for found in filter(None, (_where(expired, lambda t: t.name not in imports), imports)):
         topic = _first(found)
         fate = (
-            "are deleted a week after they were written"
+            f"are deleted {duration(topic.retention_ms)} after they were written"
             if _keeps_imports(state, topic)
             else "are deleted within minutes of being written"
         )
@@ -261,12 +260,8 @@ def _keeps_imports(state: ClusterState, topic: _Topic) -> bool:
     """Return whether the brokers age a topic's expired segments from their arrival."""
     # For Kafka and earlier releases, this setting has no value.
     emulations = {each.get(EMULATE_KAFKA) for each in state.broker_configs.values()}
-    return (
-        emulations == {"false"}
-        and topic.retention_ms == TopicKeys.retention_ms.default
-        and topic.name not in state.own_retention
-        and "compact" not in state.topic_configs[topic.name]["cleanup.policy"]
-    )
+    policy = state.topic_configs[topic.name]["cleanup.policy"]
+    return emulations == {"false"} and "compact" not in policy
 
 
 def _emptied(state: ClusterState, topics: list[_Topic]) -> Iterator[Finding]:

@@ -117,7 +117,6 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
         stored_min_isr=max(stored_min_isr.values(), default=None),
         leaders_without_log=without_log,
         weakly_flushed=[name for name, each in of_topics.items() if _sets_weak_flushing(each)],
-        own_retention={name for name, each in of_topics.items() if _own(each, "retention.ms")},
     )
 
 
@@ -171,13 +170,9 @@ def _broker_values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
 
 
 def _sets_weak_flushing(configs: Mapping[str, ConfigEntry]) -> bool:
-    return _own(configs, TOPIC_FLUSH_COUNT) is not None and flushes_late(_values(configs))
-
-
-def _own(configs: Mapping[str, ConfigEntry], key: str) -> str | None:
-    """Return the value that a topic sets for `key`, or None if the topic inherits it."""
-    entry = configs.get(key)
-    return entry.value if entry and entry.source is ConfigSource.DYNAMIC_TOPIC_CONFIG else None
+    entry = configs.get(TOPIC_FLUSH_COUNT)
+    is_own = entry is not None and entry.source is ConfigSource.DYNAMIC_TOPIC_CONFIG
+    return is_own and flushes_late(_values(configs))
 
 
 def _min_isr_from(

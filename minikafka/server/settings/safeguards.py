@@ -65,7 +65,7 @@ SAFEGUARDS: Final = (
         "log.retention.ms",
         "records with old timestamps are deleted within minutes of their arrival",
         "Give each topic that has such records a retention.ms above their age.",
-        applies=lambda settings: settings.log_retention_ms == TopicKeys.retention_ms.default,
+        applies=lambda settings: settings.log_retention_ms >= 0,
     ),
     Safeguard(
         "offsets.retention.minutes",

@@ -41,6 +41,7 @@ from minikafka.sim.cluster.watcher import directories_of, partitions_of, replica
 from minikafka.sim.combined.damage import UNREADABLE
 from minikafka.sim.combined.ledger import COPIES, Entry
 from minikafka.sim.combined.world import INTACT, NO_FALSE_ALARM, World
+from minikafka.sim.combined.writers import OLD_AGE_MS
 from minikafka.sim.runner import Part, Patches
 from minikafka.sim.transactions.client import Call, ProtocolClient
 from minikafka_client.aborted_transactions import AbortedTransactions
@@ -131,21 +132,32 @@ class Replica:
         settings = self.partition.log.settings
         if settings.retention_bytes >= 0:
             return  # The ledger does not know how large the leader's log was.
-        expired_ms = world.loop.outside.machine.wall_ms() - settings.retention_ms
-        if self._keeps_imports():
-            expired_ms = -1  # No run lasts for the week that starts when a record arrives.
+        now_ms = world.loop.outside.machine.wall_ms()
+        expired_ms, import_ms = now_ms - settings.retention_ms, now_ms - OLD_AGE_MS // 2
+        delay_ms = self._arrival_delay_ms(import_ms)
+
+        def aged_from(entry: Entry) -> int:
+            timestamp = entry.record.timestamp
+            return timestamp + delay_ms if timestamp < import_ms else timestamp
+
         gone = [log.entries[at] for at in range(log.deletion_asked, start) if at in log.entries]
-        recent = [entry for entry in gone if entry.record.timestamp > expired_ms]
+        recent = [entry for entry in gone if aged_from(entry) > expired_ms]
         if lost := list(filter(world.ledger.survives_compaction, recent)):
             world.findings.violate(NOT_DELETED, f"{self.name} has lost {lost[:3]}")
 
-    def _keeps_imports(self) -> bool:
-        cluster, topic = self._world.cluster, self.partition.topic
-        return (
-            not self._world.emulates_kafka
-            and "retention.ms" not in self._world.image.topic_configs(topic)
-            and self.partition.topic_id not in cluster.partitions.ever_compacted
+    def _arrival_delay_ms(self, import_ms: int) -> int:
+        """Return how long after its timestamp a record older than `import_ms` begins to age."""
+        world, partitions = self._world, self._world.cluster.partitions
+        if world.emulates_kafka or self.partition.topic_id in partitions.ever_compacted:
+            return 0
+        # A copied segment ages from its largest timestamp if that is recent, as a marker's is, and
+        # a wrong clock spoils a file's time. Only the start of the run then limits the age.
+        is_exact = (
+            "follower clock" not in world.parts
+            and all(batch.values for batch in partitions.log(self.log.key).batches.values())
+            and all(entry.record.timestamp < import_ms for entry in self.log.entries.values())
         )
+        return OLD_AGE_MS if is_exact else OLD_AGE_MS - int(world.loop.now * 1000)
 
     def describe_pending_work(self) -> str:
         """Describe an unfinished move or an overdue compaction, or return "" if there is none.

@@ -19,16 +19,19 @@ from minikafka.sim.combined.safeguards import PART
 from minikafka.sim.combined.world import World
 from minikafka.sim.runner import Part
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
-from minikafka_client import Admin, NewTopic
+from minikafka_client import Admin, NewTopic, TopicPartition
+from minikafka_client.offsets import EARLIEST
 
 HANDS_OVER: Final = "a planned change of leader loses no record with acks=1"
 REFUSES_ACKS_1: Final = "an isolated leader stops acknowledging acks=1"
+NOT_RENEWED: Final = "a move does not renew the retention of a partition's records"
 BRANCHES: Final = tuple(
     f"{each} {end}"
     for each in ("record at a handover", "record in an isolation")
     for end in ("kept", "lost")
 )
 _WRITER_COUNT: Final = 3
+_RETENTION_S: Final = 4.0
 _TIMEOUT_MS: Final = 5_000
 """With this timeout, a leader waits longer for its followers than `ProtocolClient` waits for it."""
 
@@ -48,7 +51,7 @@ class LeaderChanges(Part):
 
     async def _change_leaders(self) -> None:
         with closing(ProtocolClient(self._world.cluster, "hasty")) as client:
-            for scene in (self._restart_a_leader, self._isolate_a_leader):
+            for scene in (self._restart_a_leader, self._isolate_a_leader, self._move_a_replica):
                 await self._until_recovered()
                 await scene(client)
         await self._until_recovered()
@@ -96,6 +99,26 @@ class LeaderChanges(Part):
             except KafkaError:
                 is_refused = True
         world.judge_safeguard("record in an isolation", REFUSES_ACKS_1, is_kept=is_refused)
+
+    async def _move_a_replica(self, client: ProtocolClient) -> None:
+        """Move a record shortly before it expires."""
+        world, where = self._world, TopicPartition("moved", 0)
+        if "wall jump" in world.parts or "follower clock" in world.parts:
+            return
+        source, target = world.brokers[:2]
+        configs = {"retention.ms": str(int(1000 * _RETENTION_S))}
+        await self._create(client, where.topic, [source], configs)
+        await asyncio.sleep(_RETENTION_S - 1)
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.alter_partition_reassignments({where: [target]})
+            await world.cluster.until(
+                RECOVERY_TIMEOUT_S,
+                lambda: "" if client.leader_of(Route(*where)) == target else "the move goes on",
+            )
+            settings = world.cluster.nodes[target].settings
+            await asyncio.sleep(1.5 + settings.log_retention_check_interval_ms / 1000)
+            start = (await admin.list_offsets({where: EARLIEST}))[where].offset
+        world.findings.require(start > 0, NOT_RENEWED, "the expired record is still stored")
 
     def _produce(
         self, topic: str, value: bytes, acks: int = 1, timeout_ms: int = _TIMEOUT_MS

@@ -19,7 +19,7 @@ EXPIRY_MS: Final = 1_000
 _KEYS: Final = (b"k0", b"k1", b"k2", b"\0\0\0\0", b"\0\0\0\1")
 """The keys that repeat. The last two equal the keys of transaction markers."""
 _LARGE_BYTES: Final = 140_000
-_OLD_AGE_MS: Final = 30 * 86_400_000
+OLD_AGE_MS: Final = 30 * 86_400_000
 """This exceeds the defaults of both `retention.ms` and `producer.id.expiration.ms`."""
 _COPY_PREFIX: Final = b"copy of "
 _COPY_TIMEOUT_MS: Final = 5_000
@@ -53,7 +53,7 @@ async def _write(
     unique_share = 0.3 if "many keys" in world.parts else 0.03
     max_bytes = _LARGE_BYTES if "large values" in world.parts else pick(random, (20, 180))
     is_old = "old timestamps" in world.parts
-    timestamp_ms = world.loop.outside.machine.wall_ms() - _OLD_AGE_MS if is_old else None
+    timestamp_ms = world.loop.outside.machine.wall_ms() - OLD_AGE_MS if is_old else None
     for _ in range(1 + int(random() * 4)):
         record_id = world.unique(name).encode()
         key = record_id if random() < unique_share else pick(random, _KEYS)

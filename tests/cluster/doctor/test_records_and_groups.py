@@ -79,7 +79,7 @@ async def test_internal_topics_with_too_many_replicas_are_reported(tmp_path: Pat
     [
         ({}, lambda now: [now + 40 * DAY_MS], "future-timestamps", "40 days in the future"),
         ({}, lambda now: [now * 1000], "future-timestamps", "looks like microseconds"),
-        (WEEK, lambda now: [now - 30 * DAY_MS], "expired-timestamps", "30 days old"),
+        (WEEK, lambda now: [now - 30 * DAY_MS], None, ""),
         (
             {"cleanup.policy": "compact,delete"},
             lambda now: [now - 30 * DAY_MS],
@@ -117,7 +117,7 @@ async def test_an_import_is_only_a_note_if_the_brokers_keep_it(tmp_path, emulate
         await write(node, "imported", now_ms() - 30 * DAY_MS)
         report = await examine(node.bootstrap)
     assert codes(report) == ["expired-timestamps"] * emulates
-    fate = "within minutes" if emulates else "a week after"
+    fate = "within minutes" if emulates else "7 days after"
     assert fate in found(report, "expired-timestamps").problem
 
 

@@ -40,6 +40,7 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
     settings = {
         "log.retention.check.interval.ms": "100",
         "log.initial.task.delay.ms": "100",  # Otherwise retention starts after 30 s.
+        "minikafka.emulate.kafka": "true",  # Otherwise old records age from their arrival.
     }
     with RunningBroker(tmp_path_factory.mktemp("configs"), settings) as running:
         yield running

@@ -27,7 +27,7 @@ from minikafka.server.settings.topic import TopicSettings
 )
 def test_effect(policy, key, value, words, deletes):
     now = {"cleanup.policy": policy, "retention.ms": "5000", "retention.bytes": "-1"}
-    found = list(effects(now, key, value, own=now))
+    found = list(effects(now, key, value))
     assert words in " ".join(each.text for each in found)
     assert any(each.deletes for each in found) == deletes
 
@@ -49,7 +49,7 @@ def test_imports_are_named_if_the_broker_stops_keeping_them(own, default_ms, pol
     own = own | {"cleanup.policy": policy}
     before, after = (TopicSettings.resolve(each, broker) for each in (own, own | {key: value}))
     now = {"retention.ms": default_ms, "retention.bytes": "-1"} | own
-    is_named = any("Imported" in each.text for each in effects(now, key, value, own))
+    is_named = any("Imported" in each.text for each in effects(now, key, value))
     assert is_named == (before.keeps_imports and not after.keeps_imports)
 
 
@@ -57,7 +57,7 @@ def test_imports_are_named_if_the_broker_stops_keeping_them(own, default_ms, pol
 @pytest.mark.parametrize("value", ["-", "-5", "1e3", "compac", "9" * 5000], ids=len)
 def test_an_invalid_value_promises_nothing(key, value):
     now = {"cleanup.policy": "delete", "retention.ms": "5000"}
-    assert not list(effects(now, key, value, own=now))
+    assert not list(effects(now, key, value))
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,8 @@ class Retention:
     ) -> None:
         self._topic, self._configs = topic, configs
         self._oldest_ms, self._free_bytes = -math.inf, math.inf
-        if "delete" in parse_list(configs.get("cleanup.policy", "delete") or ""):
+        self._policy = parse_list(configs.get("cleanup.policy", "delete") or "")
+        if "delete" in self._policy:
             limit_ms = LONG.parse(configs.get("retention.ms") or _DEFAULT_RETENTION_MS)
             if limit_ms >= 0 and configs.get("message.timestamp.type") != "LogAppendTime":
                 self._oldest_ms = now_ms - limit_ms
@@ -58,8 +59,8 @@ class Retention:
                 "not be read, so make sure that it is compacted or has a longer retention"
             )
         when = "within minutes"
-        if (key, limit) == ("retention.ms", _DEFAULT_RETENTION_MS):
-            when += ", or after a week if the topic inherits minikafka's default"
+        if key == "retention.ms" and "compact" not in self._policy:
+            when += ", or by minikafka's default once they have been stored for that long"
         return (
             f"{problem} than the {key} of {self._topic} ({limit}), so the brokers can delete "
             f"them {when}; raise that limit, and check the copy before you delete its source"
