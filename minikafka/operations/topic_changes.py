@@ -23,6 +23,10 @@ Brokers allow such a topic to be deleted or given more partitions, but its state
 """
 ALL_RECORDS: Final = -1
 """The special offset that deletes all records of a partition."""
+_DELETION_MAY_BE_UNDONE: Final = (
+    "the leader has deleted the records, but an absent broker still has them, and would serve them "
+    "again if it became the leader; repeat the deletion when that broker is back"
+)
 
 
 def ordinary_topic(name: str, action: str) -> str:
@@ -70,7 +74,12 @@ async def delete_records(
     """
 
     async def delete(each: TopicPartition, timeout_ms: float) -> int:
-        starts = await survey.admin.delete_records({each: before[each]}, timeout_ms=timeout_ms)
+        try:
+            starts = await survey.admin.delete_records({each: before[each]}, timeout_ms=timeout_ms)
+        except BrokerError as error:
+            if error.code is ErrorCode.BROKER_NOT_AVAILABLE:
+                raise BrokerError(error.code, error.where, _DELETION_MAY_BE_UNDONE) from error
+            raise
         return starts[each]
 
     leaders = await leaders_of(survey, before)

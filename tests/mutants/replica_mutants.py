@@ -4,10 +4,16 @@ import pytest
 from mutants.combined_mutants import mutant, never_doubt
 from mutants.expiry_mutants import SAFEGUARDS, age_imports_by_their_timestamps
 
+from minikafka.server.api.admin import records_deletion
 from minikafka.server.replication.follower import fetcher
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.combined.audit import NOT_DELETED
-from minikafka.sim.combined.leader_changes import HANDS_OVER, NOT_RENEWED, REFUSES_ACKS_1
+from minikafka.sim.combined.leader_changes import (
+    HANDS_OVER,
+    NOT_RENEWED,
+    REFUSES_ACKS_1,
+    STAYS_DELETED,
+)
 
 
 def acknowledge_without_the_followers(patch: pytest.MonkeyPatch) -> None:
@@ -18,7 +24,14 @@ def renew_copies(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(fetcher, "backdate_copies", lambda *_: None)
 
 
+def forget_eligible_replicas(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(records_deletion, "_unaware_candidates", lambda *_: [])
+
+
 MUTANTS = {
+    "deletion ignores an eligible replica": mutant(
+        forget_eligible_replicas, SAFEGUARDS, STAYS_DELETED, topology="3"
+    ),
     "short retention ignores arrivals": mutant(
         age_imports_by_their_timestamps,
         "writer, auditor, old timestamps, retention, fsync",

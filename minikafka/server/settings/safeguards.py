@@ -62,6 +62,12 @@ SAFEGUARDS: Final = (
         applies=lambda settings: not flushes_late(settings.originals),
     ),
     Safeguard(
+        "eligible.leader.replicas.version",
+        "deleted records can return if a replica was absent during their deletion",
+        "Delete records only while all replicas of their partitions are in sync.",
+        applies=lambda settings: True,
+    ),
+    Safeguard(
         "log.retention.ms",
         "records with old timestamps are deleted within minutes of their arrival",
         "Give each topic that has such records a retention.ms above their age.",

@@ -9,7 +9,7 @@ from contextlib import closing, suppress
 from itertools import count
 from typing import Final
 
-from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import produce
 from minikafka.records.builder import build_batch
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
@@ -19,15 +19,16 @@ from minikafka.sim.combined.safeguards import PART
 from minikafka.sim.combined.world import World
 from minikafka.sim.runner import Part
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
-from minikafka_client import Admin, NewTopic, TopicPartition
+from minikafka_client import Admin, BrokerError, NewTopic, TopicPartition
 from minikafka_client.offsets import EARLIEST
 
 HANDS_OVER: Final = "a planned change of leader loses no record with acks=1"
 REFUSES_ACKS_1: Final = "an isolated leader stops acknowledging acks=1"
 NOT_RENEWED: Final = "a move does not renew the retention of a partition's records"
+STAYS_DELETED: Final = "no deletion succeeds while an eligible leader replica has the records"
 BRANCHES: Final = tuple(
     f"{each} {end}"
-    for each in ("record at a handover", "record in an isolation")
+    for each in ("record at a handover", "record in an isolation", "deletion")
     for end in ("kept", "lost")
 )
 _WRITER_COUNT: Final = 3
@@ -51,7 +52,12 @@ class LeaderChanges(Part):
 
     async def _change_leaders(self) -> None:
         with closing(ProtocolClient(self._world.cluster, "hasty")) as client:
-            for scene in (self._restart_a_leader, self._isolate_a_leader, self._move_a_replica):
+            for scene in (
+                self._restart_a_leader,
+                self._isolate_a_leader,
+                self._delete_behind_a_replica,
+                self._move_a_replica,
+            ):
                 await self._until_recovered()
                 await scene(client)
         await self._until_recovered()
@@ -99,6 +105,27 @@ class LeaderChanges(Part):
             except KafkaError:
                 is_refused = True
         world.judge_safeguard("record in an isolation", REFUSES_ACKS_1, is_kept=is_refused)
+
+    async def _delete_behind_a_replica(self, client: ProtocolClient) -> None:
+        """Delete a record while the follower is away, and again when it is back."""
+        world, where, is_reported = self._world, TopicPartition("deletion", 0), False
+        await self._create(client, where.topic, world.brokers[:2], {"min.insync.replicas": "2"})
+        (follower,) = set(world.brokers[:2]) - {client.leader_of(Route(*where))}
+        # The operator's client must not wait for the broker that is stopped.
+        bootstrap = world.cluster.nodes[client.leader_of(Route(*where))].address
+        async with Admin(bootstrap) as admin:
+            async with stopped(world, [follower]):
+                is_eligible = follower in world.image.topics[where.topic].partitions[0].elr
+                try:
+                    await admin.delete_records({where: 1})
+                except BrokerError as error:
+                    if error.code is not ErrorCode.BROKER_NOT_AVAILABLE:
+                        raise
+                    is_reported = True
+            await self._until_recovered()
+            await admin.delete_records({where: 1})
+        if is_eligible:
+            world.judge_safeguard("deletion", STAYS_DELETED, is_kept=is_reported)
 
     async def _move_a_replica(self, client: ProtocolClient) -> None:
         """Move a record shortly before it expires."""

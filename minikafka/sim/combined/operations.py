@@ -57,10 +57,11 @@ async def delete_records(world: World, random: Random) -> None:
         await admin.delete_records({where: offset})
     world.log_event(f"{log.name} is deleted below offset {offset}")
     world.findings.reach("records deleted")
-    # As in Kafka, the leader does not wait for a fenced replica, which may become the leader
-    # before a fetch response has told it the new start.
+    # The leader does not wait for a fenced replica, which may become the leader before a fetch
+    # response has told it the new start. It reports only one that is eligible, unlike Kafka.
     partition = world.image.topics[where.topic].partitions[where.partition]
-    if len(partition.isr) == len(partition.replicas):
+    eligible = () if world.emulates_kafka else partition.elr
+    if {*partition.isr, *eligible} == {*partition.replicas}:
         log.deletion_confirmed = max(log.deletion_confirmed, offset)
 
 

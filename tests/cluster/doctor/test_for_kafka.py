@@ -494,6 +494,7 @@ def test_a_safer_default_is_a_note_until_the_file_has_its_remedy(node: Node) -> 
     node.edit(remedies)
     left = {each["subjects"][0] for each in node.report()["notes"]}
     assert left == {  # No setting of the node gives Kafka these safeguards.
+        "eligible.leader.replicas.version",
         "errors.deadletterqueue.topic.name",
         "share.isolation.level",
         "compression.type",
