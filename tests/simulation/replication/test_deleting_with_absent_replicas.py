@@ -16,8 +16,6 @@ from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import run
 from simulation.tools.test_unclean_elections import partition, start
 
-pytestmark = pytest.mark.usefixtures("quiet")
-
 DELETE = "topics delete-records t"
 
 

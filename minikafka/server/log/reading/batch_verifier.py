@@ -1,8 +1,9 @@
-"""Verifies the data that already existed when a log was opened, before serving it to clients.
+"""Verifies stored data before serving it to clients.
 
 A batch's CRC does not cover its base offset or leader epoch. However, offsets increase from batch
 to batch, and the leader epoch cache knows each epoch. On a mismatch, the segment is marked as
-damaged and the read fails. Reads trust the data that this process wrote itself.
+damaged and the read fails. Reads trust the data that this process has written or verified, but only
+until the next regular retention check.
 """
 
 import weakref
@@ -66,7 +67,7 @@ class BatchVerifier:
         """Return how many of the `size` bytes at `start` precede the first batch with a wrong CRC.
 
         Raises `CorruptLogError` if that is the batch at `start`, or if `check_headers` would. Only
-        batches from an earlier run are verified, and each of them only once.
+        batches from before the last retention check or the start are verified, each of them once.
         """
         position, stop = start, min(start + size, segment.verified.preexisting_bytes)
         while (position := segment.verified.first_unverified(position)) < stop:
@@ -179,9 +180,9 @@ def _accept_intact(segment: Segment, block: Block, run: _Run, required: int) -> 
 def verify_if_read_again(segment: Segment, position: int, size: int) -> Steps[None]:
     """Check the CRC of the first batch of a read if the previous read started at the same position.
 
-    The broker does not normally check CRCs when it serves data that it wrote itself, so clients are
-    the first to notice corruption of that data. A client that cannot get past a batch fetches it
-    again, which lets the broker detect and log the problem. Raises `CorruptLogError` if the CRC
+    The broker does not normally check CRCs when it serves data that it has just written, so clients
+    are the first to notice corruption of that data. A client that cannot get past a batch fetches
+    it again, which lets the broker detect and log the problem. Raises `CorruptLogError` if the CRC
     does not match.
     """
     is_repeated, segment.verified.last_read = segment.verified.last_read == position, position

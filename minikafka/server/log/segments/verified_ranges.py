@@ -8,9 +8,9 @@ _RANGES_MAX = 64
 class VerifiedRanges:
     """The verified byte ranges of one segment, whose starts and ends alternate in `bounds`.
 
-    Only the first `preexisting_bytes` need verification, because this process wrote the rest.
-    `last_read` is where the latest read started, and `last_rechecked` is the position of the batch
-    that was last verified because it was read twice.
+    Only the first `preexisting_bytes` need verification, because this process has written the rest
+    since the last retention check. `last_read` is where the latest read started, and
+    `last_rechecked` is the position of the batch that was last verified because it was read twice.
     """
 
     __slots__ = ("bounds", "last_read", "last_rechecked", "preexisting_bytes")
