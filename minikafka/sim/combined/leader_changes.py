@@ -1,7 +1,8 @@
-"""Changes a partition's leader in the ways in which Apache Kafka's defaults lose records.
+"""Restarts, isolates and moves replicas in the ways in which Apache Kafka's defaults lose records.
 
-These losses are allowed only on nodes that emulate Kafka (docs/reference/emulating-kafka.md). The
-part runs when the faults are over, so the followers are healthy.
+These losses are allowed only on nodes that emulate Kafka (docs/reference/emulating-kafka.md). A
+move must not renew the retention on any node. The part runs when the faults are over, so the
+followers are healthy.
 """
 
 import asyncio
@@ -9,7 +10,7 @@ from contextlib import closing, suppress
 from itertools import count
 from typing import Final
 
-from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages import produce
 from minikafka.records.builder import build_batch
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
@@ -19,7 +20,7 @@ from minikafka.sim.combined.safeguards import PART
 from minikafka.sim.combined.world import World
 from minikafka.sim.runner import Part
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
-from minikafka_client import Admin, BrokerError, NewTopic, TopicPartition
+from minikafka_client import Admin, ClientError, NewTopic, TopicPartition
 from minikafka_client.offsets import EARLIEST
 
 HANDS_OVER: Final = "a planned change of leader loses no record with acks=1"
@@ -117,10 +118,8 @@ class LeaderChanges(Part):
             async with stopped(world, [follower]):
                 is_eligible = follower in world.image.topics[where.topic].partitions[0].elr
                 try:
-                    await admin.delete_records({where: 1})
-                except BrokerError as error:
-                    if error.code is not ErrorCode.BROKER_NOT_AVAILABLE:
-                        raise
+                    await admin.delete_records({where: 1}, timeout_ms=_TIMEOUT_MS)
+                except ClientError:
                     is_reported = True
             await self._until_recovered()
             await admin.delete_records({where: 1})
@@ -130,8 +129,6 @@ class LeaderChanges(Part):
     async def _move_a_replica(self, client: ProtocolClient) -> None:
         """Move a record shortly before it expires."""
         world, where = self._world, TopicPartition("moved", 0)
-        if "wall jump" in world.parts or "follower clock" in world.parts:
-            return
         source, target = world.brokers[:2]
         configs = {"retention.ms": str(int(1000 * _RETENTION_S))}
         await self._create(client, where.topic, [source], configs)

@@ -87,7 +87,8 @@ def test_short_outage_of_a_proxy_before_the_leader_loses_no_record(monkeypatch, 
         bootstrap = scene.cluster.bootstrap
         async with Admin(bootstrap) as admin:
             replicas = [scene.broker_id, scene.other_id]
-            await admin.create_topic(NewTopic("t", assignments={0: replicas}))
+            configs = {"flush.messages": "2"}  # Otherwise acks=1 would wait for the follower.
+            await admin.create_topic(NewTopic("t", assignments={0: replicas}, configs=configs))
         async with Producer(bootstrap, acks=1, enable_idempotence=False) as producer:
             await producer.send("t", b"before")
             await asyncio.sleep(1)

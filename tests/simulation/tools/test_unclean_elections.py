@@ -138,6 +138,8 @@ async def test_running_replica_that_is_ahead_keeps_its_records(world, remedy, tm
 async def test_later_epoch_beats_a_longer_and_larger_log(world, order, tmp_path):
     await world.create([2, 3, 1])
     await write(world, b"common")
+    # Otherwise acks=1 would wait for the followers until they are fenced.
+    await run(world, "configs alter topic t --set flush.messages=2")
     for follower in world.nodes[1], world.nodes[3]:
         follower.machine.pause()
     await asyncio.sleep(0.6)
