@@ -5,7 +5,7 @@ from mutants.combined_mutants import mutant, never_doubt
 from mutants.expiry_mutants import SAFEGUARDS, age_imports_by_their_timestamps
 
 from minikafka.server.api.admin import records_deletion
-from minikafka.server.replication.follower import fetcher
+from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.combined.audit import NOT_DELETED
 from minikafka.sim.combined.leader_changes import (
@@ -21,7 +21,7 @@ def acknowledge_without_the_followers(patch: pytest.MonkeyPatch) -> None:
 
 
 def renew_copies(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(fetcher, "backdate_copies", lambda *_: None)
+    patch.setattr(PartitionLog, "backdate_copies", lambda *_: None)
 
 
 def forget_eligible_replicas(patch: pytest.MonkeyPatch) -> None:

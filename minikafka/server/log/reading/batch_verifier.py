@@ -30,7 +30,9 @@ from minikafka.server.log.log_state import LogState
 from minikafka.server.log.segments.empty_markers import note_empty_markers
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.segments.verified_ranges import VerifiedRanges
 
+_SEGMENTS_PER_STEP = 1000
 _MINIMUM_LENGTH = HEADER_BYTES - LOG_OVERHEAD_BYTES
 _unpack_checked = Struct(">qiibI2xi30xi").unpack_from
 """Decodes the base offset, length, leader epoch, magic, CRC, last offset delta and record count."""
@@ -62,6 +64,14 @@ class BatchVerifier:
     def end_offset(self, segment: Segment) -> int:
         """Return the offset below which all batches of `segment` must lie."""
         return self._segments.end_offset(segment, self._log.log_end_offset)
+
+    def forget(self) -> Steps[None]:
+        """Treat all stored batches as unverified, including those that this process wrote."""
+        self._segments.recent_positions.clear()  # A read at one of those checks no CRC.
+        for count, segment in enumerate(self._segments.all, 1):
+            segment.verified = VerifiedRanges(segment.size)
+            if count % _SEGMENTS_PER_STEP == 0:
+                yield
 
     def intact_size(self, segment: Segment, start: int, size: int) -> Steps[int]:
         """Return how many of the `size` bytes at `start` precede the first batch with a wrong CRC.
