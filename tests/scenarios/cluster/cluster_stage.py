@@ -44,9 +44,10 @@ _OPTIONS: Any = {
 
 
 def fault_free_parameters(topology: str) -> ClusterParameters:
-    """Return parameters without faults, with default settings except for shorter timeouts."""
+    """Return parameters without faults, with Kafka's defaults except for shorter timeouts."""
     parameters = random_parameters(Random("calm").random, topology, ())
     settings = {
+        "minikafka.emulate.kafka": "true",  # The transcripts show what acks=1 means in Kafka.
         "broker.session.timeout.ms": "3000",
         "broker.heartbeat.interval.ms": "500",
         "replica.lag.time.max.ms": "2000",
