@@ -1,7 +1,7 @@
 """Says what a change of one topic config does to the topic's records."""
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from minikafka.server.settings.kinds import parse_list
@@ -9,7 +9,6 @@ from minikafka.server.settings.kinds import parse_list
 _POLICY: Final = "cleanup.policy"
 _AGE: Final = "retention.ms"
 _LIMITS: Final = (_AGE, "retention.bytes")
-_WEEK_MS: Final = "604800000"
 _NEEDED_POLICY: Final = {
     **dict.fromkeys(_LIMITS, "delete"),
     "delete.retention.ms": "compact",
@@ -35,14 +34,12 @@ _IMPORTS: Final = Effect(
 )
 
 
-def effects(now: _Values, key: str, value: str | None, own: Collection[str]) -> Iterator[Effect]:
+def effects(now: _Values, key: str, value: str | None) -> Iterator[Effect]:
     """Yield the consequences of giving `key` a new value, which is None if it is unknown.
 
-    `now` holds the topic's current configs, and `own` names those that it does not inherit.
+    `now` holds the topic's current configs.
     """
     policy = set(parse_list(now[_POLICY] or ""))
-    # See docs/operating/retention.md#importing-old-records.
-    keeps_imports = policy == {"delete"} and now[_AGE] == _WEEK_MS and _AGE not in own
     if key in _NEEDED_POLICY and _NEEDED_POLICY[key] not in policy:
         yield Effect(
             f"This has no effect and deletes nothing, because the topic's {_POLICY} does not "
@@ -55,13 +52,14 @@ def effects(now: _Values, key: str, value: str | None, own: Collection[str]) -> 
             yield Effect("The console cannot read the default, which may delete records.", True)
     elif key == _POLICY and (new := set(parse_list(value))) <= {"compact", "delete"}:
         yield from _of_policy(now, policy, new)
-        if keeps_imports and new > policy:
+        # See docs/operating/retention.md#importing-old-records.
+        if policy == {"delete"} and new > policy and int(now[_AGE] or -1) >= 0:
             yield _IMPORTS
     elif key in _LIMITS and re.fullmatch(r"-1|\+?[0-9]{1,19}", value.strip()):
-        yield _of_limit(key, int(now[key] or -1), int(value), keeps_imports)
+        yield _of_limit(key, int(now[key] or -1), int(value))
 
 
-def _of_limit(key: str, old: int, new: int, keeps_imports: bool) -> Effect:
+def _of_limit(key: str, old: int, new: int) -> Effect:
     is_age = key == _AGE
     if new < 0:
         return Effect(f"Records will not be deleted for their {'age' if is_age else 'total size'}.")
@@ -72,8 +70,6 @@ def _of_limit(key: str, old: int, new: int, keeps_imports: bool) -> Effect:
             "unread.",
             True,
         )
-    if is_age and keeps_imports:
-        return _IMPORTS
     return Effect("The limit does not shrink, so this deletes no further records.")
 
 

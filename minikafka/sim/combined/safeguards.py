@@ -166,9 +166,7 @@ class Safeguards(Part):
                 next_offset, client.unanswered = offset + 1, 0
 
     def _judge(self, subject: str, guarantee: str, *, is_kept: bool) -> None:
-        findings = self._world.findings
-        findings.reach(f"{subject} {'kept' if is_kept else 'lost'}")
-        findings.require(is_kept or self._world.emulates_kafka, guarantee, f"a {subject} is lost")
+        self._world.judge_safeguard(subject, guarantee, is_kept=is_kept)
 
 
 def _produce(topic: str, batch: bytes) -> Call:

@@ -33,13 +33,14 @@ async def write_aged(world, days):
     await write(world, b"old", timestamp_ms=world.nodes[0].machine.wall_ms() - days * DAY_MS)
 
 
-@pytest.mark.parametrize(("age_days", "last_day"), [(30, 6), (5, 1)])
+@pytest.mark.parametrize("age_days", [30, 5])
+@pytest.mark.parametrize(("config", "last_day"), [("", 6), (f"retention.ms={10 * DAY_MS}", 9)])
 @simulated(1, CHECKS)
-async def test_only_a_segment_that_arrives_expired_ages_from_its_arrival(world, age_days, last_day):
-    await create(world, "")
+async def test_an_old_record_ages_from_its_arrival(world, age_days, config, last_day):
+    await create(world, config)
     await write_aged(world, age_days)
     await go_to_day(world, last_day)
-    await restart_with(world, {"log.retention.hours": "168"})  # This is still the default week.
+    await restart_with(world, {})
     await asyncio.sleep(4)
     assert await world.stored() == [b"old"]
     await go_to_day(world, last_day + 1)
@@ -50,8 +51,6 @@ async def test_only_a_segment_that_arrives_expired_ages_from_its_arrival(world, 
     ("settings", "config"),
     [
         (EMULATE, ""),
-        ({"log.retention.hours": "100"}, ""),
-        ({}, f"retention.ms={7 * DAY_MS}"),
         ({}, "retention.bytes=0"),
         ({}, "cleanup.policy=compact,delete"),
     ],

@@ -179,6 +179,8 @@ async def test_older_metadata_deletes_old_records_and_drops_new_ones(world, is_o
         metadata = {path: data for path, data in backup.items() if METADATA in path}
         rest = {path: data for path, data in node.copy_files().items() if METADATA not in path}
         node.replace_files(rest | metadata)
+    ((path, _),) = node.segments("t-1")
+    node.disk.names.file(path).modified_ms = old_ms  # The record has also arrived long ago.
     await world.start()
     await write(world, b"new", partition=0)
     await asyncio.sleep(40)
@@ -302,7 +304,9 @@ async def test_a_clock_that_is_ahead_deletes_early(world, ahead_s):
 @simulated(1, RETENTION)
 async def test_an_old_timestamp_deletes_early(world, kind):
     await world.create([1])
+    await run(world, "configs alter topic t --set cleanup.policy=compact,delete")
     await run(world, f"configs alter topic t --set message.timestamp.type={kind}")
-    await write(world, b"old", timestamp_ms=world.nodes[0].machine.wall_ms() - 2000 * HOUR_S)
+    old_ms = world.nodes[0].machine.wall_ms() - 2000 * HOUR_S
+    await write(world, b"old", key=b"key", timestamp_ms=old_ms)
     await asyncio.sleep(40)
     assert await world.stored() == [b"old"] * (kind == "LogAppendTime")

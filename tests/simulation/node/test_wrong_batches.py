@@ -17,7 +17,7 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.records.batch import walk
 from minikafka.runtime.clock import WallClock
-from minikafka_client import Admin, CorruptData, NewTopic, ResourceType
+from minikafka_client import Admin, CorruptData, NewTopic, ResourceType, TopicPartition
 
 DAY_MS = 86_400_000
 COMPACTED = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "segment.ms": "1000"}
@@ -75,14 +75,19 @@ async def test_writing_the_key_again_replaces_a_record_with_a_wrong_length(world
     [(7 << 20, "CreateTime", 0), (5 << 20, "CreateTime", 2), (7 << 20, "LogAppendTime", 2)],
     ids=["unchecked", "within the limits", "LogAppendTime"],
 )
-@simulated(1, {"minikafka.memory.limit.bytes": str(64 << 20), "message.max.bytes": "8000000"})
+@simulated(3, {"minikafka.memory.limit.bytes": str(64 << 20), "message.max.bytes": "8000000"})
 async def test_retention_trusts_the_header_of_an_unchecked_batch(
     world, size, timestamp_type, kept_count
 ):
-    configs = {"retention.ms": str(DAY_MS), "message.timestamp.type": timestamp_type}
+    """A moved replica does not know that the batch arrived two days after its header's time."""
+    configs = {"retention.ms": str(3 * DAY_MS), "message.timestamp.type": timestamp_type}
     async with Admin(world.bootstrap) as admin:
-        await admin.create_topic(NewTopic("t", 1, configs=configs))
-    old, new = record(), record(1, delta=2 * DAY_MS, value=bytes(size))
-    assert await produce(world, old, new, age_ms=2 * DAY_MS) == ErrorCode.NONE
-    await asyncio.sleep(60)
+        await admin.create_topic(NewTopic("t", assignments={0: [1]}, configs=configs))
+        old, new = record(), record(1, delta=2 * DAY_MS, value=bytes(size))
+        assert await produce(world, old, new, age_ms=2 * DAY_MS) == ErrorCode.NONE
+        await admin.alter_partition_reassignments({TopicPartition("t", 0): [2]})
+    await asyncio.sleep(5)
+    for node in world.nodes:
+        node.machine.wall_offset_s = 2 * DAY_MS / 1000
+    await asyncio.sleep(30)
     assert len(await world.stored()) == kept_count
