@@ -126,7 +126,10 @@ def _has_metadata(metadata_log: Path) -> bool:
 def _likely_user_id(process: Process | None, path: Path) -> int:
     if process is not None:
         return process.user_id
-    return path.stat().st_uid if current_user_id() == 0 and path_exists(path) else current_user_id()
+    if current_user_id() == 0:
+        with suppress(OSError):  # `_directory` reports a path that even root cannot use.
+            return path.stat().st_uid
+    return current_user_id()
 
 
 def _text(path: Path) -> str | None:
@@ -285,10 +288,13 @@ def _is_this_node(folder: Path, directory: str) -> bool:
     process as it does for this process.
 
     The check is needed because nodes in other working directories may have the same relative
-    `log.dirs`. Return True if this process finds no lock file at that path to compare with.
+    `log.dirs`. Return True if this process sees no lock file at that path to compare with.
     """
-    ours = Path(directory) / _LOCK
-    return not path_exists(ours) or ours.samefile(folder / "cwd" / directory / _LOCK)
+    try:
+        ours = Path(directory, _LOCK).stat()
+    except OSError:  # After `sudo -u`, the working directory is often another user's home.
+        return True
+    return os.path.samestat(ours, (folder / "cwd" / directory / _LOCK).stat())
 
 
 def _open_files(folder: Path) -> list[str]:

@@ -31,12 +31,12 @@ def run(options: Namespace) -> int:
         raise UsageError("--override, --cluster-id and --user require a server.properties file")
     if options.file is None and options.for_kafka:
         raise UsageError("--for-kafka requires a server.properties file")
-    if options.file and not path_exists(options.file):
+    if options.file and (problem := _file_problem(options.file)):
         if printable_stray(options.file, options.overrides[-1:]) != options.file:
-            raise ToolError("the settings file does not exist, or an --override is not KEY=VALUE")
+            raise ToolError(f"the settings file {problem}, or an --override is not KEY=VALUE")
         if re.fullmatch(r"[^/]+:[0-9]+", options.file):
             raise UsageError(
-                f"there is no such file; to check a broker address, use -b {options.file}"
+                f"the file {problem}; to check a broker address, use -b {options.file}"
             )
     arguments = configured_arguments(options, ADMIN)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
@@ -115,3 +115,11 @@ def _paragraph(lead: str, text: str) -> None:
             break_on_hyphens=False,
         )
     sys.stdout.write(f"{line}\n")
+
+
+def _file_problem(path: str) -> str | None:
+    """Say why no file is found at `path`, without repeating what may be a part of a password."""
+    try:
+        return None if path_exists(path) else "does not exist"
+    except OSError as error:
+        return f"cannot be examined ({error.strerror})"
