@@ -85,6 +85,15 @@ async def test_device_is_read_even_without_direct_io(cold: LocalFile, monkeypatc
     assert was_cached == [False]
 
 
+async def test_refused_eviction_is_no_read_error(file: LocalFile, monkeypatch) -> None:
+    def refuse(*_: object) -> bytes:
+        raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
+
+    monkeypatch.setattr(page_cache, "_read_aligned", refuse)
+    monkeypatch.setattr(os, "posix_fadvise", refuse, raising=False)
+    assert page_cache.read_from_device(file.path, 5, 300) == DATA[5:305]
+
+
 @pytest.mark.usefixtures("any_build")
 async def test_reads_work_without_prefetching(file: LocalFile, monkeypatch) -> None:
     monkeypatch.setattr(page_cache, "_IS_SUPPORTED", False)
