@@ -177,6 +177,27 @@ def test_deep_payloads_do_not_overflow_a_small_stack(tmp_path: Path) -> None:
     assert output.splitlines() == ["read", "records are nested more than 195 deep", "read"]
 
 
+COPY_AT_THE_EXIT = """
+import atexit, sys
+from minikafka_client.schema_registry.avro import value_decoder, value_encoder
+from minikafka_client.schema_registry.avro_types import parse
+from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
+
+root, payload = parse(ResolvedSchema(Schema(sys.argv[1], "AVRO"), {})), bytes([2] * 900 + [0])
+decode, encode = value_decoder(root, root, validate=True), value_encoder(root, validate=False)
+atexit.register(lambda: print(encode(decode(payload)) == payload))
+"""
+
+
+@pytest.mark.parametrize(
+    "first", ["", "from gevent import monkey; monkey.patch_all()"], ids=["threads", "gevent"]
+)
+def test_deep_values_work_after_the_main_thread_has_ended(first: str) -> None:
+    command = [sys.executable, "-c", first + COPY_AT_THE_EXIT, json.dumps(CHAIN)]
+    ended = subprocess.run(command, capture_output=True, text=True, check=True)
+    assert (ended.stdout, ended.stderr) == ("True\n", "")
+
+
 @pytest.mark.parametrize("validate", [True, False])
 def test_value_that_contains_itself_is_not_written(validate: bool) -> None:
     root = parse(ResolvedSchema(Schema(json.dumps(CHAIN), "AVRO"), {}))
