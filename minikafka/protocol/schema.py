@@ -18,7 +18,6 @@ fields exist only in versions that have the field that contains the struct.
 from __future__ import annotations
 
 import re
-import sys
 from typing import Any, Final
 
 FOREVER: Final = 32767  # API versions are int16, so no version can be higher.
@@ -152,7 +151,7 @@ def fields_of(struct: type) -> tuple[Field, ...]:
     """Return the fields of a struct class in wire order. The result is cached."""
     fields = _fields.get(struct)
     if fields is None:
-        module = vars(sys.modules[struct.__module__])
+        module = vars(struct.__dict__["_module"])
         defaults: dict[str, Any] = struct.__dict__["_defaults"]
         fields = _fields[struct] = tuple(
             Field(name, struct.__annotations__[name], default, module)

@@ -18,6 +18,7 @@ created.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Final, cast, dataclass_transform
 from uuid import NIL, UUID
@@ -137,6 +138,8 @@ class _StructType(type):
         }
         namespace["__slots__"] = tuple(defaults)
         namespace["_defaults"] = defaults
+        # pyfakefs removes the modules that a test has imported, but their classes stay in use.
+        namespace["_module"] = sys.modules[namespace["__module__"]]
         return super().__new__(mcs, name, bases, namespace, **keywords)
 
 

@@ -67,3 +67,34 @@ def test_a_lazily_imported_module_can_use_clients_at_its_top_level(run_program, 
     """
     (tmp_path / "events.py").write_text(PRELUDE + dedent(module))
     assert run_program("lazy from events import values\nassert values == [b'1']", prelude="") == ""
+
+
+def test_a_client_that_was_first_named_under_pyfakefs_works_afterwards(run_program, stage):
+    program = """
+        import asyncio, minikafka_client
+        from pyfakefs.fake_filesystem_unittest import Patcher
+
+        async def send():
+            async with minikafka_client.Producer(bootstrap) as producer:
+                await producer.send(topic, b"1")
+
+        with Patcher():
+            minikafka_client.Producer(bootstrap)
+        assert "minikafka_client.producer" not in sys.modules
+        asyncio.run(send())
+    """
+    assert run_program(program, prelude=WITHOUT_THE_SDK) == ""
+    assert numbers(stage) == [1]
+
+
+def test_pyfakefs_does_not_make_a_second_copy_of_a_blocking_client(run_program):
+    program = """
+        from pyfakefs.fake_filesystem_unittest import Patcher
+        from minikafka_client import blocking
+
+        with Patcher():
+            producer = blocking.Producer(bootstrap, transactional_id=topic)
+        with producer, blocking.Consumer(bootstrap, topic, group=topic) as consumer:
+            producer.transaction(consumer)  # This checks the consumer's class.
+    """
+    assert run_program(program, prelude=WITHOUT_THE_SDK) == ""
