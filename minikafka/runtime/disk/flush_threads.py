@@ -11,16 +11,15 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import count
-from queue import SimpleQueue
-from threading import Lock, Thread
-from time import monotonic
+from queue import Empty, SimpleQueue
+from threading import Lock, Thread, current_thread
 from typing import Any, Final
 
 from minikafka.runtime.disk.hints import Hints
 
 THREADS_PER_ROUND: Final = 16
-_WAIT_PER_THREAD_S: Final = 0.004
-"""A round gets a thread for each such amount of waiting. On a fast disk, more only cost time."""
+IDLE_S: Final = 60.0
+"""A thread ends when it has had no work for this long."""
 
 Outcomes = list[Exception | None]
 
@@ -76,109 +75,110 @@ class FlushTurns:
 
 
 class _Round:
-    """Calls `flush` for each of `targets`, in all the threads that call `work`.
+    """Calls `flush` for each of `targets`, in all the threads that call `work`."""
 
-    They first call `prepare` for the targets that must wait for a thread.
-    """
-
-    __slots__ = (
-        "_flush",
-        "_left",
-        "_on_end",
-        "_prepare",
-        "_waiting",
-        "_working",
-        "busy_s",
-        "outcomes",
-    )
+    __slots__ = ("_flush", "_left", "_on_end", "_working", "outcomes")
 
     def __init__(
         self,
-        prepare: Callable[[Any], None],
         flush: Callable[[Any], None],
         targets: Sequence[Any],
         thread_count: int,
         on_end: Callable[[], object],
     ) -> None:
-        self._prepare = prepare
         self._flush = flush
         # The threads share these iterators, which give each item to only one of them.
-        self._waiting = iter(targets[thread_count:])
         self._left = iter(list(enumerate(targets)))
         self._working = iter(list(range(thread_count - 1, -1, -1)))
         self._on_end = on_end
         self.outcomes: Outcomes = [None] * len(targets)
-        self.busy_s = 0.0
 
     def work(self) -> None:
-        began_s = monotonic()
-        for target in self._waiting:
-            try:
-                self._prepare(target)
-            except Exception:  # noqa: BLE001  # This only saves time. The flush reports a failure.
-                break
         for index, target in self._left:
             try:
                 self._flush(target)
             except Exception as error:  # noqa: BLE001  # The caller receives it.
                 self.outcomes[index] = error
-        self.busy_s += monotonic() - began_s
         if not next(self._working):
             with suppress(RuntimeError):  # The event loop has been closed.
                 self._on_end()
 
 
-class FlushThreads:
-    """Runs rounds of flushes. The threads start when they are needed, and are then reused.
+class _Pool:
+    """What the threads share with their owner, which they must not keep from being collected.
 
-    If the process cannot start a thread, rounds share the existing ones. Without any, the caller
-    does the work itself.
+    `lock` guards `threads`, and each increase of `busy_count`, the number of threads that the
+    running rounds need.
     """
 
-    def __init__(self, name: str, hints: Hints) -> None:
+    __slots__ = ("busy_count", "lock", "queue", "threads")
+
+    def __init__(self) -> None:
+        self.queue: SimpleQueue[_Round | None] = SimpleQueue()
+        self.threads: list[Thread] = []
+        self.busy_count = 0
+        self.lock = Lock()
+
+    def serve(self) -> None:
+        while True:
+            try:
+                if (started := self.queue.get(timeout=IDLE_S)) is None:
+                    return
+            except Empty:
+                with self.lock:
+                    if len(self.threads) > self.busy_count and current_thread() in self.threads:
+                        self.threads.remove(current_thread())
+                        return
+            else:
+                started.work()
+                del started  # It refers to the owner.
+
+
+class FlushThreads:
+    """Runs rounds of flushes. The threads start when they are needed, and end when they are idle.
+
+    With `is_serial`, there is at most one, so the rounds run in the order of their starts. If the
+    process cannot start a thread, rounds share the existing ones. Without any, the caller does the
+    work itself.
+    """
+
+    def __init__(self, name: str, hints: Hints, *, is_serial: bool = False) -> None:
         self._name = name
         self._hints = hints
-        self._queue: SimpleQueue[_Round | None] = SimpleQueue()
-        self._threads: list[Thread] = []
-        self._busy_count = 0
-        self._flush_s = _WAIT_PER_THREAD_S  # This is a moving average.
+        self._is_serial = is_serial
+        self._pool = _Pool()
         # For each running round, these are the futures of `wait_for_rounds`.
         self._waiting: dict[object, list[asyncio.Future[Outcomes]]] = {}
-        weakref.finalize(self, _stop, self._queue, self._threads)
+        weakref.finalize(self, _abandon, self._pool)
 
     def start(
         self,
-        prepare: Callable[[Any], None],
         flush: Callable[[Any], None],
         targets: Sequence[Any],
-        release: Callable[[], None],
+        release: Callable[[], None] = lambda: None,
     ) -> asyncio.Future[Outcomes]:
         """Start a round that calls `flush` for each target, and return a future with each call's
         exception or None. `release` runs on the loop at the end, even if the future is cancelled.
-
-        `prepare` is called ahead of `flush` if a target has to wait for a thread.
         """
-        loop = asyncio.get_running_loop()
-        size = len(targets)
-        width = min(size, 1 + int(size * self._flush_s / _WAIT_PER_THREAD_S), THREADS_PER_ROUND)
-        if len(self._threads) < self._busy_count + width:
-            self._grow(self._busy_count + width)
+        loop, pool = asyncio.get_running_loop(), self._pool
+        width = min(len(targets), THREADS_PER_ROUND)
+        with pool.lock:
+            pool.busy_count += width
+            self._grow(1 if self._is_serial else pool.busy_count)
         ended: asyncio.Future[Outcomes] = loop.create_future()
 
         def end() -> None:
-            self._busy_count -= width
-            self._flush_s += (started.busy_s / size - self._flush_s) / 4
+            pool.busy_count -= width
             for each in (ended, *self._waiting.pop(ended)):
                 if not each.done():
                     each.set_result(started.outcomes)
             release()
 
-        started = _Round(prepare, flush, targets, width, partial(loop.call_soon_threadsafe, end))
+        started = _Round(flush, targets, width, partial(loop.call_soon_threadsafe, end))
         self._waiting[ended] = []
-        self._busy_count += width
         for _ in range(width):
-            if self._threads:
-                self._queue.put(started)
+            if pool.threads:
+                pool.queue.put(started)
             else:
                 started.work()
         return ended
@@ -192,26 +192,24 @@ class FlushThreads:
 
     def _grow(self, thread_count: int) -> None:
         try:
-            while len(self._threads) < thread_count:
-                thread = Thread(target=_serve, args=(self._queue,), name=self._name, daemon=True)
+            while len(self._pool.threads) < thread_count:
+                thread = Thread(target=self._pool.serve, name=self._name, daemon=True)
                 thread.start()
-                self._threads.append(thread)
+                self._pool.threads.append(thread)
         except RuntimeError as error:
             self._hints.failed(f"the thread {self._name}", error)
 
     def close(self) -> None:
         """Block until all flushes have ended, and stop the threads."""
-        _stop(self._queue, self._threads)
-        while self._threads:
-            self._threads.pop().join()
+        with self._pool.lock:
+            threads, self._pool.threads = self._pool.threads, []
+        for _ in threads:
+            self._pool.queue.put(None)
+        for thread in threads:
+            thread.join()
 
 
-def _serve(queue: SimpleQueue[_Round | None]) -> None:
-    while (started := queue.get()) is not None:
-        started.work()
-        del started  # An idle thread must not keep its disk from being collected.
-
-
-def _stop(queue: SimpleQueue[_Round | None], threads: Sequence[Thread]) -> None:
-    for _ in threads:
-        queue.put(None)
+def _abandon(pool: _Pool) -> None:
+    """Let the threads of a collected owner end. This may interrupt one that holds the lock."""
+    for _ in list(pool.threads):
+        pool.queue.put(None)

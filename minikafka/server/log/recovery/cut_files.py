@@ -9,12 +9,13 @@ Neither minikafka nor Apache Kafka loads these files, and retention does not cou
 of the last five removals are kept. So are all restored files that could not be taken back, which
 have `restored-` before the time. If crash recovery has found no complete batch in the data, the
 name ends in `.torn.cut`. Those files have their own limit of five, so that they never evict
-records. `minikafka dump-log` can read them all.
+records. A name that ends in `.journal.cut` has batches from the journal that did not continue the
+log. `minikafka dump-log` can read them all.
 
 See docs/design/replication.md#offline-repair.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from errno import EIO
 from functools import partial
@@ -158,6 +159,17 @@ class CutFiles:
         """Do the work of `copy_bytes`, and block until the file is flushed."""
         path = yield from self.copy_bytes(source, start, end, offset)
         with removed_on_failure(self._disk, [path]):
+            self._disk.sync_paths_now([path])
+        return path
+
+    def keep_batches(self, batches: Iterable[bytes], offset: int) -> Steps[str]:
+        """Write batches to a `.cut` file, block until it is flushed, and return its path."""
+        path = self._prepare_path(offset)
+        with removed_on_failure(self._disk, [path]):
+            with closing(self._disk.open(path)) as copy:
+                for each in batches:
+                    copy.append([each])
+                    yield
             self._disk.sync_paths_now([path])
         return path
 

@@ -23,16 +23,25 @@ from minikafka.server.log.segments.segment import Segment
 _LOG = logging.getLogger("minikafka.log")
 
 
-def read_leader_epochs(disk: Disk, directory: str) -> LeaderEpochs | None:
+def read_leader_epochs(
+    disk: Disk, directory: str, *, is_unflushed: bool = False
+) -> LeaderEpochs | None:
     """Read the leader epoch checkpoint. Return None if it is corrupt.
 
-    A missing file results in an empty cache.
+    A missing file results in an empty cache. So do the zeros that a power failure can leave in a
+    log that `is_unflushed`, because recovery then replays all its batches.
     """
     path = f"{directory}/{LEADER_EPOCHS}"
     try:
-        return LeaderEpochs(decode_leader_epochs(disk.read_bytes(path)))
+        data = disk.read_bytes(path)
     except FileNotFoundError:
         return LeaderEpochs()
+    if is_unflushed and b"\0" in data:
+        epochs = LeaderEpochs()
+        epochs.dirty = True
+        return epochs
+    try:
+        return LeaderEpochs(decode_leader_epochs(data))
     except ValueError as damage:
         _LOG.error("%s: the leader epoch checkpoint is corrupt: %s", path, damage)
         return None
