@@ -12,6 +12,7 @@ from mutants.mutant import Mutant, Plant
 
 from minikafka.protocol.types import Buffer
 from minikafka.server.log.formats import batches
+from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.recovery import crash_recovery, log_loader
 from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
@@ -62,7 +63,7 @@ def acknowledge_without_fsync(patch: pytest.MonkeyPatch) -> None:
         return True
 
     patch.setattr(UnflushedFiles, "flush_once", forget)
-    patch.setattr(UnflushedFiles, "has_only_appends", lambda *_: False)
+    patch.setattr(PartitionLog, "bytes_for_journal", lambda _: None)
 
 
 def acknowledge_before_the_write(patch: pytest.MonkeyPatch) -> None:

@@ -116,6 +116,12 @@ def holds(disk: SimDisk, directory: str, batch: Batch, *, surely: bool) -> bool:
     return False
 
 
+def is_journaled(disk: SimDisk, directory: str, batch: Batch) -> bool:
+    """Return whether a log would have `batch` after a power loss and the replay of its journal."""
+    bases = [base for base, _ in segments(disk, directory) if base <= batch.header.base_offset]
+    return bool(bases) and batch.data in disk.journals.replayed(_segment_path(directory, bases[-1]))
+
+
 def log_end(disk: SimDisk, directory: str) -> int:
     """Return the offset that follows the last intact batch of a log on a simulated disk, or 0 if
     the log has no segments.
@@ -130,7 +136,8 @@ def durable_end(disk: SimDisk, directory: str) -> int:
     """Return the offset below which every batch would survive a power loss right now."""
     end = 0
     for base, node in segments(disk, directory):
-        sure = disk.surely(_segment_path(directory, base))
+        path = _segment_path(directory, base)
+        sure = disk.journals.replayed(path) or disk.surely(path)
         if sure is None:
             return end
         end = max(end, base)

@@ -43,6 +43,7 @@ _partition_state: Final = attrgetter(
     "log.log_start_offset",
     "is_leader",
     "leader_epoch",
+    "log.durable_offset",
     "log",
 )
 
@@ -60,6 +61,7 @@ class _ProcessState:
         self.image_offsets = (-1, -1)
         self.configs: tuple[dict[str, str], dict[str, str]] | None = None
         self.partitions: dict[TopicIdPartition, _ReplicaState] = {}
+        self.last_led_epochs: dict[TopicIdPartition, int] = {}
         self.partition_states: list[tuple[Any, ...]] = []
 
 
@@ -117,7 +119,8 @@ class Watcher:
             # see the decision first.
             changed.sort(key=lambda each: each[0].topic != TRANSACTION_STATE_TOPIC)
             for partition, state in changed:
-                self._inspect_replica(node_id, observed, partition, _ReplicaState(*state[:-1]))
+                self._inspect_replica(node_id, observed, partition, _ReplicaState(*state[:-2]))
+                self._inspect_former_leader(node_id, observed, partition)
 
     def _inspect_quorum(self, node_id: int, observed: _ProcessState, quorum: RaftManager) -> None:
         raft = quorum.node
@@ -212,6 +215,20 @@ class Watcher:
             # fetch then truncates them.
             epoch = now.leader_epoch
             self._partitions.committed(node_id, key, name, now.high_watermark, epoch)
+
+    def _inspect_former_leader(
+        self, node_id: int, observed: _ProcessState, partition: Partition
+    ) -> None:
+        """Count the records as committed that an only replica flushes after it has stopped leading.
+
+        It acknowledges them during a graceful shutdown, although its high watermark stands still.
+        """
+        key = (partition.topic_id, partition.index)
+        if partition.is_leader:
+            observed.last_led_epochs[key] = partition.leader_epoch
+        elif partition.is_only_replica and key in observed.last_led_epochs:
+            end, epoch = partition.log.durable_offset, observed.last_led_epochs[key]
+            self._partitions.committed(node_id, key, partition.name, end, epoch)
 
     def _leads(self, node_id: int, key: TopicIdPartition, name: str, now: _ReplicaState) -> None:
         self._partitions.leads(node_id, key, name, now.leader_epoch)

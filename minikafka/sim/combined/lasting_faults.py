@@ -30,6 +30,8 @@ CURRENT: Final = "a full broker serves clients with current metadata"
 _FAILOVER_S: Final = 10.0
 _BULK: Final = "bulk"
 _BULK_BYTES: Final = 900_000
+_BULK_COUNT: Final = 3
+"""The journals' files enlarge the disk, and so the reserve, which the deletion must exceed."""
 
 Affliction = Callable[[World, BrokerNode, Random], AbstractAsyncContextManager[None]]
 
@@ -121,7 +123,9 @@ async def fill_all_nodes(world: World, random: Random) -> None:
         # A broker can take two seconds to notice that an earlier shortage has ended.
         bulk = NewTopic(_BULK, 1, len(world.brokers))
         await admin.create_topic(bulk, timeout_ms=1000 * _FAILOVER_S)
-        await producer.send(_BULK, bytes(_BULK_BYTES), headers=[(ID_HEADER, _BULK.encode())])
+        for _ in range(_BULK_COUNT):
+            headers = [(ID_HEADER, world.unique(_BULK).encode())]
+            await producer.send(_BULK, bytes(_BULK_BYTES), headers=headers)
         await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_unavailable)
         world.log_event("all brokers are full")
         nodes = [cluster.nodes[node_id] for node_id in world.brokers]

@@ -6,7 +6,7 @@ The metadata log has its own directory, which only `no_descriptors` and the faul
 
 import asyncio
 import errno
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
@@ -136,6 +136,19 @@ async def aim(
 
     A fault at a random time would almost never fall between the disk calls of such a change.
     """
+    if await strike_inside(rarity, strike, world, random, within_s, world.cluster.nodes.values()):
+        await asyncio.sleep(0.5)
+
+
+async def strike_inside(
+    rarity: Rarity,
+    strike: Strike,
+    world: World,
+    random: Random,
+    within_s: float,
+    nodes: Iterable[BrokerNode],
+) -> bool:
+    """Return True as soon as a change on one of `nodes` is struck, or False after `within_s`."""
 
     def watch(node: BrokerNode, operation: str, path: str) -> None:
         if struck.is_set() or not path.startswith(_ANY_DATA_DIR):
@@ -144,10 +157,10 @@ async def aim(
             struck.set()
             world.log_event(f"{strike.__name__} of {node.machine.name} at {operation} {path}")
             world.findings.reach("fault inside a rare change")
-            strike(world, node, path[: path.index("/", 1)], random)
+            strike(world, node, "/".join(path.split("/")[:2]), random)
 
     struck = asyncio.Event()
-    watchers = {node: partial(watch, node) for node in world.cluster.nodes.values()}
+    watchers = {node: partial(watch, node) for node in nodes}
     for node, watcher in watchers.items():
         node.disk.before_change.append(watcher)
     with suppress(TimeoutError):
@@ -155,8 +168,7 @@ async def aim(
             await struck.wait()
     for node, watcher in watchers.items():
         node.disk.before_change.remove(watcher)
-    if struck.is_set():
-        await asyncio.sleep(0.5)
+    return struck.is_set()
 
 
 def log_change(node: BrokerNode, operation: str, path: str) -> float:

@@ -60,6 +60,13 @@ LOWERED: Final[dict[str, dict[str, int]]] = {
         "server.replication.storage.log_cleaner.PARTITIONS_PER_STEP": 1,
         "server.replication.storage.maintenance.PARTITIONS_PER_STEP": 1,
     },
+    "busy journals": {
+        "server.log.directories.journal.FILE_BYTES": 24 << 10,
+        "server.log.directories.journal._GROWTH_BYTES": 8 << 10,
+        "server.replication.storage.log_flusher._ENTRY_BYTES": 600,
+        "server.replication.storage.log_flusher._ROUND_BYTES": 200,
+        "server.replication.storage.log_flusher._SMALL_ENTRY_BYTES": 100,
+    },
     "large metadata": {
         "server.controller_core.periodic_tasks.MAX_ELECTIONS_PER_DECISION": 1,
         "server.controller_runtime.quorum_controller.RECORDS_PER_BATCH": 1,

@@ -14,6 +14,7 @@ from minikafka.sim.cluster.client_history import ClientHistory
 from minikafka.sim.cluster.parameters import Durability
 from minikafka.sim.cluster.scenario import run_cluster
 from minikafka.sim.cluster.single_broker import FAULTS, STORAGE_FAULTS
+from minikafka.sim.cluster.watcher import Watcher
 from minikafka.sim.scheduler import Order
 
 SEEDS = 16
@@ -104,3 +105,15 @@ def test_failing_seed_prints_command_to_reproduce_it(
     assert "on purpose" in output
     assert "again: python -m minikafka.sim --seed 3 --nodes 1" in output
     assert "--faults 'kill,power'" in output
+
+
+def test_what_an_only_replica_acknowledges_while_it_stops_counts_as_committed(monkeypatch) -> None:
+    """The node has stopped leading by the end of the flush, so its high watermark stands still."""
+
+    def violations(seed: int) -> list[str]:
+        return run_seed(seed, durability="fsync", faults=("clean stop",)).violations
+
+    with monkeypatch.context() as blind:
+        blind.setattr(Watcher, "_inspect_former_leader", lambda *_: None)
+        seed = next(each for each in (115, 100, *range(100)) if violations(each))
+    assert violations(seed) == []
