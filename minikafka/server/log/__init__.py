@@ -25,12 +25,13 @@ change the log's offsets.
   (`reading.log_reader`) and returns a byte range of the file. If that data is cold, it returns a
   read that continues in the background (`reading.pending_read`).
 - `open` after a crash checks the batches that may not have been flushed, and truncates the log at
-  the first one that is torn (`recovery.crash_recovery`).
+  the first one that is torn (`recovery.crash_recovery`). It then appends the batches that only the
+  directory's journal has kept (`directories.journal_replay`).
 
 Each group below imports only later groups, and the members of a group do not import each other.
 import-linter enforces this order.
 
-    directories/    a log directory with its lock and checkpoints, and copies that replace a log
+    directories/    a log directory with its lock, checkpoints and journal, and copies of logs
     compaction/     removes superseded records
     damage/         says whether a log is damaged, checks it in the background, and repairs it
 

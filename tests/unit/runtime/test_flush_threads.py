@@ -9,7 +9,7 @@ import pytest
 from harness.system_calls import failing_slowly, refusing
 from harness.waiting import eventually
 
-from minikafka.runtime.disk import flush_threads, local_disk
+from minikafka.runtime.disk import flush_threads
 from minikafka.runtime.disk.local_disk import LocalDisk
 
 SYNC_DATA = "minikafka.runtime.disk.local_file.sync_data"
@@ -115,18 +115,35 @@ async def test_an_exception_ends_no_thread_and_drops_no_other_file(disk, files, 
         assert [type(each) for each in outcomes if each] == [MemoryError] == [type(outcomes[1])]
 
 
-@pytest.mark.parametrize("is_broken", [False, True])
-async def test_waiting_files_start_their_writes_first(disk, files, monkeypatch, is_broken):
-    def start_writing(fd):
-        events.append("write")
-        refusing(errno.ENOSYS)() if is_broken else start(fd)
+async def test_idle_threads_end_and_later_flushes_start_new_ones(files, monkeypatch):
+    def threads():
+        return [each for each in threading.enumerate() if each.name == "minikafka-idle-flush"]
 
-    events, start = [], local_disk.start_writing
-    monkeypatch.setattr(flush_threads, "THREADS_PER_ROUND", 1)
-    monkeypatch.setattr(local_disk, "start_writing", start_writing)
-    monkeypatch.setattr(SYNC_DATA, lambda fd: events.append("flush"))
-    assert await disk.flush_together(files) == [None] * 4
-    assert events == ["write"] * (1 if is_broken else 3) + ["flush"] * 4
+    monkeypatch.setattr(flush_threads, "IDLE_S", 0.001)
+    disk, barrier = LocalDisk("idle"), threading.Barrier(len(files), timeout=60)
+    monkeypatch.setattr(SYNC_PATH, lambda path: barrier.wait())
+    for _ in range(3):
+        assert await disk.flush_together([file.path for file in files]) == [None] * len(files)
+        await eventually(lambda: not threads())
+    disk.close()
+
+
+async def test_a_journal_file_is_written_in_order_and_flushed_before_it_is_shortened(
+    disk, tmp_path, monkeypatch
+):
+    path, flushed = tmp_path / "journal", []
+    path.touch()
+    sync_data = "minikafka.runtime.disk.journal_file.sync_data"
+    monkeypatch.setattr(sync_data, lambda fd: flushed.append(path.read_bytes()))
+    file = disk.open_journal(str(path))
+    await asyncio.gather(
+        file.write(0, b"aaaa"), file.write(2, b"bbbb"), file.write(0, b"c", keep=3)
+    )
+    assert (flushed, path.read_bytes()) == ([b"aaaa", b"aabbbb", b"cabbbb"], b"cab")
+    monkeypatch.setattr(sync_data, refusing(errno.EIO))
+    with pytest.raises(OSError, match="journal"):
+        await file.write(0, b"d")
+    file.close()
 
 
 async def test_a_round_may_have_more_files_than_descriptors(disk, tmp_path, monkeypatch):

@@ -17,6 +17,11 @@ from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.journal_replay import (
+    drop_cached_tail,
+    replay,
+    save_unreplayed,
+)
 from minikafka.server.log.directories.partition_directories import (
     create_partition_directory,
     scan_partitions,
@@ -25,7 +30,6 @@ from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.formats.journal import LogId
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.recovery.journal_index import LogEntries
-from minikafka.server.log.recovery.journal_replay import drop_cached_tail, replay, save_unreplayed
 from minikafka.text.wording import some_of
 
 _LOG = logging.getLogger("minikafka.log")
