@@ -88,6 +88,7 @@ SELECTIONS = [
     unit/log/test_partition_log.py unit/log/test_losses.py unit/log/test_log_repair.py
     unit/api/test_produce.py unit/api/test_fetch.py unit/api/test_leader_hints.py
     unit/replication/test_log_flusher.py unit/replication/test_reserve.py
+    unit/replication/test_log_journal.py unit/log/test_journal_format.py
     unit/log/test_corrupt_segments.py simulation/security/rights/test_refused_fetches.py
     """,
     "unit/coordinators/test_*.py unit/controller_runtime",

@@ -149,7 +149,7 @@ class InheritedJournals:
         """Prepare the folder of a log for its recovery. Raises what `create_log` raises."""
         folder = directory.log_path(*key)
         if self.lacks_folder(key):
-            directory.confirm_free_name(key)  # It may have had a folder without a topic id.
+            directory.finish_deletion(key, durably=True)  # A folder may have lost its topic id.
             create_partition_directory(directory.disk, folder, self._waiting[key].topic_id)
             self._waiting[key].lacks_folder = False
         elif self.exist:

@@ -156,4 +156,4 @@ def _delete(kept: _Kept, unique: UUID, wall_ms: int) -> None:
     except OSError as error:
         _LOG.warning("%s: could not delete these records of a deleted topic: %s", kept.path, error)
     else:
-        kept.directory.remove_soon(deleted, wall_ms)
+        kept.directory.deleted.add(deleted, wall_ms)
