@@ -257,6 +257,8 @@ def test_repair_finishes_although_flushing_the_copy_outlasts_the_socket_timeout(
 
 def test_repair_waits_for_space_above_the_reserve():
     async def scenario(world, _, second, __):
+        await world.stop(second)  # A checkpoint would free the space of its journal.
+        await world.start(second)
         leave_free(world.nodes[second], WITHIN_RESERVE_BYTES)
         world.flip(second, 1)
         await world.until(lambda: states(world, second) == [RepairState.NO_SPACE])

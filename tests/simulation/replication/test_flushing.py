@@ -4,6 +4,7 @@ A test that names planted bugs also runs with each of them, and must then notice
 """
 
 import asyncio
+from itertools import pairwise
 
 import pytest
 from simulation.damage_world import COUNT, VALUES, run
@@ -12,10 +13,11 @@ from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_S
 from minikafka.server.broker_services.transactions.marker_channel_manager import (
     TransactionMarkerChannelManager,
 )
+from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.node import log_directories
 from minikafka.server.replication.follower import fetcher
 from minikafka.server.replication.storage import log_flusher
+from minikafka.server.replication.storage.inherited_journals import InheritedJournals
 from minikafka.server.replication.storage.topic_configs import TopicConfigs
 from minikafka.sim.disk_stalls import Stall
 from minikafka.sim.node import LOG_DIR
@@ -33,9 +35,11 @@ FLUSH = {
 ONE_SEGMENT = {"internal.segment.bytes": "1000000"}
 ALONE = {"min.insync.replicas": "1"}
 T = TopicPartition("t", 0)
+LARGE = bytes(140_000)
+"""This is too large for the journal, so its log takes a flush of its own."""
 
 
-async def _nothing(logs):
+async def _nothing(journals):
     pass
 
 
@@ -47,13 +51,14 @@ def _take_from_first_topic(lane):
 
 
 BUGS = {
-    "one lane": (log_flusher, "INTERNAL_TOPICS", ()),
-    "one single flush at a time": (log_flusher, "_SINGLE_FLUSHES_AT_ONCE", 1),
-    "whole topics in a round": (log_flusher, "_LOGS_PER_TOPIC_IN_A_ROUND", 1000),
+    "large appends in the journal": (log_flusher, "_ENTRY_BYTES", 1 << 30),
+    "one single flush at a time": (log_flusher, "FLUSHES_AT_ONCE", 1),
+    "no journal": (PartitionLog, "bytes_for_journal", lambda log: None),
+    "whole topics in a round": (log_flusher, "_ROUND_BYTES", 1 << 30),
     "topics do not take turns": (log_flusher._Lane, "take_single", _take_from_first_topic),
     "follower waits for any flush": (fetcher, "_FLUSH_WAIT_S", 1000),
     "all first batches at once": (fetcher, "_FIRST_BATCHES_MS", 1_000_000),
-    "no flush after recovery": (log_directories, "flush_recovered", _nothing),
+    "no flush after recovery": (InheritedJournals, "flush_recovered", _nothing),
     "markers are not flushed": (TopicConfigs, "flushes_transaction_log", False),
     "EndTxn does not wait": (
         TransactionMarkerChannelManager,
@@ -94,10 +99,24 @@ async def seconds(work):
     return now_s() - began_s
 
 
-def hang(node, log, for_s=4):
-    """Make the flushes of the logs whose names begin with `log` hang."""
+def hang(node, folder, for_s=4):
+    """Make the flushes in the folders whose names begin with `folder` hang."""
     stalls = node.disk.stalls
-    stalls.injected.append(Stall(stalls.now_s() + for_s, f"{LOG_DIR}/{log}"))
+    stalls.injected.append(Stall(stalls.now_s() + for_s, f"{LOG_DIR}/{folder}"))
+
+
+def hang_log(node, for_s=4):
+    """Make the flushes hang in both places where the records of t-0 can become durable."""
+    for folder in ("t-0", JOURNAL_FOLDER):
+        hang(node, folder, for_s)
+
+
+def flush_singly(monkeypatch, *topics):
+    """Keep the logs of some topics out of the journal."""
+    usual = PartitionLog.bytes_for_journal
+    monkeypatch.setattr(
+        PartitionLog, "bytes_for_journal", lambda log: None if log.topic in topics else usual(log)
+    )
 
 
 def slow_down(world, flush_s):
@@ -116,7 +135,7 @@ async def end_offset(world):
         return (await admin.list_offsets({T: LATEST}))[T].offset
 
 
-@planting("one lane", "follower waits for any flush")
+@planting("follower waits for any flush")
 def test_an_offset_commit_does_not_wait_for_other_logs(check):
     async def scenario(world, *brokers):
         bootstrap = world.cluster.bootstrap
@@ -127,7 +146,7 @@ def test_an_offset_commit_does_not_wait_for_other_logs(check):
             await producer.send("u", b"first")
             for each in brokers:
                 hang(world.nodes[each], "u-0")
-            sending = asyncio.ensure_future(producer.send("u", b"held"))
+            sending = asyncio.ensure_future(producer.send("u", LARGE))
             await asyncio.sleep(0.05)
             assert await seconds(consumer.commit({T: 2})) < 0.5, "rule"
             assert not sending.done()
@@ -136,8 +155,23 @@ def test_an_offset_commit_does_not_wait_for_other_logs(check):
     check(scenario)
 
 
+@planting("no journal")
+def test_the_first_records_of_a_wide_topic_need_no_flush_of_their_logs(check):
+    async def scenario(world, only):
+        await create(world, "wide", 20, [only])
+        calls = []
+        world.nodes[only].disk.before_change.append(lambda *call: calls.append(call))
+        async with Producer(world.cluster.bootstrap) as wide:
+            await asyncio.gather(*(wide.send("wide", b"x", partition=each) for each in range(20)))
+        assert not [call for call in calls if "fsync" in call[0] and "/wide-" in call[1]], "rule"
+
+    check(scenario, configs=ALONE, topology="1")
+
+
 @planting("one single flush at a time")
-def test_the_first_records_of_a_wide_topic_hold_up_nobody(check):
+def test_the_single_flushes_of_a_wide_topic_hold_up_nobody(check, monkeypatch):
+    flush_singly(monkeypatch, "wide")
+
     async def scenario(world, *brokers):
         await create(world, "wide", 40, brokers)
         bootstrap = world.cluster.bootstrap
@@ -181,7 +215,9 @@ def test_a_follower_that_creates_files_slowly_keeps_fetching_other_topics(check,
 
 
 @planting("topics do not take turns")
-def test_a_first_record_does_not_queue_behind_those_of_a_wide_topic(check):
+def test_a_single_flush_does_not_queue_behind_those_of_a_wide_topic(check, monkeypatch):
+    flush_singly(monkeypatch, "wide", "u")
+
     async def scenario(world, broker, *_):
         await create(world, "wide", 96, [broker])
         await create(world, "u", 1, [broker])
@@ -198,35 +234,36 @@ def test_a_first_record_does_not_queue_behind_those_of_a_wide_topic(check):
     check(scenario)
 
 
-@planting("whole topics in a round")
-def test_a_round_takes_only_a_part_of_a_wide_topic(check):
-    async def scenario(world, broker, *_):
-        await create(world, "wide", 100, [broker])
-        async with Producer(world.cluster.bootstrap) as producer:
+@planting("whole topics in a round", "large appends in the journal")
+def test_a_round_takes_only_a_part_of_a_burst(check):
+    async def scenario(world, only):
+        await create(world, "wide", 31, [only])
+        disk, sizes = world.nodes[only].disk, []
+        file = disk.names.file(f"{LOG_DIR}/{JOURNAL_FOLDER}/0")
 
-            def burst():
-                sends = (producer.send("wide", b"x", partition=each) for each in range(100))
-                return asyncio.gather(*sends)
+        def measure(operation, path):
+            if operation == "fsync" and JOURNAL_FOLDER in path:
+                sizes.append(len(file.data.rstrip(b"\0")))
 
-            await burst()
-            hang(world.nodes[broker], "wide-0/", for_s=1)
-            held = asyncio.ensure_future(producer.send("wide", b"x", partition=0))
-            await asyncio.sleep(0.1)
-            hang(world.nodes[broker], "wide-99/", for_s=4)
-            rest = burst()
-            await asyncio.sleep(0.1)
-            async with Producer(world.cluster.bootstrap) as other:
-                took_s = await seconds(other.send("t", b"x"))
-            await asyncio.gather(held, rest)
-            assert took_s < 2, "rule"
+        async def send(value, index):
+            async with Producer(world.cluster.bootstrap) as producer:
+                await producer.send("wide", value, partition=index)
 
-    check(scenario)
+        await asyncio.sleep(2)
+        disk.before_change.append(measure)
+        hang(world.nodes[only], JOURNAL_FOLDER, for_s=2)
+        values = [b"x", 900_000 * b"x", *(29 * [100_000 * b"x"])]
+        await asyncio.gather(*(send(value, index) for index, value in enumerate(values)))
+        assert max(after - before for before, after in pairwise(sizes)) < 1_200_000, "rule"
+        assert sizes[-1] - sizes[0] < 3_000_000, "rule"
+
+    check(scenario, configs=ALONE, topology="1")
 
 
 def test_acks_all_and_consumers_wait_for_a_followers_disk(check):
     async def scenario(world, *brokers):
         async with Producer(world.cluster.bootstrap) as producer:
-            hang(world.nodes[brokers[2]], "t-0")
+            hang_log(world.nodes[brokers[2]])
             sending = asyncio.ensure_future(producer.send("t", b"held"))
             await asyncio.sleep(3)
             assert (sending.done(), await end_offset(world)) == (False, COUNT)
@@ -239,8 +276,8 @@ def test_acks_all_and_consumers_wait_for_a_followers_disk(check):
 def test_acks_1_waits_for_the_leaders_disk_and_acks_0_for_none(check):
     async def scenario(world, first, second, third):
         bootstrap, leader = world.cluster.bootstrap, world.nodes[first]
-        hang(leader, "t-0", 2)
-        hang(world.nodes[second], "t-0", 5)
+        hang_log(leader, 2)
+        hang_log(world.nodes[second], 5)
         async with Producer(bootstrap, acks=0) as producer:
             for _ in range(3):
                 assert await seconds(producer.send("t", b"unconfirmed")) < 0.3
@@ -260,7 +297,7 @@ def test_a_graceful_restart_of_the_only_replica_stores_no_record_twice(check, is
         async with Producer(
             world.cluster.bootstrap, acks=acks, enable_idempotence=False
         ) as producer:
-            hang(node, "t-0", 2)
+            hang_log(node, 2)
             sending = asyncio.ensure_future(producer.send("t", b"once"))
             await world.until(lambda: world.log(only).log_end_offset > COUNT)
             await world.stop(only)
@@ -293,8 +330,8 @@ def test_a_stopping_broker_does_not_acknowledge_a_flush_that_fails(check):
     async def scenario(world, only):
         node = world.nodes[only]
         async with Producer(world.cluster.bootstrap) as producer:
-            hang(node, "t-0", 2)
-            node.disk.fail("fsync", f"{LOG_DIR}/t-0")
+            hang_log(node, 2)
+            node.disk.fail("fsync", f"{LOG_DIR}/{JOURNAL_FOLDER}")
             sending = asyncio.ensure_future(producer.send("t", b"retried"))
             await world.until(lambda: world.log(only).log_end_offset > COUNT)
             await world.stop(only)
@@ -312,7 +349,7 @@ def test_a_log_is_not_shorter_right_after_a_crash(check):
         await world.write([b"last"])
         world.nodes[only].crash(power=False)
         await world.nodes[only].down.wait()
-        hang(world.nodes[only], "t-0", 10)
+        hang_log(world.nodes[only], 10)
         await world.start(only)
         assert world.replicas(only).partition("t", 0).high_watermark == COUNT + 1, "rule"
 
@@ -334,7 +371,11 @@ def test_a_transaction_can_be_read_once_its_commit_returns(check):
 
 
 @pytest.mark.parametrize(("count", "least_s", "most_s"), [("1", 1, 1.2), (NEVER, 0, 0.2)])
-def test_a_commit_waits_at_most_a_second_and_only_with_flushing(check, count, least_s, most_s):
+def test_a_commit_waits_at_most_a_second_and_only_with_flushing(
+    check, monkeypatch, count, least_s, most_s
+):
+    flush_singly(monkeypatch, "t")  # The coordinator must not wait for the same flush.
+
     async def scenario(world, *brokers):
         async with Producer(world.cluster.bootstrap, transactional_id="p") as producer:
             await producer.begin_transaction()
@@ -368,17 +409,20 @@ def test_markers_are_flushed_in_a_topic_without_flushing(check, count):
 
 
 @pytest.mark.parametrize("failing", [0, 1], ids=["leader", "follower"])
-def test_a_replica_whose_flush_fails_acknowledges_nothing(check, failing):
+@pytest.mark.parametrize(
+    ("folder", "value"), [(JOURNAL_FOLDER, b"kept"), ("t-0", LARGE)], ids=["journal", "segment"]
+)
+def test_a_replica_whose_flush_fails_acknowledges_nothing(check, failing, folder, value):
     async def scenario(world, *brokers):
         node = world.nodes[brokers[failing]]
-        node.disk.fail("fsync", f"{LOG_DIR}/t-0")  # A second fsync would succeed.
+        node.disk.fail("fsync", f"{LOG_DIR}/{folder}")  # A second fsync would succeed.
         async with Producer(world.cluster.bootstrap) as producer:
-            await producer.send("t", b"kept")
+            await producer.send("t", value)
         assert brokers[failing] not in world.partition.isr
         for each in world.partition.isr:
-            assert world.nodes[each].is_record_durable("t-0", COUNT, b"kept")
+            assert world.nodes[each].is_record_durable("t-0", COUNT, value)
         await node.down.wait()
-        assert "may be lost" in str(node.failure)
+        assert f"{LOG_DIR}/{folder}" in str(node.failure)
         assert not node.has_shutdown_marker(LOG_DIR)
         node.crash(power=True)
         await world.start(brokers[failing])
@@ -403,7 +447,7 @@ def test_a_full_disk_acknowledges_only_what_it_has_flushed(check):
 
 def test_idle_brokers_flush_no_log(check):
     async def scenario(world, *brokers):
-        await asyncio.sleep(1)
+        await asyncio.sleep(35)  # The first checkpoint flushes what only the journal had.
         flushed = []
         for each in brokers:
             world.nodes[each].disk.before_change.append(lambda *call: flushed.append(call[:2]))

@@ -148,7 +148,9 @@ def test_damaged_preferred_leader_that_the_isr_needs_is_elected_only_after_its_r
         leave_free(world.nodes[first], PLENTY_BYTES)
         await world.until(lambda: world.partition.leader == first and not damaged(world, first))
 
-    run(scenario, SETTINGS | {"leader.imbalance.check.interval.seconds": "2"})
+    # A heartbeat must tell the controller of the damage before its next check for imbalance.
+    often = {"leader.imbalance.check.interval.seconds": "2", "broker.heartbeat.interval.ms": "200"}
+    run(scenario, SETTINGS | often)
 
 
 def test_preferred_leader_without_room_is_skipped_while_another_partition_is_copied():

@@ -124,6 +124,9 @@ def test_leader_that_wakes_up_after_its_replacement_doubts_itself(monkeypatch, i
 
     async def scenario(scene):
         await prepare(scene)
+        # A fetch that waits in the socket would count as a sign of life from the follower.
+        scene.network.cut(scene.broker.host, scene.cluster.nodes[scene.other_id].host, both=True)
+        await asyncio.sleep(0.1)
         scene.broker.machine.pause()
         await scene.fenced_after_s(scene.broker_id)
         monkeypatch.setattr(scene.broker.broker.quorum._driver, "step", lambda event: None)

@@ -28,7 +28,7 @@ def test_check_finds_damage_on_a_follower_without_using_the_page_cache():
         disk = world.nodes[follower].disk
         disk.cache.evict(intact := disk.names.file(world.segment(follower, 0)))
         world.flip(follower, 2)
-        await world.until(lambda: damage_of(world.log(follower)), 40)
+        await world.until(lambda: world.replicas(follower).repairs.repaired_count, 40)
         assert not disk.cache.holds(intact, 0, 1)
         await world.assert_all_intact()
 

@@ -253,7 +253,7 @@ def test_flush_that_fails_after_its_replica_has_failed_makes_the_shutdown_unclea
         partition = world.replicas(victim).partition("t", 0)
         node.disk.stalls.injected.append(Stall(loop.now + 1, f"{LOG_DIR}/t-0/"))
         node.disk.fail("fsync", f"{LOG_DIR}/t-0/")
-        loop.post(node.machine.process, lambda: partition.flush_soon(partition))
+        loop.post(node.machine.process, lambda: partition.log.on_flush_due(partition.log))
         await asyncio.sleep(0.01)
         fault = fail(world, monkeypatch, victim)
         await asyncio.sleep(2)
