@@ -175,6 +175,8 @@ class StateKeeper:
         nodes.wait_for_metadata(
             nodes.call_controller("metadata.restore", removed, created, snapshot.settings, emptied)
         )
+        if created:
+            nodes.call_all("logs.require_replaced")
         return removed
 
     def _restore_groups(

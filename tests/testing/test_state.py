@@ -16,7 +16,7 @@ from confluent_kafka.admin import (
 from harness.waiting import wait_until
 from testing.foreign_clients import PATIENCE_S, next_message
 
-from minikafka.testing import ClusterError, connect
+from minikafka.testing import Cluster, ClusterError, connect
 from minikafka_client import Admin, NewTopic, Producer
 
 
@@ -193,6 +193,24 @@ def test_a_restore_ends_faults_and_does_not_wait_for_replicas(three, clients):
     three.restore(snapshot)
     assert [len(each.isr) for each in three.topics()["t"]] == [3, 3, 3]
     three.assert_values("t", ["saved"])
+
+
+@pytest.mark.parametrize("saved", [[], ["saved"]], ids=["empty", "filled"])
+def test_a_kill_right_after_a_restore_brings_back_no_record(saved):
+    def write(values):
+        with connect(Producer, cluster.bootstrap) as producer:
+            for value in values:
+                producer.send("t", value.encode())
+
+    with Cluster(fsync=True) as cluster:
+        cluster.create_topic("t")
+        write(saved)
+        snapshot = cluster.snapshot()
+        write(5 * ["of the previous test"])
+        cluster.restore(snapshot)
+        with cluster.faults.kill(cluster.leader("t")):
+            pass
+        cluster.assert_values("t", saved)
 
 
 def test_snapshot_requires_healthy_nodes_and_the_same_cluster(one, three):

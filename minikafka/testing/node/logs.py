@@ -91,6 +91,15 @@ class Logs:
         """
         self._to_fill = {key: (directory, LogState(*state)) for key, state in logs.items()}
 
+    def require_replaced(self) -> None:
+        """Raise NotReadyError while a crash could bring back the records of a replaced log.
+
+        A restored topic keeps its id, so the journal's old entries fit it until a new one follows.
+        """
+        for each in self._services.replicas:
+            if each.log.has_outdated_entries:
+                raise NotReadyError(f"the journal still has the former records of {each.name}")
+
     def _fill(self, partition: Partition) -> None:
         if (partition.topic, partition.index) not in self._to_fill:
             return
