@@ -102,6 +102,20 @@ def judge_closed_port(host: Host, probe: Probe) -> Finding:
     return Finding("not-running", f"The node is not running: {problem}", remedy, at)
 
 
+def judge_journals(host: Host) -> Iterator[Finding]:
+    """Yield a note that explains the journals which a stopped node has left."""
+    if paths := tuple(each.journal for each in host.directories if each.journal):
+        yield Finding(
+            "journal-left",
+            "The node did not stop cleanly, so these journals may hold the only copy of its last "
+            f"acknowledged records: {', '.join(paths)}.",
+            "Leave them in place and start the node, which restores the records and removes the "
+            "journals. Until then, Apache Kafka and releases before 0.15 refuse the directories.",
+            paths,
+            is_note=True,
+        )
+
+
 def judge_own_port(host: Host, probe: Probe) -> Iterator[Finding]:
     """Yield a diagnosis if a node is stopped and a program other than Kafka is using the port of
     its listener.
@@ -252,8 +266,8 @@ def _strays(directory: Directory) -> Iterator[Finding]:
             "the metadata was lost or rolled back, they may be the only copy of a topic. They can "
             "also have been moved or deleted while the node was down. A repair also keeps a "
             "damaged log here if its new copy may lack records, and a power failure can leave a "
-            "new log here with its first, unflushed records, or the original of a log that had "
-            "just moved to another disk."
+            "new log here whose records the journal has restored, or the original of a log that "
+            "had just moved to another disk."
         )
         yield Finding(
             "stray-directories",

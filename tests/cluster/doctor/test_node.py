@@ -17,8 +17,9 @@ from harness.tools.examinations import codes, examine_at_home, found, until_foun
 from minikafka.doctor.observing.host import User, confirmed_space
 from minikafka.records.builder import build_batch
 from minikafka.runtime.disk_space import DiskSpace
+from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka.text.cluster_ids import BACKSLASH_ADVICE
-from minikafka_client import Admin, NewTopic
+from minikafka_client import Admin, NewTopic, Producer
 
 pytestmark = pytest.mark.own_broker
 
@@ -53,6 +54,22 @@ async def test_stopped_node_is_reported_and_its_files_are_unchanged(node: Runnin
 async def test_unrelated_problem_does_not_hide_that_a_node_is_stopped(node: RunningBroker) -> None:
     (node.log_dir / f"orders-0.{0:032}-stray").mkdir()
     assert codes(await examine_at_home(node)) == ["stray-directories", "not-running"]
+
+
+async def test_journal_of_a_killed_node_is_explained(node: RunningBroker) -> None:
+    node.start()
+    async with Producer(node.bootstrap) as producer:
+        await producer.send("orders", b"last")
+    assert "journal-left" not in [each.code for each in (await examine_at_home(node)).notes]
+    node.kill()
+    report = await examine_at_home(node)
+    assert codes(report) == ["not-running"]
+    assert found(report, "journal-left").subjects == (str(node.log_dir / JOURNAL_FOLDER),)
+
+
+async def test_journal_of_a_later_release_must_stay(node: RunningBroker) -> None:
+    (node.log_dir / JOURNAL_FOLDER.replace("0.15", "9.0")).mkdir()
+    assert found(await examine_at_home(node), "file-damaged").remedy.startswith("Do not move it")
 
 
 async def test_lasting_data_in_a_temporary_folder_is_only_noted(
