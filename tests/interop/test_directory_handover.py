@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
-from harness.brokers.broker import RunningBroker, Software
+from harness.brokers.broker import BrokerDied, RunningBroker, Software
 from harness.kafka_races import KafkaLoggedError
 from harness.protocol.peer import Peer, Topic
 from harness.third_party import apache
@@ -35,6 +35,7 @@ from minikafka.protocol.messages.delete_records import (
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
+from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka.server.log.formats.checkpoints import FLUSHED_SHUTDOWN, encode_flushed_shutdown
 
 MIB = 1 << 20
@@ -211,7 +212,11 @@ def check_files(broker: RunningBroker) -> None:
 
 
 def end(broker: RunningBroker, how: str) -> None:
-    if how == "killed":
+    if how == "killed" and broker.software is Software.MINIKAFKA:
+        broker.kill()
+        broker.start()  # Kafka refuses the journal, which only a clean stop removes.
+        end(broker, "stopped")
+    elif how == "killed":
         broker.kill()
     else:
         assert broker.stop() in (0, 143), broker.output_tail()  # A JVM exits with 143.
@@ -269,6 +274,28 @@ def test_brokers_take_turns_on_one_directory(
     check_files(broker)
 
 
+def test_kafka_refuses_the_journal_of_a_killed_node(broker: RunningBroker) -> None:
+    broker.software = Software.MINIKAFKA
+    broker.format()
+    broker.start()
+    with Peer(broker.host, broker.port, timeout_s=60) as peer:
+        peer.create_topic("transactions", 1)
+    transact(broker, "before")
+    written = read(broker.bootstrap, "transactions")
+    broker.kill()
+    broker.software = Software.APACHE
+    with pytest.raises(BrokerDied):
+        broker.start()
+    assert "is not in the form of topic-partition" in broker.output_file.read_text()
+    broker.kill()
+    broker.software = Software.MINIKAFKA
+    broker.start()
+    end(broker, "stopped")
+    broker.software = Software.APACHE
+    broker.start()
+    assert read(broker.bootstrap, "transactions") == written
+
+
 @pytest.mark.parametrize("emulates", [False, True], ids=["default", "emulated"])
 def test_kafka_recovers_a_log_with_a_snapshot_inside_its_segment(
     broker: RunningBroker, emulates: bool
@@ -312,6 +339,9 @@ def test_kafka_recovers_a_log_with_a_snapshot_inside_its_segment(
     for software in (Software.MINIKAFKA, Software.APACHE, Software.MINIKAFKA):
         broker.kill()
         broker.software = software
+        journal = broker.log_dir / JOURNAL_FOLDER
+        if software is Software.APACHE and journal.exists():  # The kill has left every write.
+            journal.rename(broker.directory / "journal")
         broker.start()
         assert read(broker.bootstrap, "transactions") == written
         # Retries from before and after the snapshot are recognized as duplicates.
