@@ -41,7 +41,7 @@ class Writer(Enum):
     """The kinds of writes to partition logs, in the order in which a filling disk stops them."""
 
     BACKGROUND = auto()
-    """A move or a compaction stops short of the reserve, so that it does not stop producers."""
+    """Moves, compaction and the journal stop short of the reserve, so that producers continue."""
     PRODUCER = auto()
     REPLICA = auto()
     """A replica may use half of the reserve to store what its leader has already accepted."""
