@@ -17,6 +17,8 @@ from harness.waiting import TIMEOUT_S
 from minikafka.protocol.errors import ErrorCode
 
 LIMIT_BYTES = 300_000
+BATCH_BYTES = 140_000
+"""This is too large for the journal, so the write that fails is that of a segment."""
 
 pytestmark = [
     pytest.mark.skipif(
@@ -55,7 +57,7 @@ def limit_files(broker: RunningBroker, size: int) -> None:
 
 def fill(topic: Topic, partition: int) -> int:
     """Produce until a write fails, and return the number of accepted batches."""
-    batch = batch_of_size(50_000)
+    batch = batch_of_size(BATCH_BYTES)
     for count in range(20):
         answer = topic.produce(batch, partition=partition, acks=1)
         if answer.error_code:
@@ -71,7 +73,7 @@ def test_other_directory_keeps_working_when_one_fails(
     topic, failing, sound = spread
     topic.produce(batch_of(b"before"), partition=sound)
     limit_files(broker, LIMIT_BYTES)
-    assert fill(topic, failing) == LIMIT_BYTES // 50_000
+    assert fill(topic, failing) == LIMIT_BYTES // BATCH_BYTES
     # Requests that bypass the fast path, and fetches, get the same error.
     for version, options in ((13, {"acks": -1}), (12, {"transactional_id": "t"})):
         answer = topic.produce(batch_of(b"x"), version, partition=failing, **options)
@@ -83,6 +85,18 @@ def test_other_directory_keeps_working_when_one_fails(
     log = broker.output_file.read_text()
     assert log.count(" is offline: ") == 1
     assert "Traceback" not in log
+
+
+def test_a_journal_that_cannot_grow_takes_its_directory_offline(
+    broker: RunningBroker, spread: tuple[Topic, int, int]
+) -> None:
+    topic, failing, sound = spread
+    topic.produce(batch_of(b"before"), partition=sound)
+    limit_files(broker, LIMIT_BYTES)
+    errors = [topic.produce(batch_of(b"x"), partition=failing).error_code for _ in range(2)]
+    assert errors == [ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR]
+    assert topic.produce(batch_of(b"after"), partition=sound).base_offset == 1
+    assert "File too large" in broker.output_file.read_text()
 
 
 def test_broker_exits_when_all_directories_have_failed(

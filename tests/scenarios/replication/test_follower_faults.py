@@ -26,7 +26,7 @@ def test_follower_with_a_full_disk_acknowledges_only_flushed_records():
         await world.produce(1, b"last", acks=1)
         progress = leader.partition().followers[2]
         await world.until(lambda: progress.log_end_offset > 1)
-        assert progress.log_end_offset <= follower.partition().log.recovery_point < 300
+        assert progress.log_end_offset <= follower.partition().log.durable_offset < 300
         follower.disk.heal()
         await wait_until_caught_up(world)
         assert follower.values() == leader.values()
