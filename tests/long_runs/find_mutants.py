@@ -19,6 +19,7 @@ from mutants import (
     cluster_mutants,
     combined_mutants,
     expiry_mutants,
+    journal_mutants,
     queue_mutants,
     transaction_mutants,
 )
@@ -35,7 +36,8 @@ FAMILIES = {
     "combined": combined_mutants.MUTANTS
     | address_mutants.MUTANTS
     | careless_mutants.MUTANTS
-    | expiry_mutants.MUTANTS,
+    | expiry_mutants.MUTANTS
+    | journal_mutants.MUTANTS,
 }
 MUTANTS = {
     f"{family}: {name}": each for family, found in FAMILIES.items() for name, each in found.items()

@@ -4,6 +4,7 @@ from collections.abc import Collection
 from typing import Any
 
 import pytest
+from mutants.combined_mutants import LOST, REUSED, mutant
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.log.directories.journal import Journal
@@ -50,3 +51,14 @@ def count_a_round_despite_a_shortage(patch: pytest.MonkeyPatch) -> None:
 
 def trust_the_page_cache(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(inherited_journals, "drop_cached_tail", lambda *_: None)
+
+
+MUTANTS = {
+    "checkpoint voids the journal before it flushes": mutant(
+        void_rounds_before_flushing,
+        "writer, fsync, checkpoints, power in checkpoint",
+        *LOST,
+        REUSED,
+        "has not flushed",
+    ),
+}

@@ -18,6 +18,7 @@ from minikafka.sim.combined import (
     from_kafka,
     gateway,
     idle,
+    journal_faults,
     lasting_faults,
     lost_jobs,
     name_faults,
@@ -344,6 +345,9 @@ FAULTS: Final = {
     "power in retention": FaultSpec(
         partial(afterwards, storage_faults.empty_logs_and_cut_power), ("retention", "fsync"), 2, 2
     ),
+    "power in checkpoint": FaultSpec(journal_faults.cut_in_checkpoint, ("fsync", "checkpoints"), 4),
+    "power in replay": FaultSpec(journal_faults.cut_in_replay, ("fsync",), weight=2),
+    "power in journal removal": FaultSpec(journal_faults.cut_in_removal, ("fsync",), weight=2),
     "aimed outage": FaultSpec(partial(aim, coordinator_write, storage_faults.outage), at_most=2),
     "torn tail": FaultSpec(partial(aim, storage_faults.segment_write, storage_faults.torn_append)),
     "delete derived files": FaultSpec(storage_faults.delete_derived_files, at_most=2),
@@ -400,6 +404,8 @@ THEMES: Final = {
         "aimed shortage, depose, move leader, delete records, clean stop, kill",
         "recovery": "torn tail, kill at an operation, power at an operation, aimed crash, "
         "clean stop, delete derived files, rot derived files, delete records, no descriptors",
+        "journal": "power in checkpoint, power in replay, power in journal removal, depose, "
+        "recreate topic, delete records, move log, full data disk, failing fsync",
         "coordinator": "aimed outage, refused writes, move leader, depose, kill client, "
         "pause client, cut client, packet loss, full data disk, recreate topic",
     }.items()

@@ -5,7 +5,6 @@ A cut during a checkpoint or the folder's removal is often followed by another d
 
 import asyncio
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 from minikafka.server.log.directories.journal import JOURNAL_FOLDER
@@ -13,6 +12,7 @@ from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.watcher import directories_of
 from minikafka.sim.combined.storage_faults import DATA_DIRS, Rarity, strike_inside
 from minikafka.sim.combined.world import World
+from minikafka.sim.device import CrashTiming
 from minikafka.sim.node import BrokerNode
 
 IN_CHECKPOINT: Final = "power lost in a journal's checkpoint"
@@ -21,6 +21,7 @@ IN_REMOVAL: Final = "power lost in a journal's removal"
 AGAIN: Final = "power lost again before a node had recovered"
 BRANCHES: Final = (IN_CHECKPOINT, IN_REPLAY, IN_REMOVAL, AGAIN)
 _WAIT_S: Final = 3.0
+_MOMENTS: Final[tuple[CrashTiming, ...]] = ("before", "within", "after")
 
 
 async def cut_in_checkpoint(world: World, random: Random) -> None:
@@ -37,7 +38,10 @@ async def cut_in_replay(world: World, random: Random) -> None:
 async def cut_in_removal(world: World, random: Random) -> None:
     """Cut the power while a graceful shutdown or a recovery removes the folder."""
     node = _any_broker(world, random)
-    pick(random, (node.stop, partial(node.crash, False), partial(node.crash, True)))()
+    if random() < 0.4:
+        node.stop()
+    else:
+        node.crash(power=random() < 0.5)
     await _cut(IN_REMOVAL, _removal, world, node, random)
 
 
@@ -63,8 +67,7 @@ async def _cut_once(rarity: Rarity, world: World, node: BrokerNode, random: Rand
 
 
 def _cut_power(world: World, node: BrokerNode, path: str, random: Random) -> None:
-    moment = pick(random, ("before", "within", "after"))
-    node.disk.crash_at(1 + int(random() * 3), power=True, moment=moment)
+    node.disk.crash_at(1 + int(random() * 3), power=True, moment=pick(random, _MOMENTS))
 
 
 def _checkpoint(node: BrokerNode, operation: str, path: str) -> float:
