@@ -98,10 +98,11 @@ def cut_at_each_operation(begin, is_over, settings=NEVER):
     async def scenario(node):
         await begin(node)
         node.disk.crash_at(operation, power=True, moment="after")
-        while node.disk.crash_is_due:
-            if is_over(node):
-                return False
+        last = node.disk.operations + operation
+        while node.disk.crash_is_due and not is_over(node):  # noqa: ASYNC110  # The time is virtual.
             await asyncio.sleep(0.01)
+        if node.disk.operations < last:
+            return False
         await start(node)
         assert await node.read() == BASE + LAST, f"rule broken by a cut at operation {operation}"
         return True
