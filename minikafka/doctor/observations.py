@@ -206,6 +206,7 @@ class Directory(NamedTuple):
     the suffix `-stray`. `damage_files` lists the `.damaged` files of its segments.
     `lost_offsets` maps the names of logs to the offsets that they have lost as the only replica.
     `temporary_folder` is a folder such as /tmp that holds the directory, if its data should last.
+    `journal` is the path of the journal's folder, which only a clean stop removes.
     """
 
     path: str
@@ -220,6 +221,7 @@ class Directory(NamedTuple):
     damage_files: Sequence[str] = ()
     lost_offsets: Mapping[str, str] = {}
     temporary_folder: str | None = None
+    journal: str | None = None
 
 
 class Process(NamedTuple):

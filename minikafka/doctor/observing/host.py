@@ -21,6 +21,7 @@ from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.system import descriptor_limits, disk_space, is_mounted_read_only
 from minikafka.runtime.users import current_user_id, describe_user, user_id_of
+from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka.server.log.directories.partition_directories import (
     STRAY_SUFFIX,
     own_suffix,
@@ -220,6 +221,10 @@ def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Pat
         with suppress(FileNotFoundError, PermissionError):
             if entry.name.endswith(STRAY_SUFFIX) and entry.is_dir():
                 strays.append((entry.name, sum(each.stat().st_size for each in entry.iterdir())))
+            elif entry.name == JOURNAL_FOLDER:
+                found = found._replace(journal=str(entry))
+                forbidden += _forbidden([entry], user, _FULL_ACCESS)
+                forbidden += _forbidden(sorted(entry.iterdir()), user, os.R_OK | os.W_OK)
             elif entry.name == _LOCK:
                 forbidden += _forbidden([entry], user, os.W_OK)
             elif not stat.S_ISDIR(entry.stat().st_mode):

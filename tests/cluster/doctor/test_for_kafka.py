@@ -24,9 +24,11 @@ from harness.waiting import wait_until
 from minikafka.cli.main import main
 from minikafka.protocol.messages import incremental_alter_configs as alter
 from minikafka.records.batch import HEADER_BYTES, encode_batch, walk
+from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka.server.log.formats.checkpoints import encode_flushed_shutdown
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.text.properties import format_properties, parse_properties
+from minikafka_client.blocking import Producer
 
 pytestmark = [
     pytest.mark.own_broker,
@@ -496,3 +498,16 @@ def test_a_safer_default_is_a_note_until_the_file_has_its_remedy(node: Node) -> 
     assert "dead letter is dropped" in note["problem"]
     node.edit(dict.fromkeys(remedies) | {"minikafka.emulate.kafka": "true"})
     assert [each["code"] for each in node.report()["notes"]] == ["kafka-ignored"]
+
+
+def test_a_journal_matters_only_after_a_crash_and_a_clean_stop_removes_it(node: Node) -> None:
+    node.start()
+    with Producer(node.bootstrap) as producer:
+        producer.send("orders", b"last")
+    assert (node.log_dir / JOURNAL_FOLDER).is_dir()
+    assert not node.problems()
+    node.kill()
+    assert node.problems() == {"journal": [str(node.log_dir)]}
+    node.start()
+    assert node.stop() == 0
+    assert not node.problems()

@@ -5,6 +5,7 @@ With MINIKAFKA_INTEROP_TARGET=kafka, they show that these clients behave alike o
 
 import asyncio
 import os
+import shutil
 import subprocess
 import sys
 from contextlib import ExitStack, asynccontextmanager, closing
@@ -18,6 +19,7 @@ from harness.third_party.aio_consumer import AioConsumer
 from harness.tools.commands import Commands
 from harness.waiting import TIMEOUT_S, eventually
 
+from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka_client import (
     Admin,
     ClientError,
@@ -242,6 +244,7 @@ async def test_a_group_skips_the_regrown_part_of_a_log(own_broker, library):
         assert [await take(consumer), await take(consumer)] == [b"kept", b"lost"]
     own_broker.kill()
     os.truncate(segment, size)
+    shutil.rmtree(own_broker.log_dir / JOURNAL_FOLDER)  # It would bring the record back.
     own_broker.start()
     await stage.write(b"first", b"second")
     async with stage.member(library) as consumer:
