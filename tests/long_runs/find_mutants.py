@@ -19,6 +19,7 @@ from mutants import (
     cluster_mutants,
     combined_mutants,
     expiry_mutants,
+    journal_mutants,
     queue_mutants,
     replica_mutants,
     transaction_mutants,
@@ -37,6 +38,7 @@ FAMILIES = {
     | address_mutants.MUTANTS
     | careless_mutants.MUTANTS
     | expiry_mutants.MUTANTS
+    | journal_mutants.MUTANTS
     | replica_mutants.MUTANTS,
 }
 MUTANTS = {
