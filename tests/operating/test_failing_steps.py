@@ -23,6 +23,7 @@ from harness.project_files import ROOT
 
 PAGE = "operating/backups.md"
 BACKUP, RESTORE = shell_blocks(PAGE, "Back up and restore")
+(CHECK,) = shell_blocks("operating/upgrading.md", "Checking a node first")
 UPGRADE = shell_blocks("operating/upgrading.md", "Upgrade")[0]
 ADD_DISK, REPLACE_DISK = shell_blocks("operating/disks.md", "Add or replace a disk")
 SHELLS = {"script": "bash", "script-with-set-e": "bash -e", "terminal": "bash --norc -i"}
@@ -53,7 +54,7 @@ def status_of(
     """Run a block in which the step `failing` fails. With `pretend`, the others do nothing."""
     (machine.root / "steps").write_text("")
     intercept = INTERCEPT.format(failing=failing, otherwise="" if pretend else 'exec env "$@"')
-    block = machine.localized(block.replace("/opt/minikafka/bin/pip", "pip"))
+    block = machine.localized(block.replace('"$new/bin/pip"', "pip"))
     done = machine.attempt(SHELLS[shell].split(), f'{intercept}{block}echo "block: $?"\n')
     if printed := re.search(r"(?m)block: (\d+)$", done.stdout):
         assert shell != "script-with-set-e" or printed[1] == "0", "the script has continued"
@@ -144,13 +145,33 @@ async def test_a_failed_restore_keeps_the_newer_data(node: Machine) -> None:
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-async def test_a_failed_upgrade_leaves_the_node_running(node: Machine, shell: str) -> None:
-    assert steps_of(node, UPGRADE, shell) == ["pip#1", "systemctl#1"]
-    pid = node.unit.with_suffix(".pid").read_text()
-    for step in ("pip#1", "systemctl#1"):
-        assert status_of(node, UPGRADE, shell, step) != 0, step
-        assert node.unit.with_suffix(".pid").read_text() == pid
-        await assert_orders(node, b"saved", b"newer")
+async def test_a_failed_upgrade_leaves_the_node_and_its_installation(
+    node: Machine, shell: str
+) -> None:
+    def state() -> tuple[str, dict[str, bytes]]:
+        return node.unit.with_suffix(".pid").read_text(), contents(node.root / "opt/minikafka/bin")
+
+    before, unit = state(), node.unit.read_text()
+    assert status_of(node, UPGRADE, shell) != 0, "the new environment does not exist yet"
+    assert node.unit.read_text() == unit
+
+    new = "opt/minikafka-" + re.findall(r"(?m)^release=(\w+)", UPGRADE)[0]
+    node.add_environment(new)
+    node.add_program("/usr/local/bin/python3.15", ["true"])
+    checking = ["python3.15#1", "pip#1"]
+    switching = ["systemd-run#1", "sed#1", "ln#1", "systemctl#1", "systemctl#2"]
+    for block, steps in ((CHECK, checking), (UPGRADE, switching)):
+        for step in steps:
+            assert status_of(node, block, shell, step) != 0, step
+            assert state() == before, step
+    await assert_orders(node, b"saved", b"newer")
+
+    assert steps_of(node, CHECK, shell) == checking
+    assert steps_of(node, UPGRADE, shell) == switching
+    assert systemctl.read_unit(node.unit)["ExecStart"].startswith(f"{node.root}/{new}/bin/")
+    assert state()[0] != before[0]
+    assert state()[1] == before[1]
+    await assert_orders(node, b"saved", b"newer")
 
 
 @pytest.mark.parametrize("shell", SHELLS)

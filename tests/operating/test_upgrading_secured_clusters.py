@@ -9,7 +9,6 @@ from harness.brokers.broker import Listener, Software, free_port, listener_setti
 from harness.brokers.cluster import SETTINGS, RunningCluster
 from harness.brokers.cluster_client import CLUSTER_TIMEOUT_S
 from harness.brokers.cluster_node import Node
-from harness.documents import shell_blocks
 from harness.guides import Reader
 from harness.project_files import ROOT
 from harness.security.certificates import Identity
@@ -19,7 +18,7 @@ from harness.waiting import eventually
 from long_runs.cluster_kills.loaded_cluster import loaded
 from long_runs.cluster_kills.run import TOPIC
 from operating.test_earlier_releases import check_out
-from operating.test_upgrading_guide import PAGE, installing
+from operating.test_upgrading_guide import CHECK, installing
 
 from minikafka_client import Admin, ResourceType
 
@@ -52,10 +51,10 @@ def secured(node: Node, roles: str, trusted: str, login_port: int) -> dict[str, 
 def check_as_the_guide_says(node: Node, directory: Path) -> str:
     """Install this version in a separate environment, and return the report of its doctor."""
     (directory / "minikafka").symlink_to(ROOT)
-    (checking,) = shell_blocks(PAGE, "Checking a node first")
-    file = {"/etc/minikafka/server.properties": str(node.properties_file)}
-    with Reader(directory, node.bootstrap, replace=file) as reader:
-        command = reader.start(f"unset MINIKAFKA_BOOTSTRAP_SERVER\n{installing('HEAD', checking)}")
+    paths = {"/etc/minikafka/server.properties": str(node.properties_file)}
+    paths["/opt/"] = f"{directory}/"
+    with Reader(directory, node.bootstrap, replace=paths) as reader:
+        command = reader.start(f"unset MINIKAFKA_BOOTSTRAP_SERVER\n{installing('HEAD', CHECK)}")
         command.wait(CLUSTER_TIMEOUT_S)
         return " ".join(" ".join(command.lines).split())
 

@@ -24,7 +24,7 @@ def reader(cluster, tmp_path):
 
 
 def test_the_readme_reads_its_record_back(reader):
-    reader.follow("../README.md", skip=("python3 -m venv", "pip", "minikafka up"))
+    reader.follow("../README.md", skip=("python3.15 -m venv", "pip", "minikafka up"))
 
 
 def test_the_guide_reads_every_partition_although_one_leader_is_slow(reader, cluster):

@@ -57,6 +57,8 @@ class Machine:
         self.add_program("/usr/local/bin/hostname", ["echo", f"host{number}"])
         stand_in = [sys.executable, "-P", systemctl.__file__, str(self.unit)]
         self.add_program("/usr/local/bin/systemctl", stand_in)
+        without_options = 'while [ "${1#--}" != "$1" ]; do shift; done; exec "$@"'
+        self.add_program("/usr/local/bin/systemd-run", ["sh", "-c", without_options, "sh"])
 
     def add_program(self, path: str, words: list[str]) -> None:
         file = Path(self.localized(path))
@@ -104,11 +106,14 @@ class Machine:
         """Use this checkout instead of running the page's slow `pip install` block."""
         (self.root / "borrowed").touch()
         self.run("\n".join(re.findall(r"(?m)^install .*", SOFTWARE)))
-        broker = [sys.executable, "-m", "minikafka.broker"]
-        self.add_program("/opt/minikafka/bin/minikafka-broker", broker)
-        for folder in ("/opt/minikafka/bin", "/usr/local/bin"):
-            self.add_program(f"{folder}/minikafka", [sys.executable, "-m", "minikafka"])
-        self.copy_scripts("opt/minikafka/bin")
+        self.add_environment("opt/minikafka")
+        self.run("ln -s /opt/minikafka/bin/minikafka* /usr/local/bin/")
+
+    def add_environment(self, folder: str) -> None:
+        """Put commands that run this checkout into a folder below the root, as pip would."""
+        for name, module in (("minikafka", "minikafka"), ("minikafka-broker", "minikafka.broker")):
+            self.add_program(f"/{folder}/bin/{name}", [sys.executable, "-m", module])
+        self.copy_scripts(f"{folder}/bin")
 
     def copy_scripts(self, folder: str) -> None:
         """Copy the backup scripts to a folder below the root, with this machine's paths."""
@@ -132,12 +137,12 @@ class Machine:
 def _unprivileged_user() -> str:
     """Return `nobody` if this process can switch to that user, and otherwise the current user.
 
-    `nobody` must be able to read this checkout, and to run both this Python and the `python3` in
-    PATH, with which the page installs the software.
+    `nobody` must be able to read this checkout, and to run both this Python and the `python3.15`
+    in PATH, with which the page installs the software.
     """
     if os.geteuid() == 0:
         reading = ["test", "-r", __file__]
-        for python in (sys.executable, shutil.which("python3") or sys.executable):
+        for python in (sys.executable, shutil.which("python3.15") or sys.executable):
             reading += ["-a", "-x", python]  # Each link on the way must be readable too.
         if subprocess.run(reading, user="nobody", check=False).returncode == 0:
             return "nobody"

@@ -13,12 +13,17 @@ from pathlib import Path
 
 from harness.project_files import ROOT
 
+from long_runs.systemd.commits import released
+
 FIRST_UID = 0x7000_0000
 """The host's id for a machine's root user, who therefore has no privileges on the host."""
 MEDIA = ROOT / "build/systemd"
 """Every machine can read this folder as /media."""
 
-_SUITE, _PYTHON_VERSION = "bookworm", "3.11"
+_SUITE, _DEBIAN_PYTHON = "bookworm", "3.11"
+"""The guides of the releases up to 0.14.0 install with Debian's Python."""
+_PYTHON = "3.15"
+_PYTHON_HOME = f"/opt/python{_PYTHON}"
 _PACKAGES = (
     "systemd,systemd-sysv,dbus,ifupdown,iproute2,procps,openssh-server,"
     "python3,python3-venv,git,curl,openssl,kcat"
@@ -28,7 +33,8 @@ _HOST_TOOLS = {
     "systemd-nspawn": "systemd-container",
     "ip": "iproute2",
 }
-_CUSTOMIZE = r"""
+_CUSTOMIZE = rf"""
+ln -s {_PYTHON_HOME}/bin/python{_PYTHON} /usr/local/bin/
 rm -f /etc/resolv.conf /var/lib/dbus/machine-id /var/cache/apt/archives/*.deb
 printf '[global]\nno-index = true\nfind-links = /media/wheels\n' > /etc/pip.conf
 for unit in systemd-binfmt.service systemd-sysctl.service console-getty.service \
@@ -44,6 +50,8 @@ SYSTEM = Path.home() / ".cache/minikafka-systemd" / f"{_SUITE}-{_CHECKSUM:08x}"
 
 
 def install_tools() -> None:
+    if not shutil.which("micromamba"):
+        sys.exit(f"make systemd needs micromamba, to install Python {_PYTHON} on the machines")
     if missing := [package for tool, package in _HOST_TOOLS.items() if not shutil.which(tool)]:
         _run("apt-get", "update")
         _run("apt-get", "install", "--yes", "--no-install-recommends", *missing)
@@ -63,6 +71,12 @@ def build_system() -> None:
     # An interrupted debootstrap would leave its mounts behind.
     bootstrap = ("debootstrap", "--variant=minbase", f"--include={_PACKAGES}", _SUITE, partial)
     _run("unshare", "--mount", *bootstrap, *os.environ.get("DEBIAN_MIRROR", "").split())
+    _run(
+        *("micromamba", "create", "--yes", "--quiet", "--override-channels", "-c", "conda-forge"),
+        # Hard links would share their owner with micromamba's cache.
+        *("--always-copy", f"--prefix={partial}{_PYTHON_HOME}"),
+        *(f"--relocate-prefix={_PYTHON_HOME}", f"python={_PYTHON}"),
+    )
     _run("chroot", partial, "sh", "-ec", _CUSTOMIZE)
     hand_over(partial)
     partial.rename(SYSTEM)
@@ -83,11 +97,16 @@ def gather_software() -> None:
     if MEDIA.exists():
         shutil.rmtree(MEDIA)
     _run("git", "clone", "--quiet", ROOT, MEDIA / "minikafka")
-    declared = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    constraints = ("--constraint", str(ROOT / "tests/constraints.txt"))
+    _download_requirements((ROOT / "pyproject.toml").read_text(), _PYTHON, *constraints)
+    _download_requirements(released("pyproject.toml"), _DEBIAN_PYTHON)
+
+
+def _download_requirements(pyproject: str, python_version: str, *options: str) -> None:
+    declared = tomllib.loads(pyproject)
     _run(
         *(sys.executable, "-m", "pip", "download", "--quiet", "--dest", MEDIA / "wheels"),
-        *("--only-binary=:all:", f"--python-version={_PYTHON_VERSION}"),
-        *("--constraint", ROOT / "tests/constraints.txt"),
+        *("--only-binary=:all:", f"--python-version={python_version}", *options),
         *declared["build-system"]["requires"],
         *declared["project"]["dependencies"],
     )

@@ -101,6 +101,10 @@ class Machine:
         """Return a property of the node's unit, such as `ActiveState`."""
         return self.run(f"systemctl show --value --property={name} minikafka")
 
+    def command_line(self) -> str:
+        """Return the command line of the node's process, which starts with its Python."""
+        return self.run(f"ps -o args= -p {self.service('MainPID')}")
+
     def journal(self, options: str = "") -> list[str]:
         """Return the lines that the node has written since the machine booted."""
         reading = f"journalctl --quiet --boot --output=cat -t minikafka-broker {options}"

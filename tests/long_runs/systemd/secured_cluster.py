@@ -11,11 +11,12 @@ import pytest
 from harness.guides import Command
 from harness.waiting import wait_until
 
+from long_runs.systemd.commits import CHECKOUT
 from long_runs.systemd.load import assert_writes_continue, under_load
 from long_runs.systemd.machines import Machine, Site, on_all, reboot_all
 from long_runs.systemd.recipe import (
     BACKUP,
-    CHECKOUT,
+    CHECK,
     DOCTOR,
     GROWING,
     RECIPE,
@@ -40,9 +41,9 @@ def start(*nodes: Machine) -> None:
 class Cluster:
     """The nodes of the recipe, and the laptop that has the authority and runs the application."""
 
-    def __init__(self, site: Site) -> None:
-        self._site = site
-        self.laptop = site.new_machine("laptop", SOFTWARE)
+    def __init__(self, site: Site, software: str = SOFTWARE) -> None:
+        self._site, self._software = site, software
+        self.laptop = site.new_machine("laptop", software)
         self.laptop.run(script(RECIPE, "2. Create a certificate authority"))
         self.nodes: dict[int, Machine] = {}
 
@@ -50,23 +51,23 @@ class Cluster:
         issuing = script(RECIPE, "3. Give each node a certificate").replace("/CN=node", subject)
         self.laptop.run(issuing.replace(" ".join(HOSTS), " ".join(f"kafka{n}" for n in ids)))
 
-    def prepare(self, node_id: int, software: str = SOFTWARE) -> Machine:
+    def prepare(self, node_id: int) -> Machine:
         """Follow steps 1, 3 and 4 on a new machine."""
-        node = self.nodes[node_id] = self._site.new_machine(f"kafka{node_id}", software)
+        node = self.nodes[node_id] = self._site.new_machine(f"kafka{node_id}", self._software)
         self.issue_certificates(node_id)
         settings = script(RECIPE, "4. Write the settings")
         node.run(settings.replace("id=1 host=kafka1", f"id={node_id} host={node.name}"))
         return node
 
-    def format(self, software: str = SOFTWARE) -> None:
-        first, *others = nodes = [self.prepare(node_id, software) for node_id in (1, 2, 3)]
+    def format(self) -> None:
+        first, *others = nodes = [self.prepare(node_id) for node_id in (1, 2, 3)]
         first.run(script(RECIPE, "5. Format the disks", 0))
         for node in others:
             first.run(f"scp cluster.env {node.name}:")
         on_all(nodes, script(RECIPE, "5. Format the disks", 1))
 
-    def build(self, software: str = SOFTWARE) -> None:
-        self.format(software)
+    def build(self) -> None:
+        self.format()
         start(*self.nodes.values())
         sections = ("6. Start the nodes", "Add a user")
         self.nodes[1].reader.follow(RECIPE, *sections, any_order=("minikafka acls",))
@@ -159,16 +160,26 @@ def test_no_acknowledged_record_is_lost_in_the_life_of_the_cluster(cluster: Clus
         on_all([nodes[2], nodes[3]], "systemctl start minikafka")
 
 
-def test_the_latest_release_is_upgraded_backed_up_and_rebooted_under_load(cluster: Cluster) -> None:
-    cluster.build(RELEASED_SOFTWARE)
-    nodes = list(cluster.nodes.values())
+def test_the_latest_release_is_upgraded_backed_up_and_rebooted_under_load(site: Site) -> None:
+    """The laptop keeps the release's SDK and commands, on the release's Python."""
+    cluster = Cluster(site, RELEASED_SOFTWARE)
+    cluster.build()
+    nodes, new = list(cluster.nodes.values()), f"/opt/minikafka-{CHECKOUT}"
     with cluster.under_load() as load:
+        on_all(nodes, CHECK)
         for node in nodes:
-            node.run(BACKUP + UNTIL_HEALTHY)
+            node.run(BACKUP.replace("/usr/local/", "/opt/minikafka/") + UNTIL_HEALTHY)
             assert node.paste(UPGRADE) == 0
-            installed = node.run("/opt/minikafka/bin/pip freeze")
-            assert f"minikafka@{CHECKOUT}" in installed
+            assert node.command_line().startswith(f"{new}/bin/python3.15 ")
+            assert f"minikafka@{CHECKOUT}" in node.run(f"{new}/bin/pip freeze")
             assert_writes_continue(load)
+
+        # The release's environment is intact, so a node can go back to it.
+        assert nodes[0].paste(re.sub(r"(?m)^new=.*", "new=/opt/minikafka", UPGRADE)) == 0
+        assert nodes[0].command_line().startswith("/opt/minikafka/bin/python")
+        assert_writes_continue(load)
+        assert nodes[0].paste(UPGRADE) == 0
+
         nodes[1].run(RESTORE + UNTIL_HEALTHY)
         assert_writes_continue(load)
         reboot_all(nodes)
@@ -264,7 +275,7 @@ def test_the_cluster_grows_and_shrinks_under_load(cluster: Cluster) -> None:
         nodes[1].run(script(GROWING, "Several nodes on one host", 3))
         broker = "--unit minikafka@11 --settings /etc/minikafka/broker-11.properties"
         for command in ("backup", "restore --archive /var/backups/minikafka@11.tar.gz"):
-            nodes[1].run(f"/opt/minikafka/bin/minikafka-{command} {broker}")
+            nodes[1].run(f"minikafka-{command} {broker}")
         nodes[1].run(f"test -d /var/lib/minikafka/data-11.before\n{UNTIL_HEALTHY}")
         assert re.search("12 +kafka1 +9294", nodes[1].run("minikafka cluster describe"))
 
