@@ -1,20 +1,19 @@
-"""Profiles brokers under a predefined load with py-spy, and draws a flame graph."""
+"""Profiles brokers under a predefined load, and draws a flame graph."""
 
 import asyncio
-import shutil
 import sys
-import sysconfig
 from collections.abc import Awaitable, Callable, Mapping
-from tempfile import NamedTemporaryFile
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
-from minikafka.experiments.errors import ExperimentError, missing_extra
+from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.experiment import Options
 from minikafka.experiments.lab.loads import consume_bulk, produce_bulk, produce_singly
 from minikafka.experiments.lab.meters import now_s
-from minikafka.experiments.lab.processes import local_brokers
+from minikafka.experiments.lab.sampled_brokers import sampled_brokers
 from minikafka.experiments.lab.target import Target, open_target
-from minikafka.experiments.report.flame_graph import broker_stacks, flame_graph_svg
+from minikafka.experiments.report.flame_graph import Stacks, broker_stacks, flame_graph_svg
 
 _STEP_MB: Final = 30
 _BOUNDED_LOG: Final = {
@@ -67,21 +66,13 @@ LOADS: Final[Mapping[str, Load]] = {
 async def profile(load: Load, duration_s: int) -> str:
     """Profile the brokers under `load`, and return an SVG flame graph with one root per broker.
 
-    Raises `ExperimentError` if py-spy is missing or records nothing, or if the system is not Linux.
+    Raises `ExperimentError` if the profiler records nothing, or if the system is not Linux.
     """
     if sys.platform != "linux":
         raise ExperimentError("profiling is supported only on Linux")
-    py_spy = shutil.which("py-spy", path=sysconfig.get_path("scripts")) or shutil.which("py-spy")
-    if py_spy is None:
-        raise missing_extra("py-spy")
-    with NamedTemporaryFile("r", encoding="utf-8") as samples:
-        # py-spy starts the brokers, because attaching to a running process usually requires root.
-        # It must not pause them for each sample, or their idle threads would wake up and be
-        # counted.
-        sampler = [py_spy, "record", "--subprocesses", "--nonblocking", "--function", "--rate=250"]
-        sampler += ["--format=raw", f"--output={samples.name}", "--"]
+    with TemporaryDirectory(prefix="minikafka-bench-") as directory:
         async with (
-            local_brokers(load.brokers, _BOUNDED_LOG, sampler) as (bootstrap, _),
+            sampled_brokers(load.brokers, _BOUNDED_LOG, Path(directory)) as bootstrap,
             open_target(Options(bootstrap=bootstrap)) as target,
             target.topic(1, load.brokers) as topic,
         ):
@@ -90,7 +81,14 @@ async def profile(load: Load, duration_s: int) -> str:
             end_s = now_s() + duration_s
             while now_s() < end_s:
                 await load.step(target, topic)
-        stacks = broker_stacks(samples.read())
+        stacks = _read_stacks(Path(directory))
     if not stacks:
-        raise ExperimentError("py-spy recorded no samples from the brokers")
+        raise ExperimentError("the profiler recorded no samples from the brokers")
     return flame_graph_svg(f"minikafka: {load.description}, {duration_s} s", stacks)
+
+
+def _read_stacks(directory: Path) -> Stacks:
+    stacks = Stacks()
+    for file in directory.glob("*.stacks"):
+        stacks += broker_stacks(file.stem, file.read_text(encoding="utf-8"))
+    return stacks

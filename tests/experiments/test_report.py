@@ -182,28 +182,21 @@ def test_damaged_result_file_is_reported_with_the_command_to_rerun(
     assert "run `minikafka bench run acks` again" in capsys.readouterr().err
 
 
-def test_flame_graph_omits_the_supervisor_and_imports() -> None:
-    loop = "main (main.py:1);Runner.run (asyncio/runners.py:86)"
-    broker = f'process 1:"python -m minikafka up";process 2:"python broker-1.properties";{loop}'
+def test_flame_graph_omits_the_start_and_imports() -> None:
+    loop = "tid:7;main.py:main:1;runners.py:Runner.run:86"
     stacks = broker_stacks(
-        f'process 1:"python -m minikafka up";{loop} 50\n'
-        f"{broker};load (<frozen importlib._bootstrap>:1) 50\n"
-        f"{broker} 1\n{broker};serve (a.py:1) 1\n{broker};serve (a.py:1);<lambda> (a.py:2) 2\n"
+        "broker-1",
+        "tid:7;main.py:main:1 50\n"
+        f"{loop};<frozen importlib._bootstrap>:load:1 50\n"
+        f"{loop} 1\n{loop};a.py:serve:1 1\n{loop};a.py:serve:2;a.py:<lambda>:2 2\n",
     )
     graph = ElementTree.fromstring(flame_graph_svg("a load", stacks))
     assert {box[0].text: box[1].get("x") for box in graph.findall("{*}g")} == {
         "broker-1: 100.0%": "0.0",
         "event loop: C code, sockets, waiting for a core: 25.0%": "0.0",
-        "serve (a.py:1): 75.0%": "350.0",
-        "<lambda> (a.py:2): 50.0%": "700.0",
+        "serve (a.py): 75.0%": "350.0",
+        "<lambda> (a.py): 50.0%": "700.0",
     }
-
-
-@pytest.mark.parametrize("command", ["python -m minikafka up", ""])
-def test_flame_graph_keeps_a_broker_whose_command_was_read_too_early(command: str) -> None:
-    processes = f'process 1:"python -m minikafka up";process 2:"{command}"'
-    stacks = broker_stacks(f"{processes};Runner.run (asyncio/runners.py:86);serve (a.py:1) 3\n")
-    assert stacks == {("process 2", "serve (a.py:1)"): 3}
 
 
 def test_claim_bounds_are_inclusive() -> None:

@@ -151,6 +151,15 @@ def test_invalid_command_fails_with_an_explanation(
     assert message in capsys.readouterr().err
 
 
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has profiles")
+def test_a_profile_shows_the_work_of_each_broker(tmp_path: Path) -> None:
+    assert main(["bench", "profile", "replication", "--seconds=1", f"--results={tmp_path}"]) == 0
+    graph = (tmp_path / "replication.svg").read_text()
+    for box in ("broker-1:", "broker-2:", "broker-3:", "(request_receiver.py):"):
+        assert box in graph
+
+
 def test_the_list_names_every_experiment(capsys: Captured) -> None:
     assert main(["bench", "list"]) == 0
     assert {each.name for each in EXPERIMENTS} <= set(capsys.readouterr().out.split())

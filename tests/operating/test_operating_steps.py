@@ -1,5 +1,9 @@
-"""Runs the commands of docs/operating/README.md as the page shows them."""
+"""Runs the commands of docs/operating/README.md, and the profilers of doctor.md, as shown."""
 
+import os
+
+import pytest
+from harness.documents import shell_blocks
 from harness.hosts.machines import machines, verify_unit, write_orders
 from harness.hosts.terminal import Terminal
 
@@ -11,6 +15,19 @@ async def test_checking_a_node() -> None:
         terminal.follow("operating/README.md", "Check the node")
         assert "billing" in machine.run("minikafka groups lag")
         assert "orders" in machine.run("minikafka topics sizes")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="reading another process's memory can need root")
+async def test_profiling_a_running_node() -> None:
+    (block,) = shell_blocks("operating/doctor.md", "Profile a busy node")
+    with machines(1) as (machine,):
+        machine.set_up()
+        load = "seq 999999999 | minikafka produce busy > load.log 2>&1 &\ntrap 'kill $!' EXIT\n"
+        output = machine.run(load + block)
+        profile, _, tasks = output.partition("└── (T)")
+        assert "request_receiver.py" in profile
+        assert "minikafka/server/" in tasks
+        await write_orders(machine, b"afterwards")
 
 
 def test_systemd_accepts_the_unit() -> None:

@@ -8,7 +8,7 @@ import os
 import re
 import signal
 import sys
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -26,15 +26,11 @@ _STOP_TIMEOUT_S: Final = 60
 
 @asynccontextmanager
 async def local_brokers(
-    count: int, settings: Mapping[str, str], wrapper: Sequence[str] = ()
+    count: int, settings: Mapping[str, str]
 ) -> AsyncIterator[tuple[str, list[int]]]:
-    """Run `minikafka up` on free ports, and yield the bootstrap address and the brokers' pids.
-
-    `wrapper` is an optional command prefix, such as a profiler. The wrapper must run `minikafka up`
-    as its only child, and exit when that child exits.
-    """
+    """Run `minikafka up` on free ports, and yield the bootstrap address and the brokers' pids."""
     with TemporaryDirectory(prefix="minikafka-bench-") as directory:
-        command = [*wrapper, *python_command("-m", "minikafka"), "up", "--dev", "--port=0"]
+        command = [*python_command("-m", "minikafka"), "up", "--dev", "--port=0"]
         command += [f"--brokers={count}", f"--data={directory}", "--exit-with-stdin"]
         command += [f"--override={key}={value}" for key, value in {**TEMPORARY, **settings}.items()]
         # Shielding keeps the brokers alive after Ctrl-C, so that the experiment can
@@ -46,16 +42,12 @@ async def local_brokers(
             env=python_environment(),
             **SHIELDED_CHILD,
         )
-
-        def supervisor_pid() -> int:
-            return next(iter(child_pids(process.pid) if wrapper else ()), process.pid)
-
         try:
             assert process.stdout is not None, "the process was started with stdout=PIPE"
-            yield await _read_addresses(process.stdout), child_pids(supervisor_pid())
+            yield await _read_addresses(process.stdout), child_pids(process.pid)
         finally:
             if process.returncode is None:
-                _kill_brokers(supervisor_pid())
+                _kill_brokers(process.pid)
             assert process.stdin is not None, "the process was started with stdin=PIPE"
             process.stdin.close()
             # Until the brokers have exited, they can create files in the directory.

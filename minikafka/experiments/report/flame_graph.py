@@ -1,7 +1,7 @@
-"""Draws a flame graph of brokers from py-spy's samples.
+"""Draws a flame graph of brokers from the samples of Python's profiler.
 
-py-spy's built-in flame graph is not used, because it cannot omit the supervisor process and the
-time spent on imports. Those samples would obscure what the brokers do under load.
+The profiler's own flame graph is not used, because it shows only one process, and includes the
+start and the imports. Those samples would obscure what the brokers do under load.
 """
 
 import re
@@ -20,27 +20,26 @@ _WIDTH: Final = 1_400
 _ROW_HEIGHT: Final = 20
 _TOP: Final = 56
 _CHARACTER_WIDTH: Final = 7.3
-_EVENT_LOOP: Final = "event loop: C code, sockets, waiting for a core"
-_THREAD_ENTRY: Final = re.compile(r"\((asyncio/runners|concurrent/futures/thread)\.py:")
+_THREAD_ENTRIES: Final = {
+    "Runner.run (runners.py)": "event loop: C code, sockets, waiting for a core",
+    "WorkerContext.run (thread.py)": "disk threads",
+}
+"""The frames that call a broker's own code, and the label of a sample that ends in each."""
 
 
-def broker_stacks(folded: str) -> Stacks:
-    """Extract the stacks of running brokers from lines of the form `process;frame;frame count`.
+def broker_stacks(broker: str, collapsed: str) -> Stacks:
+    """Extract a broker's stacks from lines of the form `thread;file:function:line;… count`.
 
-    The brokers are the children of the first process. Samples from that process, from startup and
-    from imports are dropped.
+    Samples from startup and from imports are dropped, and the lines of a function are merged.
     """
     stacks = Stacks()
-    for line in folded.splitlines():
+    for line in collapsed.splitlines():
         stack, _, count = line.rpartition(" ")
-        frames = stack.split(";")
-        child = re.search(r';(process \d+):"', stack)
-        entries = [index for index, frame in enumerate(frames) if _THREAD_ENTRY.search(frame)]
-        if child and entries and "importlib" not in stack:
-            # py-spy keeps the parent's command line for a child that it has seen before `exec`.
-            broker = re.search(r"(broker-\d+)\.properties", stack) or child
-            own = _EVENT_LOOP if "asyncio" in frames[entries[-1]] else "disk threads"
-            stacks[broker[1], *(frames[entries[-1] + 1 :] or [own])] += int(count)
+        frames = [re.sub(r"(.*):(.*):-?\d+", r"\2 (\1)", each) for each in stack.split(";")]
+        entries = [index for index, frame in enumerate(frames) if frame in _THREAD_ENTRIES]
+        if entries and "importlib" not in stack:
+            entry, *own = frames[entries[-1] :]
+            stacks[broker, *(own or [_THREAD_ENTRIES[entry]])] += int(count)
     return stacks
 
 

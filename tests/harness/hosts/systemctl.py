@@ -112,6 +112,9 @@ if __name__ == "__main__":
     unit_file, verb = Path(sys.argv[1]), sys.argv[2]
     if verb == "is-active":
         sys.exit(0 if is_running(unit_file.with_stem(sys.argv[-1])) else 3)
+    if sys.argv[2:-1] == ["show", "--value", "--property=MainPID"]:
+        sys.stdout.write(unit_file.with_stem(sys.argv[-1]).with_suffix(".pid").read_text())
+        sys.exit(0)
     assert verb in ("daemon-reload", "enable", "disable", "start", "stop", "restart"), verb
     if "--now" in sys.argv:
         verb = {"enable": "start", "disable": "stop"}[verb]
