@@ -4,12 +4,12 @@ import time
 import zlib
 from functools import partial
 
-import lz4.frame
 import pytest
 import zstandard
 from harness.brokers.broker import RunningBroker, Software
 from harness.protocol.peer import Peer, Topic
 from unit.records.raw import batch, gzip, record
+from unit.records.test_compression import linked_lz4_frame
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records.compression import Codec, compress
@@ -32,7 +32,7 @@ def zstd_with_window(window_log, body):
 
 
 REFUSED = {
-    "linked lz4": (UNKNOWN, Codec.LZ4, TWO, lz4.frame.compress),
+    "linked lz4": (UNKNOWN, Codec.LZ4, TWO, linked_lz4_frame),
     "unterminated lz4": (UNKNOWN, Codec.LZ4, TWO, lambda body: compress(Codec.LZ4, body)[:-4]),
     "zlib as gzip": (UNKNOWN, Codec.GZIP, TWO, zlib.compress),
     "zstd window of 256 MiB": (UNKNOWN, Codec.ZSTD, TWO, partial(zstd_with_window, 28)),
@@ -62,7 +62,7 @@ def produce_to_new_node(directory, batches, settings=None):
 
 
 def test_refusals_are_logged_at_a_limited_rate(tmp_path):
-    batches = [recent(Codec.LZ4, TWO, lz4.frame.compress)] * 100 + [batch(attributes=Codec.GZIP)]
+    batches = [recent(Codec.LZ4, TWO, linked_lz4_frame)] * 100 + [batch(attributes=Codec.GZIP)]
     _, lines = produce_to_new_node(tmp_path, batches)
     assert "t-0" in lines[0]
     assert "linked blocks" in lines[0]
@@ -88,8 +88,8 @@ def with_truncated_frame(codec, body):
 
 
 def with_wrong_content_size(body):
-    header = lz4.frame.compress(body + b"x", block_linked=False)[:15]
-    return header + lz4.frame.compress(body, block_linked=False)[15:]
+    header_for_200_000_bytes = bytes.fromhex("04 22 4d 18 68 40 40 0d 03 00 00 00 00 00 bd")
+    return header_for_200_000_bytes + compress(Codec.LZ4, body)[7:]
 
 
 def test_setting_stores_the_framings_that_only_kafka_accepts(tmp_path):

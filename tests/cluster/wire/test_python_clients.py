@@ -31,20 +31,25 @@ def create(broker: RunningBroker, topic: str, partitions: int = 1) -> str:
     return topic
 
 
-@pytest.mark.parametrize("codec", CODECS)
+# kafka-python needs a compiled library for LZ4, so tests/interop/test_lz4_library.py has that case.
+@pytest.mark.parametrize("codec", [each for each in CODECS if each != "lz4"])
 @each_client
 def test_every_codec_is_stored_and_read_by_all(
     shared_broker: RunningBroker, client: Client, codec: str
 ) -> None:
-    with shared_broker.connect() as wire:
+    assert_stored_and_read_by_all(shared_broker, client, codec)
+
+
+def assert_stored_and_read_by_all(broker: RunningBroker, client: Client, codec: str) -> None:
+    with broker.connect() as wire:
         advertised = wire.api_versions()
-    topic = create(shared_broker, f"{client.name}-{codec}")
+    topic = create(broker, f"{client.name}-{codec}")
     sent = [Keyed(b"k%d" % (n % 5), f"{codec} {n} ".encode() * (n % 300)) for n in range(400)]
-    client.produce(shared_broker.bootstrap, topic, sent, codec)
+    client.produce(broker.bootstrap, topic, sent, codec)
     if not (client is PYTHON_CLIENTS[0] and librdkafka_sends_plain(codec, advertised)):
-        assert stored_codecs(shared_broker.log_dir, topic) - {"none"} == {codec} - {"none"}
+        assert stored_codecs(broker.log_dir, topic) - {"none"} == {codec} - {"none"}
     for reader in PYTHON_CLIENTS:
-        assert by_partition(reader.read(shared_broker.bootstrap, topic))[0] == sent
+        assert by_partition(reader.read(broker.bootstrap, topic))[0] == sent
 
 
 @each_client

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from random import Random
 
 import cramjam
-import lz4.frame
 import pytest
 
 from minikafka.protocol.errors import ErrorCode
@@ -37,9 +36,15 @@ def xerial(content: bytes, block_bytes: int = 32768, versions: tuple[int, int] =
     return out
 
 
-def lz4_frame(content: bytes, **options: object) -> bytes:
-    framed: bytes = lz4.frame.compress(content, **{"block_linked": False, **options})
-    return framed
+def lz4_frame(content: bytes, level: int = 0, *, has_checksum: bool = False) -> bytes:
+    """Return a frame of independent blocks. tests/interop/test_lz4_library.py has other flags."""
+    stream = cramjam.lz4.Compressor(level, content_checksum=has_checksum, block_linked=False)
+    stream.compress(content)
+    return bytes(stream.finish())
+
+
+def linked_lz4_frame(content: bytes) -> bytes:
+    return bytes(cramjam.lz4.compress(content))
 
 
 def zstd(content: bytes) -> bytes:
@@ -79,13 +84,8 @@ READ: dict[str, tuple[Codec, Framing]] = {
     "xerial and a cut length": (SNAPPY, lambda c: xerial(c) + bytes(2)),
     "one bare block": (SNAPPY, raw_snappy),
     "lz4": (LZ4, lz4_frame),
-    "lz4, all flags": (
-        LZ4,
-        lambda c: lz4_frame(
-            c, block_size=7, content_checksum=True, block_checksum=True, store_size=True
-        ),
-    ),
-    "lz4, high compression": (LZ4, lambda c: lz4_frame(c, compression_level=12)),
+    "lz4 with a checksum": (LZ4, lambda c: lz4_frame(c, has_checksum=True)),
+    "lz4, high compression": (LZ4, lambda c: lz4_frame(c, 12)),
     "lz4 and rubbish": (LZ4, lambda c: lz4_frame(c) + b"xxxxxxxx"),
     "zstd": (ZSTD, zstd),
     "zstd of two frames": (ZSTD, lambda c: zstd(c[:9]) + zstd(c[9:])),
@@ -108,13 +108,11 @@ REFUSED: dict[str, tuple[Codec, Framing]] = {
     "xerial: empty block": (SNAPPY, lambda c: xerial(c) + bytes(4)),
     "xerial: negative block": (SNAPPY, lambda c: xerial(c) + b"\xff" * 4),
     "lz4: empty": (LZ4, lambda _: b""),
-    "lz4: no frame": (LZ4, lambda c: lz4.frame.compress(c)[4:]),
-    "lz4: linked blocks": (LZ4, lambda _: lz4.frame.compress(LARGE)),
-    "lz4: linked flag": (LZ4, lambda c: bytes(cramjam.lz4.compress(c))),
+    "lz4: no frame": (LZ4, lambda c: lz4_frame(c)[4:]),
+    "lz4: linked blocks": (LZ4, linked_lz4_frame),
     "lz4: cut": (LZ4, lambda c: lz4_frame(c)[:-4]),
     "lz4: end mark cut": (LZ4, lambda c: lz4_frame(c)[:-1]),
     "lz4: wrong header checksum": (LZ4, lambda c: flipped(lz4_frame(c), 6)),
-    "lz4: wrong block checksum": (LZ4, lambda c: flipped(lz4_frame(c, block_checksum=True), -5)),
     "lz4: skippable frame first": (LZ4, lambda c: SKIPPABLE + lz4_frame(c)),
     "zstd: cut": (ZSTD, lambda c: zstd(c)[:-3]),
     "zstd: header cut": (ZSTD, lambda c: zstd(c)[:5]),
@@ -217,17 +215,11 @@ def test_codecs_load_after_a_shortage_of_descriptors(pinned: list[str]) -> None:
 
 
 @pytest.mark.parametrize("level", [None, 1, 3, 9, 17])
-def test_lz4_frames_are_read_by_the_reference_library(level: int | None) -> None:
+def test_lz4_frames_are_read_by_another_decoder(level: int | None) -> None:
     for content in (b"", SMALL, LARGE, Random(1).randbytes(150_000)):
         framed = compress(Codec.LZ4, content, level)
-        assert lz4.frame.decompress(framed) == content
+        assert bytes(cramjam.lz4.decompress(framed)) == content
         assert len(framed) <= len(content) + 23  # Incompressible blocks are stored as they are.
     has_levels = tuple(map(int, cramjam.__version__.split(".")[:2])) >= (2, 15)
     is_fast = level in (None, 1, 9) or not has_levels
     assert (compress(Codec.LZ4, LARGE, level) == compress(Codec.LZ4, LARGE)) == is_fast
-
-
-def test_lz4_block_with_the_highest_ratio_fits_its_buffer() -> None:
-    content = bytes(4 << 20)
-    framed = lz4_frame(content, block_size=lz4.frame.BLOCKSIZE_MAX4MB)
-    assert decompress(Codec.LZ4, framed, len(content)) == content
