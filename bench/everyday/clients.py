@@ -1,7 +1,6 @@
 """The clients that generate the loads: franz-go, Python clients and Apache Kafka's perf test."""
 
 import json
-import shutil
 import subprocess
 import time
 from dataclasses import asdict, dataclass
@@ -12,6 +11,7 @@ from typing import Protocol
 from harness.brokers.broker import PROJECT
 from harness.brokers.cluster import RunningCluster
 from harness.third_party import apache
+from harness.third_party.toolchains import GO
 
 from bench.cluster.scenario import pids_of
 from bench.command_line import not_installed
@@ -97,9 +97,10 @@ class FranzGo:
         return (self.records or round(self.records_per_s * self.seconds)) * _MEAN_RECORD_BYTES
 
     def install(self) -> str | None:
-        compiler = shutil.which("go")
-        if compiler is None:
-            return "franz-go needs Go, which is not installed"
+        try:
+            compiler = GO.find()
+        except RuntimeError as error:
+            return f"franz-go cannot be built: {error}"
         command = [compiler, "build", "-buildvcs=false", "-o", str(_GO_PROGRAM), "."]
         built = subprocess.run(command, cwd=GO_SOURCES, capture_output=True, text=True, check=False)
         if built.returncode:

@@ -1,7 +1,8 @@
 """Installs the non-Python software that the interop tests need: `python -m harness.foreign`.
 
-kcat, Java, Go and Node are installed with apt if they are missing, which needs root. Maven
-downloads Apache Kafka. Go and npm download their dependencies at the locked versions.
+Java, Maven, Go and Node.js must be installed already, because Debian's are too old. kcat and the
+other small programs are installed with apt if they are missing, which needs root. Maven downloads
+Apache Kafka. Go and npm download their dependencies at the locked versions.
 """
 
 import os
@@ -11,27 +12,10 @@ import sys
 
 from harness.schemas import registry
 from harness.third_party import apache, go, java_programs, kcat, node
+from harness.third_party.toolchains import GO, JAVA, JAVAC, NODE
 
-_PACKAGES = {
-    "kcat": "kcat",
-    "javac": "default-jdk-headless",
-    "go": "golang-go",
-    "node": "nodejs",
-    "npm": "npm",
-    "mvn": "maven",
-    "openssl": "openssl",
-    "zsh": "zsh",
-    "fish": "fish",
-}
-
-
-def missing_packages() -> list[str]:
-    """Return the Debian packages of the required programs that are not on PATH."""
-    has_jars = (
-        apache.installed() and registry.HOME.exists() and (apache.home() / "avro-libs").exists()
-    )
-    needed = _PACKAGES.keys() - ({"mvn"} if has_jars else set())
-    return sorted(_PACKAGES[program] for program in needed if shutil.which(program) is None)
+_PACKAGES = ("fish", "kcat", "openssl", "zsh")
+"""Each of these Debian packages has a program of its name."""
 
 
 def install_packages(packages: list[str]) -> None:
@@ -46,7 +30,9 @@ def install_packages(packages: list[str]) -> None:
 
 def install() -> None:
     """Install everything. Raises RuntimeError or CalledProcessError on failure."""
-    if packages := missing_packages():
+    for toolchain in (JAVA, JAVAC, GO, NODE):
+        toolchain.find()
+    if packages := [each for each in _PACKAGES if shutil.which(each) is None]:
         install_packages(packages)
     apache.install()
     apache.avro_jars()

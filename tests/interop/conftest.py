@@ -37,7 +37,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def foreign_tools() -> None:
     """Fail every test if a tool is missing, because skipping would hide the lack of coverage."""
     kcat.executable()
-    assert apache.installed(), "Apache Kafka's jars or Java 17 are absent; see `make interop`"
+    apache.java()
+    assert apache.installed(), "Apache Kafka's jars are absent; see `make interop`"
 
 
 @pytest.fixture(scope="module")

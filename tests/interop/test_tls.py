@@ -10,7 +10,7 @@ from harness.third_party.java import tool
 
 
 def keytool(*words: object) -> None:
-    program = Path(apache.java() or "").resolve().with_name("keytool")
+    program = Path(apache.java()).resolve().with_name("keytool")
     command = [program, "-J-XX:TieredStopAtLevel=1", "-noprompt", *map(str, words)]
     subprocess.run(command, check=True, capture_output=True, timeout=120)
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.brokers.broker import free_port
 from harness.third_party import apache
+from harness.third_party.toolchains import MAVEN, MAVEN_DEPENDENCY_PLUGIN
 from harness.waiting import wait_until
 
 VERSION = "2.3.1.Final"
@@ -23,9 +24,9 @@ def install() -> None:
         return
     HOME.parent.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(dir=HOME.parent) as scratch:
-        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:unpack"
+        goal = f"{MAVEN_DEPENDENCY_PLUGIN}:unpack"
         artifact = f"-Dartifact=io.apicurio:apicurio-registry-app:{VERSION}:tar.gz:all"
-        command = ["mvn", "-q", "-B", goal, artifact, f"-DoutputDirectory={scratch}/app"]
+        command = [MAVEN.find(), "-q", "-B", goal, artifact, f"-DoutputDirectory={scratch}/app"]
         subprocess.run(command, cwd=scratch, check=True)
         Path(scratch, "app").rename(HOME)
 
@@ -36,7 +37,7 @@ def running_registry(directory: Path) -> Iterator[str]:
     install()
     port, log = free_port(), directory / "registry.log"
     address = (f"-Dquarkus.http.port={port}", "-Dquarkus.http.host=127.0.0.1")
-    command = [str(apache.java()), *apache.TOOL_FLAGS, *address, "-jar", str(_JAR)]
+    command = [apache.java(), *apache.TOOL_FLAGS, *address, "-jar", str(_JAR)]
     with (
         log.open("wb") as output,
         subprocess.Popen(command, stdout=output, stderr=output, cwd=directory) as process,

@@ -1,12 +1,12 @@
 """Tries the manual's recipes that need large downloads or root: Spring, CI, and containers."""
 
-import shutil
 import subprocess
 from contextlib import contextmanager
 
 import pytest
-from harness import foreign, guides
+from harness import guides
 from harness.hosts import namespaces
+from harness.third_party.toolchains import GO, JAVAC, MAVEN
 from testing.projects import RECIPES, follow_recipe
 
 ACTIONLINT = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"
@@ -43,23 +43,17 @@ POM = """\
 """
 
 
-def require(program, *packages):
-    if shutil.which(program) is None:
-        foreign.install_packages(list(packages))
-
-
 def test_the_recipe_for_spring(tmp_path):
-    assert shutil.which("javac"), "this recipe needs JDK 25"
-    require("mvn", "maven")
+    JAVAC.find()
+    MAVEN.find()
     (tmp_path / "pom.xml").write_text(POM)
     follow_recipe(tmp_path, "JUnit with Spring", JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1")
 
 
 def test_the_ci_job_passes_actionlint(tmp_path):
-    require("go", "golang-go")
     (workflow,) = guides.files(RECIPES, "A CI job").values()
     (tmp_path / "test.yml").write_text(workflow)
-    subprocess.run(["go", "run", ACTIONLINT, "test.yml"], cwd=tmp_path, check=True)
+    subprocess.run([GO.find(), "run", ACTIONLINT, "test.yml"], cwd=tmp_path, check=True)
 
 
 @contextmanager

@@ -60,7 +60,7 @@ _JVM_FLAGS = (
 
 
 def java_command(*arguments: str) -> list[str]:
-    return [str(apache.java()), *_JVM_FLAGS, "-cp", f"{AGENT}:{LIBS}/*", *arguments]
+    return [apache.java(), *_JVM_FLAGS, "-cp", f"{AGENT}:{LIBS}/*", *arguments]
 
 
 def prepare() -> None:
