@@ -15,14 +15,12 @@ NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
 BASELINE = "baseline"
 """The name under which another checkout of minikafka appears in the results."""
 
-# The import shows that the interpreter has the broker's dependencies. CPython reports its
-# optional JIT compiler from version 3.14 on.
+# The import shows that the interpreter has the broker's dependencies.
 _DESCRIBE_INTERPRETER = """
 import json, platform, sys
 import minikafka.records.crc
-has_jit = sys.implementation.name != "cpython" or hasattr(sys, "_jit") and sys._jit.is_enabled()
 name = "%s %d.%d" % (platform.python_implementation(), *sys.version_info[:2])
-print(json.dumps([name, has_jit]))
+print(json.dumps([name, sys._jit.is_enabled()]))
 """
 
 
@@ -90,7 +88,7 @@ def _unused(name: str, chosen: Contestants) -> str:
 
 
 def _on_interpreter(interpreter: Path) -> tuple[str, Contestant]:
-    """Return a name such as "PyPy 3.11" and the contestant that runs on the interpreter."""
+    """Return a name such as "CPython 3.15" and the contestant that runs on the interpreter."""
     problem = f"--interpreter {interpreter} cannot run the broker"
     command = [str(interpreter), "-c", _DESCRIBE_INTERPRETER]
     try:

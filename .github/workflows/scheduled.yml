@@ -44,19 +44,7 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.15"
-      # The target depends on `make foreign`, which needs these tools and the runner's Maven.
-      - uses: actions/setup-java@v4
-        with:
-          distribution: temurin
-          java-version: 25
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.27"
-          cache: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 26
-      - run: sudo apt-get update && sudo apt-get install --yes kcat zsh fish
+      - uses: ./.github/actions/foreign-tools
       - run: make operating
 
   # Unlike `make image`, this uses Docker and the default base image.

@@ -20,7 +20,7 @@ def _search_seed(config: pytest.Config) -> str | None:
 
 
 def _has_hypothesis(config: pytest.Config) -> bool:
-    return hasattr(config.option, "hypothesis_seed")  # Not in `make sdk-pythons`.
+    return hasattr(config.option, "hypothesis_seed")  # A minimal environment can lack it.
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -81,8 +81,6 @@ def install(arguments: Sequence[str], python: str = sys.executable) -> bool:
     if _install_with_uv(arguments, python):
         return True
     sys.stderr.write("uv cannot be used here, so pip installs the packages, which takes longer.\n")
-    if "--group" in arguments and not _succeeds(*_PIP, *_INSTALL, "pip>=25.1"):
-        return False
     target = () if python == sys.executable else ("--python", python)
     # Most installed modules are never imported, so compiling them all would waste time.
     return _succeeds(*_PIP, *target, *_INSTALL, "--no-compile", *arguments)

@@ -8,9 +8,9 @@ import uvloop
 
 
 def eager_loop() -> asyncio.AbstractEventLoop:
-    """Return an asyncio loop that starts tasks eagerly on Python 3.12 and later."""
+    """Return an asyncio loop that starts tasks eagerly."""
     loop = asyncio.new_event_loop()
-    loop.set_task_factory(getattr(asyncio, "eager_task_factory", None))
+    loop.set_task_factory(asyncio.eager_task_factory)
     return loop
 
 

@@ -12,7 +12,7 @@ import pytest
 ROOT = Path(__file__).parents[2]
 STAGES = {
     "gate": ["docs", "check", "test", "test-rest"],
-    "deep": ["test-slow", "sdk-pythons"],
+    "deep": ["test-slow", "sdk-loops"],
     "foreign": ["foreign", "other-clients", "sdk-on-kafka", "browser"],
 }
 STEPS = [step for steps in STAGES.values() for step in steps]

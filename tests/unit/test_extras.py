@@ -21,7 +21,7 @@ def declared(extra: str) -> list[str]:
     for requirement in EXTRAS[extra]:
         own = re.fullmatch(r"minikafka\[(.*)\]", requirement)
         found += [r for name in own[1].split(",") for r in declared(name)] if own else [requirement]
-    return [each for each in found if "implementation_name == 'pypy'" not in each]
+    return found
 
 
 @pytest.mark.parametrize("extra", REQUIREMENTS)
@@ -31,11 +31,10 @@ def test_hint_installs_the_requirements_of_the_extra(extra):
     assert shlex.split(command) == ["pip", "install", *declared(extra)]
 
 
-@pytest.mark.parametrize("package", ["matplotlib", "py-spy"])
-def test_an_experiment_asks_only_for_the_package_that_it_lacks(package):
-    *command, requirement = shlex.split(str(missing_extra(package)).partition(": ")[2])
+def test_an_experiment_asks_only_for_the_package_that_it_lacks():
+    *command, requirement = shlex.split(str(missing_extra("matplotlib")).partition(": ")[2])
     assert command == ["pip", "install"]
-    assert requirement.startswith(package)
+    assert requirement.startswith("matplotlib")
     assert requirement in declared("bench")
 
 
@@ -52,19 +51,20 @@ def test_no_instruction_installs_minikafka_from_an_index():
     assert [path for path in files if by_name.search(path.read_text())] == []
 
 
-WITH = '--with "aiohttp>=3.14.3"'
+(AIOHTTP,) = EXTRAS["console"]
+WITH = f'--with "{AIOHTTP}"'
 
 
 @pytest.mark.parametrize(
     ("prefix", "marker", "instruction"),
     [
-        ("project/.venv", "pyvenv.cfg", 'pip install "aiohttp>=3.14.3"'),
+        ("project/.venv", "pyvenv.cfg", f'pip install "{AIOHTTP}"'),
         (
             "pipx/venvs/minikafka",
             "pipx_metadata.json",
-            'pipx inject minikafka "aiohttp>=3.14.3"',
+            f'pipx inject minikafka "{AIOHTTP}"',
         ),
-        ("pipx/venvs/my-app", "pipx_metadata.json", 'pipx inject my-app "aiohttp>=3.14.3"'),
+        ("pipx/venvs/my-app", "pipx_metadata.json", f'pipx inject my-app "{AIOHTTP}"'),
         ("pipx/.cache/793c0b", "pipx_metadata.json", f"repeat your `pipx run` command with {WITH}"),
         (
             "uv/tools/minikafka",

@@ -1,6 +1,6 @@
-"""Runs the documented examples in fresh environments with the wheel and minimal dependencies.
+"""Runs the documented examples in a fresh environment with the wheel and minimal dependencies.
 
-PYTHONPATH=tests python -m long_runs.kit.installations [PYTHON ...]
+PYTHONPATH=tests python -m long_runs.kit.installations
 """
 
 import subprocess
@@ -28,8 +28,8 @@ class Payments(Orders):
 """
 
 
-def check(python: str, wheel: Path, directory: Path) -> None:
-    subprocess.run([python, "-m", "venv", "--without-pip", directory / ".venv"], check=True)
+def check(wheel: Path, directory: Path) -> None:
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", directory / ".venv"], check=True)
     project = Project(directory, str(directory / ".venv/bin/python"))
 
     def pip(*words: str) -> None:
@@ -39,18 +39,16 @@ def check(python: str, wheel: Path, directory: Path) -> None:
         result = project.run("pytest", "-q", *words).splitlines()[-1]
         assert "skipped" not in result
         assert project.leftovers() == []
-        sys.stdout.write(f"{python}: {' '.join(words)}: {result}\n")
+        sys.stdout.write(f"{' '.join(words)}: {result}\n")
 
     def marked(marker: str) -> str:
         source = (directory / "test_async.py").read_text()
         return project.write(f"test_{marker}.py", f"import pytest\n@pytest.mark.{marker}\n{source}")
 
     pip("install", str(wheel))
-    # Older versions of pytest need `ast.Str`, which Python 3.14 has removed.
-    is_recent = project.run(project.python, "-c", "import sys; print(sys.version_info >= (3, 14))")
-    for old in ("7.3.2",) if is_recent.strip() == "True" else ("6.2.5", "7.0.1"):
-        pip("install", f"pytest=={old}")
-        pytest(project.write("test_unrelated.py", "def test_it(): pass"), "test_first.py")
+    # The plugin loads into every run of pytest, and this is the oldest that Python 3.15 can run.
+    pip("install", "pytest==7.3.2")
+    pytest(project.write("test_unrelated.py", "def test_it(): pass"))
     pip("install", "--upgrade", "pytest")
     pytest("-Werror", *PLAIN, "test_billing.py")
     imported_first = "import minikafka_client, pytest; raise SystemExit(pytest.main())"
@@ -71,19 +69,18 @@ def check(python: str, wheel: Path, directory: Path) -> None:
         words = ("test", "shop", "--settings=settings", f"--parallel={processes}")
         assert "Ran 2 tests" in project.run(project.python, "-m", "django", *words)
         assert project.leftovers() == []
-        sys.stdout.write(f"{python}: django {' '.join(words)}: passed\n")
+        sys.stdout.write(f"django {' '.join(words)}: passed\n")
     (directory / "pytest.ini").unlink()  # It would take precedence.
     project.write("pyproject.toml", documented_files()["pyproject.toml"])
     pytest("test_app.py")
 
 
-def main(pythons: list[str]) -> None:
+def main() -> None:
     with tempfile.TemporaryDirectory() as scratch:
         build = [sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "-w", scratch, str(ROOT)]
         subprocess.run(build, check=True)
-        for python in pythons:
-            check(python, next(Path(scratch).glob("*.whl")), Path(tempfile.mkdtemp(dir=scratch)))
+        check(next(Path(scratch).glob("*.whl")), Path(tempfile.mkdtemp(dir=scratch)))
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:] or [sys.executable])
+    main()
