@@ -7,16 +7,28 @@ import pytest
 from django.conf import settings
 from django.core.cache import caches
 from django.db import connection, models
+from django.db.backends.signals import connection_created
 from harness.brokers.broker import PROJECT
 
 from minikafka_client.blocking import Producer, Service
 
-# Django leaves a thread's database connection to the garbage collector.
-pytestmark = pytest.mark.filterwarnings("default")
+
+@pytest.fixture(scope="module")
+def closed_connections():
+    """Close every thread's database connection, which Django leaves to the garbage collector."""
+    opened = []
+
+    def remember(connection, **_):
+        opened.append(connection.connection)
+
+    connection_created.connect(remember)
+    yield
+    for each in opened:
+        each.close()
 
 
 @pytest.fixture(scope="module")
-def recipes(tmp_path_factory):
+def recipes(tmp_path_factory, closed_connections):
     path = tmp_path_factory.mktemp("django") / "database"
     settings.configure(
         DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": path}}
@@ -34,8 +46,7 @@ def recipes(tmp_path_factory):
     page = (PROJECT / "docs/reference/api/blocking.md").read_text()
     (source,) = re.findall(r"```py\n(.*?)```", page, re.DOTALL)
     exec(source, scope := {"FailedEvent": FailedEvent})
-    yield scope
-    connection.close()
+    return scope
 
 
 @pytest.mark.parametrize("follows_recipe", [True, False])
