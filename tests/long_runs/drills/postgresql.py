@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from harness.brokers.broker import free_port
 
-DRIVER = "psycopg[binary]==3.2.*"
+DRIVER = "psycopg[binary]==3.3.*"
 
 
 def installed_driver(directory):
