@@ -220,6 +220,5 @@ def test_lz4_frames_are_read_by_another_decoder(level: int | None) -> None:
         framed = compress(Codec.LZ4, content, level)
         assert bytes(cramjam.lz4.decompress(framed)) == content
         assert len(framed) <= len(content) + 23  # Incompressible blocks are stored as they are.
-    has_levels = tuple(map(int, cramjam.__version__.split(".")[:2])) >= (2, 15)
-    is_fast = level in (None, 1, 9) or not has_levels
+    is_fast = level in (None, 1, 9)
     assert (compress(Codec.LZ4, LARGE, level) == compress(Codec.LZ4, LARGE)) == is_fast
