@@ -86,8 +86,6 @@ def install(
     if _install_with_uv(arguments, python):
         return True
     sys.stderr.write("uv cannot be used here, so pip installs the packages, which takes longer.\n")
-    if "--group" in arguments and not _succeeds(*_PIP, *_INSTALL, "pip>=25.1"):
-        return False
     target = () if python == sys.executable else ("--python", python)
     # Most installed modules are never imported, so compiling them all would waste time.
     return _succeeds(*_PIP, *target, *_QUIETLY, "--no-compile", *arguments)
