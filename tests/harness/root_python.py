@@ -18,6 +18,7 @@ def add_python(root: Path) -> None:
         sys.exit("this run needs micromamba on the PATH, to download Python 3.15 from conda-forge")
     shutil.rmtree(root / _PREFIX, ignore_errors=True)
     source = ["--override-channels", "--channel=conda-forge", "python=3.15"]
+    # Hard links would share their owner with micromamba's cache.
     target = [f"--prefix={root / _PREFIX}", f"--relocate-prefix=/{_PREFIX}", "--always-copy"]
     subprocess.run(["micromamba", "create", "--yes", "--quiet", *target, *source], check=True)
     command.symlink_to(f"/{_PREFIX}/bin/python3.15")

@@ -52,7 +52,7 @@ async def test_files_hold_exactly_the_bytes_that_were_written(tmp_path: Path) ->
 async def test_disk_passes_long_paths_in_the_extended_form(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Impose the limit on path lengths, which Wine and some installations of Windows lack."""
+    """Impose the limit on path lengths, which some installations of Windows lack."""
 
     def limited(call: Callable[..., object], *arguments: object, **options: object) -> object:
         for path in arguments:

@@ -77,7 +77,7 @@ def _move_directory(python: Path) -> None:
 
 
 def _run_tests() -> int:
-    python = install("i386", "aiohttp", "lz4")
+    python = install("i386", "aiohttp")
     add_wheels(python, "i686", "cramjam", "pytest", "pytest-asyncio")
     options = ["--quiet", "--timeout=600", "-p", "no:cacheprovider", "-m", "not slow"]
     options += [f"--ignore={path}" for path in _WITHOUT_BUILDS]

@@ -12,6 +12,7 @@ import zlib
 from pathlib import Path
 
 from harness.project_files import ROOT
+from harness.root_python import add_python
 
 from long_runs.systemd.commits import released
 
@@ -23,7 +24,6 @@ MEDIA = ROOT / "build/systemd"
 _SUITE, _DEBIAN_PYTHON = "bookworm", "3.11"
 """The guides of the releases up to 0.14.0 install with Debian's Python."""
 _PYTHON = "3.15"
-_PYTHON_HOME = f"/opt/python{_PYTHON}"
 _PACKAGES = (
     "systemd,systemd-sysv,dbus,ifupdown,iproute2,procps,openssh-server,"
     "python3,python3-venv,git,curl,openssl,kcat"
@@ -33,8 +33,7 @@ _HOST_TOOLS = {
     "systemd-nspawn": "systemd-container",
     "ip": "iproute2",
 }
-_CUSTOMIZE = rf"""
-ln -s {_PYTHON_HOME}/bin/python{_PYTHON} /usr/local/bin/
+_CUSTOMIZE = r"""
 rm -f /etc/resolv.conf /var/lib/dbus/machine-id /var/cache/apt/archives/*.deb
 printf '[global]\nno-index = true\nfind-links = /media/wheels\n' > /etc/pip.conf
 for unit in systemd-binfmt.service systemd-sysctl.service console-getty.service \
@@ -50,8 +49,6 @@ SYSTEM = Path.home() / ".cache/minikafka-systemd" / f"{_SUITE}-{_CHECKSUM:08x}"
 
 
 def install_tools() -> None:
-    if not shutil.which("micromamba"):
-        sys.exit(f"make systemd needs micromamba, to install Python {_PYTHON} on the machines")
     if missing := [package for tool, package in _HOST_TOOLS.items() if not shutil.which(tool)]:
         _run("apt-get", "update")
         _run("apt-get", "install", "--yes", "--no-install-recommends", *missing)
@@ -71,12 +68,7 @@ def build_system() -> None:
     # An interrupted debootstrap would leave its mounts behind.
     bootstrap = ("debootstrap", "--variant=minbase", f"--include={_PACKAGES}", _SUITE, partial)
     _run("unshare", "--mount", *bootstrap, *os.environ.get("DEBIAN_MIRROR", "").split())
-    _run(
-        *("micromamba", "create", "--yes", "--quiet", "--override-channels", "-c", "conda-forge"),
-        # Hard links would share their owner with micromamba's cache.
-        *("--always-copy", f"--prefix={partial}{_PYTHON_HOME}"),
-        *(f"--relocate-prefix={_PYTHON_HOME}", f"python={_PYTHON}"),
-    )
+    add_python(partial)
     _run("chroot", partial, "sh", "-ec", _CUSTOMIZE)
     hand_over(partial)
     partial.rename(SYSTEM)
