@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from unit.records.raw import record, varint
 
 from minikafka.records.batch import HEADER_BYTES
-from minikafka.records.boundaries import Survey, read_record, walk_records
+from minikafka.records.boundaries import OUT_OF_ORDER, Survey, read_record, walk_records
 from minikafka.records.builder import build_batch
 from minikafka.records.inspection import strict_records
 from minikafka.records.record import decode_records
@@ -26,8 +26,10 @@ def plainly(data: bytes, count: int) -> Outcome:
     start = 0
     seen = []
     try:
-        for _ in range(count):
+        for index in range(count):
             parts = read_record(data, start)
+            if parts.offset_delta != index:
+                raise MalformedRecordError(OUT_OF_ORDER)
             seen.append(parts)
             start = parts.stop
     except MalformedRecordError as error:
@@ -53,8 +55,6 @@ def compare(data: bytes, count: int) -> None:
     records = list(strict_records(data, count))
     headers = sum(read_varint(data, each.headers_at)[0] for each in records)
     assert walk_records(view, count, survey := Survey(headers)) == found
-    assert survey.is_in_order == ([each.offset_delta for each in records] == [*range(count)])
-    assert survey.is_in_order or walk_repeats(view, count) is None
     stops = [0, *(each.stop for each in records)]
     assert survey.record_bytes_max == max(stop - start for start, stop in pairwise(stops))
     with pytest.raises(MalformedRecordError):
@@ -62,15 +62,19 @@ def compare(data: bytes, count: int) -> None:
 
 
 def offsets_in_order(data: bytes, count: int) -> bool:
-    walk_records(data, count, survey := Survey(has_limits=False))
-    return survey.is_in_order
+    try:
+        walk_records(data, count)
+    except MalformedRecordError as error:
+        if error.reason != OUT_OF_ORDER:
+            raise
+        return False
+    return True
 
 
 @st.composite
 def bodies(draw: st.DrawFn) -> tuple[bytes, int]:
     """Generate runs of similar records, as producers write them."""
     records: list[bytes] = []
-    first_offset = draw(st.sampled_from([0, 0, 0, 20, 8150]))
     for _ in range(draw(st.integers(1, 4))):
         value = draw(st.sampled_from([None, 0, 10, 53, 54, 55, 100, 700, 9000]))
         jitter = draw(st.sampled_from([0, 0, 0, 1, 3]))
@@ -85,7 +89,7 @@ def bodies(draw: st.DrawFn) -> tuple[bytes, int]:
             size = None if value is None else b"v" * (value + (index * 7 % (jitter + 1)))
             records.append(
                 record(
-                    first_offset + index,
+                    index,
                     delta=index * step // 3,
                     key=key,
                     value=size,
@@ -162,7 +166,7 @@ def test_both_varints_agree(number: int) -> None:
 @pytest.mark.parametrize("size", [5, 70])
 def test_every_value_of_every_byte_of_a_record(size: int) -> None:
     fields = {"key": b"k" * size, "value": b"v" * size, "headers": [(b"h", b"x"), (b"", None)]}
-    first, second = (record(index, delta=size, **fields) for index in (size, size + 1))
+    first, second = (record(index, delta=size, **fields) for index in (0, 1))
     for at in range(len(first)):
         for byte in range(256):
             compare(first[:at] + bytes([byte]) + first[at + 1 :] + second, 2)
@@ -206,6 +210,11 @@ def test_every_bit_around_a_timestamp_of_each_width(width: int, size: int) -> No
 @pytest.mark.parametrize("last", [8200, -8201, 8200 + (1 << 13), 8200 + (1 << 20)])
 def test_offsets_of_three_bytes(last: int) -> None:
     assert offsets_in_order(b"".join(map(record, [*range(8200), last])), 8201) == (last == 8200)
+
+
+def test_offsets_of_three_bytes_do_not_need_the_general_parser() -> None:
+    body = b"".join(map(record, range(17_000)))
+    assert calls_of(lambda: walk_records(body, 17_000)) < 10
 
 
 @pytest.mark.parametrize("step_ms", [0, 1000, -3_600_000, 10**10])

@@ -394,11 +394,11 @@ RECORD_ERRORS: dict[str, tuple[bytes, ProduceRules, ErrorCode, str, list[tuple[i
         [(0, NO_KEY), (1, window_text(WALL_MS + FAR, 1)), (2, NO_KEY)],
     ),
     "recompressed": (
-        gzipped([record(), record(7, delta=FAR)]),
+        gzipped([record(), record(1, delta=FAR)]),
         TO_NONE,
         TIMESTAMP,
         SUMMARY_OF_TIMESTAMPS,
-        [(1, window_text(WALL_MS + FAR, 7))],
+        [(1, window_text(WALL_MS + FAR, 1))],
     ),
 }
 
@@ -496,7 +496,7 @@ def test_compressed_records(payload: bytes, code: ErrorCode | None, rules: Produ
         assert error.reason
 
 
-@pytest.mark.parametrize("length", [-1, 0, 7, 9, 2**31 - 1])
+@pytest.mark.parametrize("length", [-1, 0, 6, 9, 2**31 - 1])
 @pytest.mark.parametrize("is_last", [False, True])
 def test_wrong_record_lengths_pass_only_as_on_kafka(length: int, is_last: bool) -> None:
     sent = gzipped(
@@ -509,8 +509,9 @@ def test_wrong_record_lengths_pass_only_as_on_kafka(length: int, is_last: bool) 
     assert refuse(unordered, ProduceRules(checks_lengths=False)).code == INVALID
 
 
-def test_a_length_may_cut_only_the_last_records_headers() -> None:
-    cut = {"headers": [(b"trace", b"104,101")], "length": 12}
+@pytest.mark.parametrize("length", [7, 8, 12])  # The value ends after seven bytes.
+def test_a_length_may_cut_only_the_last_records_headers(length: int) -> None:
+    cut = {"headers": [(b"trace", b"104,101")], "length": length}
     sent = gzipped([TWO[0], record(1, **cut)])
     assert accept(sent)[0] == sent
     assert refuse(sent, COMPACTED).code == INVALID
