@@ -262,6 +262,19 @@ async def test_offset_map_distinguishes_short_and_long_keys(bench: Bench) -> Non
     assert offsets.is_full
 
 
+@pytest.mark.parametrize(
+    ("timestamp", "is_kept"), [(NOW_MS - DAY_MS, True), (NOW_MS - DAY_MS - 1, False), (-1, True)]
+)
+async def test_record_without_a_key_stays_until_it_is_known_to_be_old(
+    bench: Bench, timestamp: int, is_kept: bool
+) -> None:
+    bench.log.settings.retention_ms = DAY_MS
+    append(bench.log, memoryview(bytearray(build_batch([(timestamp, None, b"keyless", ())]))))
+    put(bench.log, ("a", "1"))
+    await bench.clean()
+    assert [each.value for each in records(stored(bench.log))] == [b"keyless"] * is_kept + [b"1"]
+
+
 def survivors(bench: Bench) -> list[Record]:
     """Return the newest record of each key, and the records without a key, which are recent."""
     found = records(stored(bench.log))
