@@ -47,7 +47,10 @@ _TIMEOUT_S: Final = 15
 
 
 class Source(NamedTuple):
-    """A record to resend, where it belongs, and a note for the user if it is a dead letter's."""
+    """A record to resend, where it belongs, and a note for the user if it is a dead letter's.
+
+    `is_restored` is true if a broker's dead letter is known to yield the original's headers.
+    """
 
     record: Record
     topic: str
@@ -70,14 +73,15 @@ async def as_resent(session: Session, entry: Entry) -> Source:
         survey = Survey(await session.admin("records"), _TIMEOUT_S)
         async with session.reads, open_originals(survey, _client(session)) as originals:
             restored = await originals.restore(letter)
-        note = "The original record is gone, and the broker has not copied its headers."
+        note = "The original record is gone, so the form shows the broker's copy."
+        if not letter.headers:
+            note += " Any headers that the record had were not copied."
     if restored:
         letter, note = restored, f"The form shows the original record, read from {origin.topic}."
     elif not letter.has_content:
         raise RequestError("This dead letter has no copy of its original, which cannot be read.")
-    return Source(
-        _failed_record(letter), origin.topic, origin.partition, note, restored is not None
-    )
+    is_restored = restored is not None or (letter.is_from_broker and bool(letter.headers))
+    return Source(_failed_record(letter), origin.topic, origin.partition, note, is_restored)
 
 
 async def listing(session: Session, arguments: Arguments) -> Json:

@@ -1,6 +1,6 @@
 """Diagnoses share groups whose dead-letter topic the brokers cannot write to (KIP-1191).
 
-A broker checks that topic only when it has a dead letter to write. If the topic is unusable, the
+Most mistakes show only when a broker has a dead letter to write. If the topic stays unusable, the
 broker archives the failed record without writing the dead letter.
 """
 

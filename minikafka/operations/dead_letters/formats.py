@@ -64,10 +64,10 @@ class DeadLetter(NamedTuple):
         """Whether this dead letter contains the key and the value of the record that failed.
 
         It does not if the SDK service that wrote it could not read the failed record's batch, or if
-        a broker wrote it without copying the key and the value.
+        a broker wrote it without a copy. A copy may consist of only headers.
         """
         if self.is_from_broker:
-            return self.key is not None or self.record.value is not None
+            return self.key is not None or self.record.value is not None or bool(self.headers)
         return self.error_class != "UnreadableBatch"
 
     @property

@@ -320,6 +320,22 @@ def test_edit_is_refused_if_the_headers_that_it_showed_are_gone(console, topic, 
     assert resend(isRestored=console.get("record/draft", **source)["isRestored"])["offset"] == "1"
 
 
+def test_a_copy_with_only_headers_replaces_its_deleted_original(console, topic, producer, admin):
+    name = topic()
+    console.post("topic/create", name=(dead := f"{name}.dead"), partitions=1)
+    producer.send(name, None, headers=(own := {"trace": b"1"}))
+    facts = {"topic": name.encode(), "partition": b"0", "offset": b"0"}
+    producer.send(dead, None, headers=own | {f"__dlq.errors.{k}": v for k, v in facts.items()})
+    source = {"name": dead, "partition": 0, "offset": 0}
+    draft = console.get("record/draft", **source)
+    admin.delete_records({TopicPartition(name, 0): 1})
+    assert "not copied" not in console.get("record/draft", **source)["note"]
+    console.post("record/resend", **source, to=name, isRestored=draft["isRestored"])
+    assert (
+        console.get("record/draft", name=name, partition=0, offset=1)["headers"] == draft["headers"]
+    )
+
+
 def test_mistyped_keys_and_partitions_are_explained(console, topic, registry):
     registry.add(f"{(name := topic())}-key", '"string"')
     with pytest.raises(Refused, match="A string needs quotes"):
