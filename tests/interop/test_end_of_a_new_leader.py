@@ -7,13 +7,17 @@ A client that moved its position there would skip them.
 import asyncio
 import re
 from collections import Counter
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
+from harness.brokers.broker import PROJECT
 from harness.protocol.peer import Peer
 from harness.protocol.relay import Proxy, Stream
-from harness.third_party.client_process import wait_for_clients
+from harness.third_party import apache
+from harness.third_party.client_process import ClientProcess, wait_for_clients
 from harness.third_party.members import LIBRARIES, OUR_SDK, READERS, Member, member_class
 from harness.waiting import TIMEOUT_S, wait_until
 
@@ -79,10 +83,10 @@ class FetchRecorder(Proxy):
             self.responses[client] += 1
 
 
-def write(kafka: Cluster, count: int) -> None:
+def write(kafka: Cluster, count: int, topic: str = "t") -> None:
     with Producer(kafka.addresses[COORDINATOR], acks=1, enable_idempotence=False) as producer:
         for _ in range(count):
-            producer.send("t", b"value")
+            producer.send(topic, b"value")
 
 
 def log_end_offset(node: Address) -> int:
@@ -109,15 +113,22 @@ def fail_over(kafka: Cluster, node: Address) -> None:
     kafka.faults.stop(OLD_LEADER)
 
 
-def read_through_a_failover(recorder: FetchRecorder, isolation: str) -> None:
+@contextmanager
+def cluster_with_records(recorder: FetchRecorder) -> Iterator[Cluster]:
     advertised = {NEW_LEADER: {"advertised.listeners": f"PLAINTEXT://{recorder.bootstrap}"}}
-    with Cluster(5, config=PATIENT, broker_config=advertised) as kafka, ExitStack() as until:
+    with Cluster(5, config=PATIENT, broker_config=advertised) as kafka:
         recorder.node.port = int(kafka.addresses[NEW_LEADER].rpartition(":")[2])
         with Admin(kafka.addresses[COORDINATOR]) as admin:
-            admin.create_topic(NewTopic("__consumer_offsets", assignments={0: [COORDINATOR]}))
+            for name in "__consumer_offsets", "healthy":
+                admin.create_topic(NewTopic(name, assignments={0: [COORDINATOR]}))
             replicas, configs = [OLD_LEADER, NEW_LEADER, FOLLOWER], {"min.insync.replicas": "3"}
             admin.create_topic(NewTopic("t", assignments={0: replicas}, configs=configs))
         write(kafka, READABLE)
+        yield kafka
+
+
+def read_through_a_failover(recorder: FetchRecorder, isolation: str) -> None:
+    with cluster_with_records(recorder) as kafka, ExitStack() as until:
         members = {}
         for library in *LIBRARIES, *READERS, OUR_SDK:
             name = library.name
@@ -154,3 +165,47 @@ def read_through_a_failover(recorder: FetchRecorder, isolation: str) -> None:
 async def test_running_members_get_every_record_once(isolation: str) -> None:
     async with FetchRecorder() as recorder:
         await asyncio.to_thread(read_through_a_failover, recorder, isolation)
+
+
+def expect_values(count: int, *tasks: ClientProcess) -> None:
+    wait_for_clients(
+        tasks, lambda: all(len(each.events) == count for each in tasks), timeout_s=TOGETHER_S
+    )
+
+
+def merge_through_a_failover(recorder: FetchRecorder, state: Path) -> None:
+    source = PROJECT / "tests/interop/members/streams/Merge.java"
+    command = apache.command(str(source), [], apache.TOOL_FLAGS, apache.streams_jars())
+
+    def start(name: str, settings: dict[str, str]) -> ClientProcess:
+        settings |= {"client": name, "bootstrap.servers": kafka.addresses[COORDINATOR]}
+        return ClientProcess(command, settings | {"state.dir": str(state / name)})
+
+    def wait_for_fetches() -> None:
+        def count() -> int:  # Kafka Streams adds a suffix to the client id.
+            return sum(n for name, n in recorder.responses.copy().items() if "ordered" in str(name))
+
+        seen = count()
+        ordered.wait_until(lambda: count() >= seen + 3, TOGETHER_S)
+
+    with (
+        cluster_with_records(recorder) as kafka,
+        start("ordered", {}) as ordered,
+        start("eager", {"max.task.idle.ms": "-1"}) as eager,
+    ):
+        expect_values(READABLE, ordered, eager)
+        fail_over(kafka, recorder.node)
+        wait_for_fetches()
+        write(kafka, 1, "healthy")
+        expect_values(READABLE + 1, eager)
+        wait_for_fetches()
+        assert len(ordered.events) == READABLE
+
+        kafka.faults.restart(FOLLOWER)
+        kafka.faults.restart(OLD_LEADER)
+        expect_values(END + 1, ordered, eager)
+
+
+async def test_a_streams_task_waits_for_that_end_unless_it_may_not_idle(tmp_path: Path) -> None:
+    async with FetchRecorder() as recorder:
+        await asyncio.to_thread(merge_through_a_failover, recorder, tmp_path)
