@@ -15,15 +15,9 @@ PRESS_KEY = """
 import ctypes, signal, sys
 signal.signal(signal.SIGINT, signal.SIG_IGN), signal.signal(signal.SIGBREAK, signal.SIG_IGN)
 kernel, pid, event = ctypes.WinDLL("kernel32"), int(sys.argv[1]), int(sys.argv[2])
-if event == signal.CTRL_BREAK_EVENT and hasattr(ctypes.WinDLL("ntdll"), "wine_get_version"):
-    # Wine does not deliver this event, so raise the signal as Windows' C library would.
-    process = kernel.OpenProcess(0x1FFFFF, False, pid)
-    raise_signal = ctypes.CDLL("ucrtbase")["raise"]
-    assert kernel.CreateRemoteThread(process, None, 0, raise_signal, int(signal.SIGBREAK), 0, None)
-else:
-    kernel.FreeConsole()
-    assert kernel.AttachConsole(pid)
-    kernel.GenerateConsoleCtrlEvent(event, 0)
+kernel.FreeConsole()
+assert kernel.AttachConsole(pid)
+kernel.GenerateConsoleCtrlEvent(event, 0)
 """
 
 Start = Callable[..., Popen[bytes]]
