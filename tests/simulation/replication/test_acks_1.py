@@ -58,26 +58,29 @@ def about(seconds):
 
 
 @WITH_AND_WITHOUT_FLUSHING
-@pytest.mark.parametrize("change", ["restart", "reassignment"])
+@pytest.mark.parametrize("change", ["restart", "reassignment", "election"])
 @simulated("1+3", PATIENT)
 async def test_a_planned_change_of_leader_loses_nothing_by_default(world, change, weakened):
     await restart_with(world, weakened)
     await begin(world)
+    await reassign(world, [2, 1, 3])  # Broker 1 still leads, but is no longer preferred.
     cut_followers(world, lambda *ends: world.network.cut(*ends, lose=True))
     sending = asyncio.ensure_future(send(world))
     await asyncio.sleep(0.1)
     if change == "restart":
         first_broker(world).stop()
+    elif change == "reassignment":
+        await reassign(world, [2, 3])
     else:
-        await reassign_to_the_followers(world)
+        await run(world, "partitions elect t")
     assert (await sending)[0] == (OK if weakened else REFUSED)
     await until(lambda: partition(world).leader != 1)
     assert await world.stored() == OLD
 
 
-async def reassign_to_the_followers(world):
+async def reassign(world, replicas):
     async with Admin(world.bootstrap) as admin:
-        await admin.alter_partition_reassignments({TopicPartition("t", 0): [2, 3]})
+        await admin.alter_partition_reassignments({TopicPartition("t", 0): replicas})
 
 
 @simulated("1+3", PATIENT | {"controlled.shutdown.enable": "false"})
@@ -87,7 +90,18 @@ async def test_a_shutdown_does_not_cut_the_wait_for_the_followers_short(world):
     sending = asyncio.ensure_future(send(world))
     await asyncio.sleep(0.1)
     first_broker(world).stop()
-    assert (await sending)[0] == ErrorCode.REQUEST_TIMED_OUT
+    assert (await sending)[0] == REFUSED
+
+
+@simulated("1+3", PATIENT)
+async def test_a_slow_controlled_shutdown_does_not_give_up_on_the_followers(world):
+    await begin(world)
+    for peer in "c1", "b2", "b3":
+        world.network.cut("b1", peer)
+    sending = asyncio.ensure_future(send(world))
+    await asyncio.sleep(0.1)
+    first_broker(world).stop()
+    assert await sending == (REFUSED, about(1))
 
 
 @pytest.mark.parametrize(("timeout_ms", "wait_s"), [(30_000, 1), (500, 0.25), (0, 0)])
