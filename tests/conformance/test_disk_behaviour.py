@@ -438,7 +438,7 @@ async def test_error_of_a_cancelled_flush_is_not_lost(disk_root: DiskRoot, by_pa
         disk.require_no_lost_write(f"{root}/moved")
 
 
-def test_trimming_keeps_the_time_that_was_set(disk_root: DiskRoot) -> None:
+def test_shrinking_keeps_the_time_that_was_set(disk_root: DiskRoot) -> None:
     path = f"{disk_root.root}/a"
     file = disk_root.disk.open(path)
     file.append((b"12",))
@@ -447,3 +447,6 @@ def test_trimming_keeps_the_time_that_was_set(disk_root: DiskRoot) -> None:
     file.trim()
     status = disk_root.disk.stat(path)
     assert (status.size, status.modified_ms) == (2, 1_600_000_000_000)
+    file.truncate(1)
+    status = disk_root.disk.stat(path)
+    assert (status.size, status.modified_ms) == (1, 1_600_000_000_000)

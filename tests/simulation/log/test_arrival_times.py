@@ -98,6 +98,17 @@ async def test_a_move_to_another_directory_is_no_arrival(world):
 
 
 @simulated(1, CHECKS)
+async def test_removing_the_padding_after_a_crash_is_no_arrival(world):
+    await create(world, "preallocate=true -c segment.bytes=1048576")
+    await write_aged(world, 0)
+    (node,) = world.nodes
+    node.crash(power=False)
+    await go_to_day(world, 5)
+    node.start()
+    await assert_kept_until(world, 6)
+
+
+@simulated(1, CHECKS)
 async def test_a_lower_retention_keeps_an_import_that_delete_records_removes(world):
     await create(world, "")
     await write_aged(world, 5)

@@ -235,3 +235,15 @@ def test_repair_agrees_with_the_broker_about_an_outdated_start_offset(
     assert repair(capfd, folder.parent, "--dry-run")["losses"] == []
     with started(folder) as log:
         assert (log.log_start_offset, checked_damage(log)) == (12, "")
+
+
+def test_a_repair_is_no_arrival_from_which_retention_counts(folder: Path, capfd: Capture) -> None:
+    shortened, missing = (folder / f"{offset:020d}.log" for offset in (0, 12))
+    os.truncate(shortened, SIZE)
+    arrival_s = NOW_MS // 1000 + 60
+    os.utime(shortened, (arrival_s, arrival_s))
+    missing.unlink()
+    repair(capfd, folder)
+    assert shortened.stat().st_size > SIZE
+    assert shortened.stat().st_mtime == arrival_s
+    assert NOW_MS // 1000 <= missing.stat().st_mtime < arrival_s
