@@ -226,7 +226,11 @@ def test_each_lowered_threshold_names_a_larger_constant_of_the_product() -> None
         ("1", "long logs, short slices", "producer snapshot written in steps"),
         ("3", "crowded topics, short slices, writer", "producer waited in a crowd"),
         ("1", "careless transactor", "reused sequence number refused"),
-        ("1+3", "careless reader, reassign", "careless reader sent away by a follower"),
+        (
+            "1+3",
+            "careless reader, reassign, rolling restart",
+            "careless reader sent away by a follower",
+        ),
         ("1", "fsync, checkpoints, power in checkpoint", "power lost in a journal's checkpoint"),
         ("1", "fsync, power in replay", "power lost again before a node had recovered"),
         ("1", "fsync, power in journal removal", "power lost in a journal's removal"),
