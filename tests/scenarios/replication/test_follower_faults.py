@@ -111,7 +111,7 @@ def test_follower_that_is_elected_while_it_waits_for_the_disk_drops_the_fetched_
         await world.produce(1, b"committed")
         follower.disk.flush_s, operations = 0.2, follower.disk.operations
         leader.partition().log.append_replicated(batch(base_offset=5, leader_epoch=0), NOW_MS)
-        await world.produce(1, b"uncommitted", acks=1)
+        await world.produce(1, b"uncommitted", acks=1, timeout_ms=0)  # It waits for no follower.
         await world.until(lambda: follower.disk.operations > operations)
         world.change(leader=2)
         await world.until(lambda: follower.partition().log.gaps.are_allowed)
