@@ -61,7 +61,7 @@ async def forget_start_offsets(self, deadline, original=TopicTracker.start):
         ((TopicTracker, "start", forget_start_offsets), draw_plan(149).only([5]), "was skipped"),
         (
             (GroupCoordinator, "disconnect", stay_connected_after_a_timeout),
-            draw_plan(146740297),
+            draw_plan(146740297)._replace(seed=0),  # The bug shows in most timings of this plan.
             "received at",
         ),
     ],
