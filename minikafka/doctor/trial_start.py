@@ -15,8 +15,7 @@ from minikafka.protocol.errors import ProtocolError
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.disk.local_disk import LocalDisk
-from minikafka.server.log.directories.journal import JOURNAL_FOLDER
-from minikafka.server.log.directories.partition_directories import scan_partitions
+from minikafka.server.log.directories.partition_directories import is_journal, scan_partitions
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, encode_partition_metadata
 from minikafka.server.metadata.image import MetadataImage
@@ -29,9 +28,6 @@ from minikafka.server.raft_runtime.storage import METADATA_LOG, METADATA_REMEDY,
 from minikafka.server.replication.storage.log_manager import checked_topic_id
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.text.shell import write_command
-
-_ANY_JOURNAL = JOURNAL_FOLDER[: JOURNAL_FOLDER.index("+") + 1]
-"""A later format of the journal has another name, which begins in the same way."""
 
 
 def try_start(settings: BrokerSettings, host: Host) -> Report:
@@ -84,11 +80,8 @@ def _unusable_metadata(reason: str, directory: str) -> Finding:
 
 
 def _remedy_for_folder(path: str) -> str:
-    if path.rpartition("/")[2].startswith(_ANY_JOURNAL):
-        return (
-            "Do not move it, because it may hold the only copy of acknowledged records. Start the "
-            "release that its name gives, and stop that cleanly."
-        )
+    if is_journal(path.rpartition("/")[2]):
+        return "Do not move it, but start that release."
     return "Move it away, and start the node."
 
 

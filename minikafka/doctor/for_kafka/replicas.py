@@ -7,9 +7,9 @@ from pathlib import Path
 from minikafka.doctor.for_kafka.risks import Risks
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.disk.absence import is_directory, path_exists
-from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka.server.log.directories.partition_directories import (
     FUTURE_SUFFIX,
+    is_journal,
     own_suffix,
     read_topic_id,
 )
@@ -40,7 +40,7 @@ def replica_risks(disk: Disk, log_dirs: list[Path], image: MetadataImage, node_i
             topic = image.topics.get(path.name.rpartition("-")[0])
             if own_suffix(path.name) == FUTURE_SUFFIX:
                 yield "unfinished-copy", str(path)
-            elif not (_ACCEPTED.fullmatch(path.name) or path.name == JOURNAL_FOLDER):
+            elif not (_ACCEPTED.fullmatch(path.name) or is_journal(path.name)):
                 yield "directory-entry", str(path)
             elif topic and read_topic_id(disk, str(path))[0] == topic.topic_id:
                 found.add(path.name)

@@ -22,9 +22,9 @@ from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.system import descriptor_limits, disk_space, is_mounted_read_only
 from minikafka.runtime.users import current_user_id, describe_user, user_id_of
-from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka.server.log.directories.partition_directories import (
     STRAY_SUFFIX,
+    is_journal,
     own_suffix,
     partition_of,
 )
@@ -225,7 +225,7 @@ def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Pat
         with suppress(FileNotFoundError, PermissionError):
             if entry.name.endswith(STRAY_SUFFIX) and is_directory(entry):
                 strays.append((entry.name, sum(each.stat().st_size for each in entry.iterdir())))
-            elif entry.name == JOURNAL_FOLDER:
+            elif is_journal(entry.name) and is_directory(entry):
                 found = found._replace(journal=str(entry))
                 forbidden += _forbidden([entry], user, _FULL_ACCESS)
                 forbidden += _forbidden(sorted(entry.iterdir()), user, os.R_OK | os.W_OK)

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from harness.brokers.broker import RunningBroker, free_port, new_id
+from harness.brokers.broker import BrokerDied, RunningBroker, free_port, new_id
 from harness.hosts.small_disk import small_disk
 from harness.tools.examinations import codes, examine_at_home, found, until_found
 
@@ -69,7 +69,11 @@ async def test_journal_of_a_killed_node_is_explained(node: RunningBroker) -> Non
 
 async def test_journal_of_a_later_release_must_stay(node: RunningBroker) -> None:
     (node.log_dir / JOURNAL_FOLDER.replace("0.15", "9.0")).mkdir()
-    assert found(await examine_at_home(node), "file-damaged").remedy.startswith("Do not move it")
+    finding = found(await examine_at_home(node), "file-damaged")
+    assert finding.remedy.startswith("Do not move it")
+    assert "move it out" not in str(finding)
+    with pytest.raises(BrokerDied, match="start the release that its name gives"):
+        node.start()
 
 
 async def test_lasting_data_in_a_temporary_folder_is_only_noted(
