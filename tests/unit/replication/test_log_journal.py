@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from errno import ENOSPC
+from errno import EACCES, ENOSPC
 
 import pytest
 from harness.waiting import eventually
@@ -256,6 +256,68 @@ async def test_a_stray_log_gets_its_entries_as_a_file(broker):
     assert (saved_offsets(broker, f"/d/{stray}"), exists(broker, JOURNAL)) == ([2, 3, 4], False)
 
 
+@pytest.mark.parametrize("error", [ENOSPC, EACCES])
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_the_entries_of_a_stray_log_wait_across_restarts(broker, error, is_deleted):
+    shorten(broker, await with_flushed_start(broker))
+    await broker.crash(power=False)
+    broker.image = type(broker.image)()
+    broker.disk.fail("append", "/d/t-0.", error=error, times=None)
+    await broker.start()
+    await broker.crash(power=False)
+    await broker.start()
+    assert exists(broker, JOURNAL)
+    broker.disk.heal()
+    (stray,) = (name for name in broker.disk.mount().listdir("/d") if name.endswith("-stray"))
+    if is_deleted:
+        broker.disk.mount().rename(f"/d/{stray}", "/away")
+    await broker.checkpoint()
+    assert not exists(broker, JOURNAL)
+    assert is_deleted or saved_offsets(broker, f"/d/{stray}") == [2, 3, 4]
+
+
+async def test_a_journal_that_stays_for_many_starts_evicts_no_saved_copy(broker):
+    broker.topic("missing", directory=broker.directory)
+    await store(broker, "missing")
+    size = await with_flushed_start(broker)
+    await store(broker, "missing")
+    await broker.crash(power=False)
+    shorten(broker, size)
+    broker.disk.flip(f"{JOURNAL}/1", 2 * BLOCK_BYTES + 30)
+    broker.disk.mount().rename("/d/missing-0", "/away")
+    broker.disk.mount().replace(older := f"/d/t-0/{0:020}.1.cut", b"the only copy")
+    for _ in range(6):
+        await broker.start()
+        await broker.stop()
+    assert (exists(broker, JOURNAL), exists(broker, older)) == (True, True)
+    assert saved_offsets(broker) == [4]
+
+
+async def test_a_shutdown_removes_a_journal_that_nothing_waits_for_any_more(broker):
+    await with_flushed_start(broker)
+    await broker.crash(power=False)
+    broker.disk.mount().rename("/d/t-0", "/away")
+    await broker.start()
+    broker.commit(RemoveTopicRecord(topic_id=broker.image.topics["t"].topic_id))
+    await broker.stop()
+    assert (exists(broker, JOURNAL), exists(broker, f"/d/{CLEAN_SHUTDOWN}")) == (False, True)
+
+
+@pytest.mark.parametrize("power", [False, True])
+async def test_a_full_disk_does_not_let_a_later_start_replay_over_a_backup(broker, power):
+    size = await with_flushed_start(broker)
+    await broker.crash(power=False)
+    shorten(broker, size)
+    broker.disk.mount().replace(f"/d/{CLEAN_SHUTDOWN}", encode_clean_shutdown(1))
+    broker.disk.fail("append", f"/d/t-0/{2:020}.", error=ENOSPC, times=None)
+    await broker.start()
+    assert (end_of(broker), exists(broker, JOURNAL)) == (2, True)
+    await broker.crash(power=power)
+    broker.disk.heal()
+    await broker.start()
+    assert (end_of(broker), saved_offsets(broker), exists(broker, JOURNAL)) == (2, [2, 3, 4], False)
+
+
 @pytest.mark.parametrize("is_backup_current", [False, True])
 async def test_a_journal_beside_a_shutdown_marker_adds_nothing(broker, caplog, is_backup_current):
     size = await with_flushed_start(broker)
@@ -295,7 +357,10 @@ async def test_a_repair_leaves_unwritten_pages_to_the_replay(broker, first_damag
     repair.skip(losses, 0)
     await broker.crash(power=False)
     await broker.start()
-    assert broker.disk.surely(SEGMENT).endswith(data[2 * batch_bytes :])
+    # These batches are older than `segment.ms`, so the replay may have started another segment.
+    bases = broker.replicas.partition("t", 0).log.segments.base_offsets
+    stored = b"".join(broker.disk.surely(f"/d/t-0/{base:020}.log") for base in bases)
+    assert stored.endswith(data[2 * batch_bytes :])
 
 
 # -- checkpoints and shutdowns --------------------------------------------------------------------

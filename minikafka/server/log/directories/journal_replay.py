@@ -8,7 +8,8 @@ See docs/design/log.md#replaying-the-journal.
 
 import logging
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
 from itertools import chain
 from typing import Final
 
@@ -68,12 +69,22 @@ def save_unreplayed(
     disk: Disk, folder: str, journaled: Sequence[LogEntries], end_offset: int, wall_ms: int
 ) -> Steps[None]:
     """Save the entries beyond `end_offset`, if any, in the folder of a log that ends there."""
-    entries: Iterator[Entry] = chain.from_iterable(each.beyond(end_offset) for each in journaled)
-    if (first := next(entries, None)) is None:
+
+    def entries() -> Iterator[Entry]:
+        return chain.from_iterable(each.beyond(end_offset) for each in journaled)
+
+    if (first := next(entries(), None)) is None:
         return
-    batches = (entry.batches for entry in chain([first], entries))
-    cut_files = CutFiles(disk, folder, wall_ms, suffix=_SAVED_SUFFIX)
-    path = yield from cut_files.keep_batches(batches, first.start_offset)
+    # A journal can stay for many starts, whose copies would evict the log's other `.cut` files.
+    for name in disk.listdir(folder):
+        path = f"{folder}/{name}"
+        if name.endswith(_SAVED_SUFFIX) and (yield from _is_copy_of(entries(), disk, path)):
+            disk.sync_paths_now([path])
+            break
+    else:
+        cut_files = CutFiles(disk, folder, wall_ms, suffix=_SAVED_SUFFIX)
+        batches = (entry.batches for entry in entries())
+        path = yield from cut_files.keep_batches(batches, first.start_offset)
     _LOG.error(
         "%s: the journal has records from offset %d on, which were not appended to this log; they "
         "are saved in %s",
@@ -81,3 +92,15 @@ def save_unreplayed(
         first.start_offset,
         path,
     )
+
+
+def _is_copy_of(entries: Iterable[Entry], disk: Disk, path: str) -> Steps[bool]:
+    disk.drop_cached(path)  # Its writeback may have failed.
+    position = 0
+    with closing(disk.open(path, create=False)) as file:
+        for entry in entries:
+            if file.pread(len(entry.batches), position) != entry.batches:
+                return False
+            position += len(entry.batches)
+            yield
+    return True

@@ -7,8 +7,7 @@ See docs/design/log.md#replaying-the-journal.
 """
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 from uuid import UUID
@@ -23,10 +22,10 @@ from minikafka.server.log.directories.journal_replay import (
     save_unreplayed,
 )
 from minikafka.server.log.directories.partition_directories import (
+    STRAY_SUFFIX,
     create_partition_directory,
-    scan_partitions,
+    scan_strays,
 )
-from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.formats.journal import LogId
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.recovery.journal_index import LogEntries
@@ -59,7 +58,7 @@ class InheritedJournals:
         self._directories = list(directories)
         self._wall_clock = wall_clock
         self._waiting: dict[TopicPartition, _Waiting] = {}
-        # These wait for disk space. The keys are the folders in which they will be saved.
+        # These could not be saved yet. The keys are the folders in which they will be saved.
         self._unsaved: dict[str, _Unsaved] = {}
 
     @property
@@ -68,50 +67,42 @@ class InheritedJournals:
 
     # -- finding the logs of the entries ----------------------------------------------------------
 
-    def discard_outdated(self) -> Steps[None]:
-        """Replace each journal beside a clean shutdown marker with copies of what its logs lack.
+    def mark_outdated(self) -> None:
+        """Forbid the replay of each journal that is beside a clean shutdown marker.
 
-        A backup has been restored over a crashed directory, so nothing may be appended. Call this
-        before the marker is removed, which is the only sign of that.
+        A backup has been restored over a crashed directory, so the entries are only saved. Call
+        this before the marker is removed, which is the only sign of that.
         """
         for directory in self._directories:
             if directory.was_clean and directory.journal.is_inherited:
-                logs = yield from directory.journal.read_inherited()
-                for found in scan_partitions(directory.disk, directory.path)[0]:
-                    own = found.topic_id and logs.get((found.topic_id.bytes, found.partition))
-                    if own:  # After a clean shutdown, a recovery point is the end of its log.
-                        saved = directory.checkpoints.offsets_of((found.topic, found.partition))
-                        unsaved = _Unsaved(directory, [own], saved.recovery_point)
-                        yield from self._save(found.path, unsaved)
-                if not self._unsaved:
-                    directory.journal.remove()
+                directory.journal.mark_outdated()
 
-    def read(
-        self,
-        assigned_name: Callable[[UUID, int], str | None],
-        strays: Mapping[LogId, tuple[LogDirectory, str]],
-    ) -> Steps[None]:
+    def read(self, assigned_name: Callable[[UUID, int], str | None]) -> Steps[None]:
         """Let the entries of this broker's replicas wait for their logs, and drop the others.
 
         `assigned_name` returns the topic's name if a partition is assigned to this broker. The
-        entries of the logs that this start has set aside as `strays` are saved in their folders,
-        because the metadata may be what is outdated.
+        entries of a stray log are saved in its folder, because the metadata may be what is
+        outdated. An earlier start may have set that folder aside, and failed to save them.
         """
-        of_strays: dict[LogId, list[LogEntries]] = {}
+        unassigned: dict[LogId, list[LogEntries]] = {}
         for directory in self._directories:
-            if directory.was_clean or not directory.journal.is_inherited:
+            if not directory.journal.is_inherited:
                 continue
             for log_id, entries in (yield from directory.journal.read_inherited()).items():
                 topic_id, index = UUID(bytes=log_id[0]), log_id[1]
                 if (topic := assigned_name(topic_id, index)) is not None:
                     waiting = self._waiting.setdefault((topic, index), _Waiting(topic_id))
                     waiting.entries[directory] = entries
-                elif log_id in strays:
-                    of_strays.setdefault(log_id, []).append(entries)
+                else:
+                    unassigned.setdefault(log_id, []).append(entries)
                 yield
-        for log_id, journaled in of_strays.items():
-            holder, folder = strays[log_id]
-            yield from self._save(folder, _Unsaved(holder, journaled, 0))
+        for directory in self._directories if unassigned else ():
+            for stray in scan_strays(directory.disk, directory.path):
+                if own := stray.topic_id and unassigned.get(
+                    (stray.topic_id.bytes, stray.partition)
+                ):
+                    yield from self._save(stray.path, _Unsaved(directory, own, 0))
+                yield
 
     def claim_lost_logs(
         self, may_create: Callable[[TopicPartition], bool]
@@ -122,7 +113,11 @@ class InheritedJournals:
         """
         claimed = {}
         for key, waiting in self._waiting.items():
-            complete = [each for each, own in waiting.entries.items() if not own.start_offset]
+            complete = [
+                directory
+                for directory, entries in waiting.entries.items()
+                if directory.journal.may_replay and not entries.start_offset
+            ]
             if complete and may_create(key):
                 waiting.lacks_folder = True
                 claimed[key] = complete[0], waiting.topic_id
@@ -162,10 +157,10 @@ class InheritedJournals:
         The other directories' entries come last. They count because operators move folders.
         """
         if (waiting := self._waiting.get((log.topic, log.partition))) is not None:
-            journals = sorted(waiting.entries, key=lambda each: each is not directory)
-            entries = [waiting.entries[each] for each in journals]
-            for each in entries:
-                yield from replay(log, each, self._wall_clock.now_ms())
+            for source in sorted(waiting.entries, key=lambda each: each is not directory):
+                if source.journal.may_replay:
+                    yield from replay(log, waiting.entries[source], self._wall_clock.now_ms())
+            entries = list(waiting.entries.values())
             yield from self._save(log.directory, _Unsaved(directory, entries, log.log_end_offset))
 
     def opened(self, key: TopicPartition) -> None:
@@ -173,17 +168,18 @@ class InheritedJournals:
         self._waiting.pop(key, None)
 
     def _save(self, folder: str, unsaved: _Unsaved) -> Steps[None]:
-        """Save the entries that cannot be appended. After a shortage, let them wait."""
+        """Save the entries that cannot be appended. If that fails, let them wait."""
         directory, entries, end_offset = unsaved
         try:
             wall_ms = self._wall_clock.now_ms()
             yield from save_unreplayed(directory.disk, folder, entries, end_offset, wall_ms)
         except OSError as error:
-            if not is_shortage(error):
-                raise
-            self._unsaved[folder] = unsaved
-        else:
-            self._unsaved.pop(folder, None)
+            is_deleted = isinstance(error, FileNotFoundError) and folder.endswith(STRAY_SUFFIX)
+            if not is_deleted:
+                _LOG.warning("%s: could not save the journal's records here: %s", folder, error)
+                self._unsaved[folder] = unsaved
+                return
+        self._unsaved.pop(folder, None)
 
     # -- removing the journals --------------------------------------------------------------------
 
@@ -207,8 +203,7 @@ class InheritedJournals:
         journal = directory.journal
         if journal.is_inherited:
             for folder, unsaved in list(self._unsaved.items()):
-                with suppress(OSError):  # The entries keep waiting, which the warning reports.
-                    run_to_completion(self._save(folder, unsaved))
+                run_to_completion(self._save(folder, unsaved))
             # Another call may finish first, and the folder may then belong to a new journal.
             if await self._flush() and journal.is_inherited:
                 journal.remove()

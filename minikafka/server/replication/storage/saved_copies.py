@@ -18,10 +18,10 @@ from minikafka.server.log.directories.partition_directories import (
     DELETE_SUFFIX,
     STRAY_SUFFIX,
     create_partition_directory,
-    own_suffix,
     read_topic_id,
     renamed_directory_name,
     renamed_partition,
+    scan_strays,
 )
 from minikafka.server.log.errors import UnusableNameError
 from minikafka.server.log.recovery.cut_files import may_hold_records
@@ -56,17 +56,14 @@ class SavedCopies:
     def find(self, directory: LogDirectory, image: MetadataImage) -> Steps[None]:
         """Find the stray directories with saved records at startup."""
         disk = directory.disk
-        for name in disk.listdir(directory.path):
-            if own_suffix(name) == STRAY_SUFFIX:
-                path = f"{directory.path}/{name}"
+        for stray in scan_strays(disk, directory.path):
+            topic = image.topics_by_id.get(stray.topic_id) if stray.topic_id else None
+            # An operator's copy of a log, such as `backup-1`, has the topic's id too.
+            if topic and topic.name.startswith(stray.topic):
                 with suppress(OSError):  # One that the operator has made unreadable just stays.
-                    topic_id, _ = read_topic_id(disk, path)
-                    topic = image.topics_by_id.get(topic_id) if topic_id else None
-                    # An operator's copy of a log, such as `backup-1`, has the topic's id too.
-                    is_own = topic and topic.name.startswith(renamed_partition(name)[0])
-                    if topic and is_own and any(map(may_hold_records, disk.listdir(path))):
-                        self._remember(topic, directory, path)
-                yield
+                    if any(map(may_hold_records, disk.listdir(stray.path))):
+                        self._remember(topic, directory, stray.path)
+            yield
 
     def _remember(self, topic: TopicImage, directory: LogDirectory, path: str) -> None:
         self._by_topic.setdefault(topic.name, []).append(_Kept(topic.topic_id, directory, path))
