@@ -18,6 +18,7 @@ from minikafka.cli.main import main
 from minikafka.records.batch import read_header
 from minikafka.runtime.disk.local_disk import LocalDisk
 from minikafka.server.log.damage.marked_segments import damage_of
+from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import (
     CLEAN_SHUTDOWN,
@@ -206,6 +207,23 @@ def test_repair_reports_transactions_that_may_have_lost_their_commit(
     folder = stopped_log(tmp_path, [records, marker(7, 0, committed=True), batch()])
     overwrite(folder / FIRST, SIZE, bytes(40))
     assert repair(capfd, folder)["losses"][0]["openProducers"] == [7]
+
+
+def test_repair_reports_the_faults_that_it_leaves_to_a_journal(
+    folder: Path, capfd: Capture
+) -> None:
+    (folder.parent / CLEAN_SHUTDOWN).unlink()
+    (folder.parent / RECOVERY_POINTS).write_text("0\n1\nt 0 12\n")
+    (journal := folder.parent / JOURNAL_FOLDER).mkdir()
+    (journal / "0").touch()
+    overwrite(folder / SECOND, SIZE, bytes(SIZE))
+    result = repair(capfd, folder)
+    assert result["leftToJournal"] == [{"topic": "t", "partition": 0, "firstOffset": 15}]
+    assert main(["storage", "repair", str(folder)]) == 0
+    assert "left unchanged from offset 15 on" in (output := capfd.readouterr().out)
+    assert "No damage" not in output
+    (journal / "0").rename(journal / "0.outdated")  # No start will replay this.
+    assert repair(capfd, folder)["repaired"]
 
 
 def test_repair_refuses_the_directory_of_a_running_node(folder: Path, capfd: Capture) -> None:
