@@ -213,6 +213,18 @@ def test_a_kill_right_after_a_restore_brings_back_no_record(saved):
         cluster.assert_values("t", saved)
 
 
+def test_a_kill_right_after_a_reset_brings_back_no_record_of_a_wide_topic():
+    count = 400  # The broker creates so many logs in the background.
+    with Cluster(fsync=True, topics={"t": count}) as cluster:
+        with connect(Producer, cluster.bootstrap) as producer:
+            for partition in range(count):
+                producer.send("t", b"of the previous test", partition=partition)
+        cluster.reset()
+        with cluster.faults.kill(cluster.leader("t")):
+            pass
+        assert cluster.records("t") == []
+
+
 def test_snapshot_requires_healthy_nodes_and_the_same_cluster(one, three):
     with pytest.raises(ValueError, match="another cluster"):
         three.restore(one.snapshot())

@@ -96,6 +96,8 @@ class Logs:
 
         A restored topic keeps its id, so the journal's old entries fit it until a new one follows.
         """
+        if self._services.replicas.has_queued_logs:
+            raise NotReadyError("some of the restored logs have not been created yet")
         for each in self._services.replicas:
             if each.log.has_outdated_entries:
                 raise NotReadyError(f"the journal still has the former records of {each.name}")
