@@ -91,6 +91,18 @@ class DirectoryCheckpoints:
         """Return whether the checksums show that no other broker has changed a log's files."""
         return bool(self.recovery_points.is_verified) and key not in self._compacted_elsewhere
 
+    def allow_replay(self, log: PartitionLog) -> bool:
+        """Return whether the journal could restore the records of a log after a crash now.
+
+        Unless the log then `is_trusted`, recovery takes a sealed segment that has lost its end for
+        a compacted one, and replay cannot fill a gap.
+        """
+        cleaner = self._cleaner
+        return not log.gaps.are_expected(log.settings) or (
+            self.recovery_points.has_stored_checksum
+            and (cleaner.has_stored_checksum or not cleaner.durable)
+        )
+
     def expectations(self, key: TopicPartition, *, is_only_copy: bool) -> Expectations | None:
         """Return what a log that is about to be opened must contain, or None if that is unknown."""
         if not self.is_trusted(key):
