@@ -264,6 +264,19 @@ def test_a_round_without_space_acknowledges_nothing_by_itself(outcome):
         run(scenario)
 
 
+def test_the_journal_leaves_a_small_disk_to_the_records():
+    async def scenario(node):
+        node.disk.capacity = node.disk.used + (8 << 20)
+        await node.write([b"small"] * 1600)  # Each takes a block of the journal.
+        async with Producer(node.address, delivery_timeout_ms=40_000) as producer:
+            for _ in range(10):
+                await producer.send("t", bytes(300_000))
+        await node.restart(power=True)
+        assert len(await node.read()) == len(BASE + LAST) + 1610
+
+    run(scenario)
+
+
 def test_a_folder_that_was_away_for_one_start_gets_its_records():
     async def scenario(node):
         node.crash(power=True)
