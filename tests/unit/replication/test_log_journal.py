@@ -123,6 +123,7 @@ async def test_truncated_records_stay_away(broker):
 
 async def test_batches_after_a_truncation_into_a_gap_survive(broker):
     log = broker.topic("t").log
+    await broker.checkpoint()
     log.gaps.are_allowed = True
     for offset in (0, 10):
         log.append_replicated(batch(base_offset=offset, leader_epoch=0), 0)
