@@ -65,7 +65,7 @@ def test_single_node_serves_a_consumer_group(shell):
 
 def test_three_nodes_of_getting_started_survive_the_loss_of_the_leader(shell):
     page = (PROJECT / "docs/getting-started/README.md").read_text("utf-8")
-    section = page.partition("## Starting three brokers by hand")[2]
+    section = page.partition("## Starting three brokers by hand")[2].partition("\n## ")[0]
     script = "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL))
     *_, before, after, survivors = shell(f"{script}ls node-?.pid | wc -l").split()
     assert (before, after, survivors) == ("before", "after", "2")
