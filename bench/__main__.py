@@ -51,7 +51,7 @@ def parser() -> argparse.ArgumentParser:
     for name in SHARED_OPTIONS:
         add_shared_option(found, name)
     main_only = found.add_argument_group(
-        "options of the suites everyday, calm, micro, tls and variants"
+        "options of the suites everyday, calm, micro, tls, slow and variants"
     )
     main_only.add_argument(
         "--warm-up",

@@ -47,6 +47,7 @@ EVERYDAY = Suite("everyday", MAIN, "typical loads from real clients", "25 min", 
 CALM = Suite("calm", MAIN, "loads that leave the machine half idle", "22 min", _ALL_OPTIONS)
 MICRO = Suite("micro", MAIN, "startup, memory and microbenchmarks", "4 min", _ALL_OPTIONS)
 TLS = Suite("tls", MAIN, "three of the everyday loads with TLS", "4 min", _ALL_OPTIONS)
+SLOW = Suite("slow", MAIN, "the price of flushing on a slow disk", "8 min", _ALL_OPTIONS)
 VARIANTS = Suite(
     "variants", MAIN, "fetch.min.bytes, imports and share workers", "12 min", _ALL_OPTIONS
 )
@@ -55,6 +56,7 @@ SUITES = (
     CALM,
     MICRO,
     TLS,
+    SLOW,
     VARIANTS,
     Suite("acls", "bench.acls", "the cost of an authorizer", "5 min", _WITHOUT_KAFKA),
     Suite(

@@ -1,4 +1,4 @@
-"""Runs the suites `everyday`, `calm`, `variants`, `tls` and `micro`, which share one report."""
+"""Runs the suites `everyday`, `calm`, `variants`, `tls`, `slow` and `micro` for one report."""
 
 import argparse
 import shlex
@@ -9,7 +9,7 @@ from importlib.util import find_spec
 from harness.brokers.broker import Software
 
 from bench import RESULTS, everyday, price
-from bench.catalogue import CALM, MICRO, TLS, VARIANTS, Selection
+from bench.catalogue import CALM, MICRO, SLOW, TLS, VARIANTS, Selection, Suite
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import not_installed
 from bench.comparison import FIRST_WARM_UP_FACTOR, BrokerComparison
@@ -19,6 +19,8 @@ from bench.everyday.load import Load, cold_notices, runnable
 from bench.everyday.secured import TlsComparison
 from bench.everyday.variants import variant_loads
 from bench.machine_awake import machine_awake
+from bench.neighbours import slow_disk
+from bench.neighbours.comparison import SlowDiskComparison
 from bench.page import Section, comparison_page
 from bench.running import Run, measuring
 from bench.saturation import legend
@@ -76,6 +78,8 @@ def scenarios_of(suite_name: str) -> Sequence[Load | Scenario]:
         return variant_loads()
     if suite_name == TLS.name:
         return everyday.secured_loads(TLS.name, flushes=False)
+    if suite_name == SLOW.name:
+        return everyday.slow_disk_loads()
     return everyday.all_loads()
 
 
@@ -91,10 +95,19 @@ def selected(selection: Selection) -> tuple[list[Load], list[Scenario]]:
     return loads, [each for each in chosen if isinstance(each, Scenario)]
 
 
-def _split_calm(loads: Sequence[Load]) -> tuple[list[Load], list[Load]]:
-    """Return the loads that are not in the suite `calm`, and those that are."""
-    calm = [load for load in loads if load.name.startswith(CALM.name)]
-    return [load for load in loads if load not in calm], calm
+def _split(loads: Sequence[Load], suite: Suite) -> tuple[list[Load], list[Load]]:
+    """Return the other loads, and those whose names start with the name of `suite`."""
+    own = [load for load in loads if load.name.startswith(suite.name)]
+    return [load for load in loads if load not in own], own
+
+
+def _runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
+    """Return the loads whose clients and disks are available, and why the others are skipped."""
+    others, slow = _split(loads, SLOW)
+    if slow and (reason := slow_disk.why_unavailable()):
+        others, skipped = runnable(others)
+        return others, [f"Skipping the suite {SLOW.name} because {reason}.", *skipped]
+    return runnable(loads)
 
 
 def announce(
@@ -108,7 +121,7 @@ def announce(
     seconds = 0.0
     for contestant in competing.values():
         seconds += scenario_count * options.rounds * ROUND_S[contestant.software]
-        for group, round_s in zip(_split_calm(loads), (LOAD_ROUND_S, CALM_ROUND_S), strict=True):
+        for group, round_s in zip(_split(loads, CALM), (LOAD_ROUND_S, CALM_ROUND_S), strict=True):
             seconds += len(group) * (options.rounds + Load.warm_up_rounds) * round_s
             if contestant.has_jit:
                 seconds += sum(load.warm_up_at_most_s for load in group)
@@ -129,12 +142,14 @@ def announce(
 def compare(run: Run, loads: Sequence[Load], scenarios: Sequence[Scenario]) -> None:
     # The everyday loads run without `machine_awake`. In production a broker also sleeps between
     # requests under such a load, so waking it is part of the cost.
-    loads, calm = _split_calm(loads)
-    with_tls = [load for load in loads if load.name.startswith(TLS.name)]
-    run.measure(ClusterComparison, [load for load in loads if load not in with_tls])
+    loads, calm = _split(loads, CALM)
+    loads, with_tls = _split(loads, TLS)
+    loads, slow = _split(loads, SLOW)
+    run.measure(ClusterComparison, loads)
     # The calm loads get new brokers, so that their results do not depend on the other suites.
     run.measure(ClusterComparison, calm)
     run.measure(TlsComparison, with_tls)
+    run.measure(SlowDiskComparison, slow)
     with machine_awake():
         run.measure(BrokerComparison, scenarios)
 
@@ -149,7 +164,7 @@ def print_and_save(run: Run, skipped: Sequence[str]) -> tuple[list[Section], lis
     saved = run.save()  # Save first, because the terminal may be gone.
     loads = [each for each in run.finished if isinstance(each, Load)]
     scenarios = [each for each in run.finished if isinstance(each, Scenario)]
-    others, calm = _split_calm(loads)
+    others, calm = _split(loads, CALM)
     kinds = (Section(*LOADS, others), Section(*CALM_LOADS, calm), Section(*SINGLE_COSTS, scenarios))
     sections = [section for section in kinds if section.scenarios]
     for section in sections:
@@ -173,7 +188,7 @@ def run_selection(selection: Selection, options: argparse.Namespace) -> int:
     competing = contestants(
         options.subject, options.reference, options.baseline, options.interpreter
     )
-    loads, skipped = runnable(loads)
+    loads, skipped = _runnable(loads)
     if not loads and not scenarios:
         sys.exit("\n".join(skipped))
     for message in skipped:

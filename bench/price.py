@@ -18,8 +18,9 @@ from minikafka.experiments.table import Table, text_table
 TITLE = "The price of flushing"
 INTRODUCTION = (
     "minikafka's default flushes before it acknowledges, and Apache Kafka's does not. The two ran "
-    "one after the other, so the ratio divides their medians. The disk's flush time is that of a "
-    "4 KiB append, measured before each of minikafka's rounds."
+    "one after the other, so the ratio divides their medians. The flushing Apache Kafka has "
+    "log.flush.interval.messages=1. The disk's flush time is that of a 4 KiB append, measured "
+    "before each of minikafka's rounds."
 )
 FLUSH_MS = "flush_ms"
 _SAMPLES = 21
@@ -52,6 +53,7 @@ def _rows(
     kafkas = results.get(unflushed, {}).get(NAMES[Software.APACHE])
     if not ours or not kafkas:
         return
+    flushing = results[flushed.name][NAMES[Software.APACHE]]
     for index, figure in enumerate(flushed.figures):
         own, other = report.median(ours, figure.key), report.median(kafkas, figure.key)
         yield {
@@ -61,5 +63,6 @@ def _rows(
             "minikafka's default": report.show(own),
             "Apache Kafka's default": report.show(other),
             "ratio": report.show(own / other if other else None),
+            "Apache Kafka, flushing": report.show(report.median(flushing, figure.key)),
             "disk's flush time (ms)": "" if index else report.show(report.median(ours, FLUSH_MS)),
         }

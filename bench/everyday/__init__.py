@@ -44,6 +44,16 @@ def all_loads() -> list[Load]:
     ]
 
 
+def slow_disk_loads() -> list[Load]:
+    """Create the orders and the services for a slow disk, each with and without flushing."""
+    return [
+        *main_load("slow-orders", "slow-flushed-orders", _ORDERS),
+        *main_load(
+            "slow-services", "slow-flushed-services", _SERVICES, topic_count=40, partition_count=6
+        ),
+    ]
+
+
 def secured_loads(prefix: str, *, flushes: bool) -> list[Load]:
     """Create three benchmark workloads for measuring the cost of a feature such as TLS: a steady
     stream of orders, many small services, and a bulk transfer.

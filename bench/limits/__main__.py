@@ -23,7 +23,7 @@ def _orders(rate: int) -> Load:
 
 def _spread(partitions: int) -> Load:
     rate = 1_000
-    # A partition's first record costs several flushes, but only once. The keys are random, so five
+    # A partition's first record costs more, because it creates files. The keys are random, so five
     # records for each partition reach 99% of them.
     warm_up_s = max(_WARM_UP_S, 5 * partitions / rate)
     client = FranzGo(4, 4, records_per_s=rate, seconds=_STEP_S, warm_up_s=warm_up_s)

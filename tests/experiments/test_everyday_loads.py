@@ -9,7 +9,7 @@ from harness.brokers.broker import PROJECT
 from harness.protocol.peer import batch_of
 
 from bench import report
-from bench.__main__ import DEFAULT
+from bench.__main__ import DEFAULT, main
 from bench.acls.bindings import all_acls
 from bench.catalogue import select
 from bench.cluster.comparison import ClusterComparison
@@ -20,7 +20,8 @@ from bench.everyday.calm import Pipeline
 from bench.everyday.clients import FranzGo, Librdkafka
 from bench.everyday.load import Load, cold_notices, figures_of, runnable
 from bench.everyday.rounds import LoadFailed, Outcome, records_per_batch, running
-from bench.main_suites import selected
+from bench.main_suites import compare, selected
+from bench.neighbours.comparison import SlowDiskComparison
 from bench.page import Section, comparison_page
 from bench.price import flush_time_ms, price_table
 from minikafka.experiments.answer import Bars
@@ -42,10 +43,11 @@ def test_only_selects_loads_by_prefix_or_by_group_name():
     assert (names(loads), others) == (names(all_loads()), [])
 
 
-def test_each_main_load_runs_with_both_defaults():
-    loads = {each.name: each for each in selected(select(DEFAULT))[0]}
+@pytest.mark.parametrize(("only", "pair_count"), [(DEFAULT, 6), (["slow"], 2)])
+def test_each_main_load_runs_with_both_defaults(only, pair_count):
+    loads = {each.name: each for each in selected(select(only))[0]}
     pairs = [(each, loads[each.unflushed]) for each in loads.values() if each.flushes]
-    assert len(pairs) == 6
+    assert len(pairs) == pair_count
     for flushed, unflushed in pairs:
         assert (flushed.client, flushed.node_count) == (unflushed.client, unflushed.node_count)
         assert settings_for([flushed], {}) == {"log.flush.interval.messages": "1"}
@@ -60,7 +62,7 @@ def test_the_price_compares_our_default_with_kafkas(tmp_path):
         "plain": {"minikafka": [{"cpu_us": 10}], "Apache Kafka": [{"cpu_us": 20}]},
     }
     (row,) = price_table([(flushed, "plain")], results).rows
-    assert list(row.values()) == ["plain", "broker CPU", "µs/record", "30", "20", "1.5", "2"]
+    assert list(row.values()) == ["plain", "broker CPU", "µs/record", "30", "20", "1.5", "90", "2"]
     assert price_table([(flushed, "not run")], results) is None
     assert flush_time_ms(tmp_path) > 0
     assert not list(tmp_path.iterdir())
@@ -70,6 +72,27 @@ def test_tls_loads_run_only_when_selected():
     loads, others = selected(select(["tls"]))
     assert (names(loads), others) == (["tls-orders", "tls-services", "tls-bulk"], [])
     assert not set(names(loads)) & set(names(selected(select(DEFAULT))[0]))
+
+
+def test_only_the_suite_slow_gets_slow_disks():
+    kinds = {}
+    run = SimpleNamespace(
+        measure=lambda kind, loads: kinds.update(dict.fromkeys(names(loads), kind))
+    )
+    compare(run, *selected(select(["slow", "services"])))
+    assert kinds == {
+        "services": ClusterComparison,
+        "slow-flushed-orders": SlowDiskComparison,
+        "slow-orders": SlowDiskComparison,
+        "slow-flushed-services": SlowDiskComparison,
+        "slow-services": SlowDiskComparison,
+    }
+
+
+def test_the_suite_slow_never_falls_back_to_the_ordinary_disk(monkeypatch, tmp_path, capsys):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert main(["--only=slow", "--reference=none"]) == 1
+    assert capsys.readouterr().err.startswith("Skipping the suite slow because the slow disk needs")
 
 
 def test_calm_loads_run_by_default_and_show_cpu_and_latency():
@@ -102,7 +125,7 @@ def test_report_marks_the_implementation_that_saturated_the_machine(
         usage = Usage(5.0, 0.0, 1.0, compiling_s=0.0, machine_cpu_s=5.0 * cores)
         return figures_of(Outcome(usage, 10, 10)) | {"records_per_batch": 1}
 
-    monkeypatch.setattr(os, "process_cpu_count", lambda: 4)
+    monkeypatch.setattr(os, "cpu_count", lambda: 4)
     monkeypatch.setattr(report, "RESULTS", tmp_path)
     loads = [Load("orders", FranzGo(1, 1, records_per_s=2))]
     # One disturbed round does not cause a mark.
@@ -131,7 +154,9 @@ def test_franz_go_loads_are_skipped_with_a_message_if_go_is_missing(monkeypatch,
     go = FranzGo(1, 0, records=1)
     loads, skipped = runnable([Load("a", go), Load("b", Librdkafka(1)), Load("c", go)])
     assert names(loads) == ["b"]
-    assert skipped == ["Skipping a, c because franz-go needs Go, which is not installed."]
+    (message,) = skipped
+    assert message.startswith("Skipping a, c because franz-go cannot be built: Go ")
+    assert message.endswith("there is no go on PATH.")
 
 
 @pytest.mark.parametrize(
