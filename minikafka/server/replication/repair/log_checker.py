@@ -134,7 +134,9 @@ class LogChecker:
         while not partition.retired:
             offset = max(offset, partition.log.log_start_offset)
             if offset >= min(end_offset, partition.log.log_end_offset):
-                if partition.log.size_bytes:
+                if damage_of(partition.log):  # A repair keeps the files' times, so none shows it.
+                    self._intact_ms.pop(partition.log, None)
+                elif partition.log.size_bytes:
                     self._intact_ms[partition.log] = self._wall_clock.now_ms()
                 return
             try:
