@@ -123,7 +123,8 @@ def explain(speed: Table, loss: Table) -> Answer:
             cannot send again. `min.insync.replicas` is not a quorum size. The leader always waits
             for every in-sync replica, and the setting only makes it reject writes when too few
             replicas are in sync. Using acks=0 or acks=1 does not deliver records to consumers any
-            sooner, because consumers see only replicated records.""",
+            sooner, because consumers see only replicated records. These are Kafka's rules. With
+            minikafka's own defaults, acks=1 also waits up to a second for the followers.""",
         charts=[
             Bars(
                 "Records lost when the leader is killed while its followers are cut off",
