@@ -25,6 +25,13 @@ class UnsafeSettingsError(SecurityConfigError):
     """
 
 
+class MissingExtraError(SecurityConfigError):
+    """Raised when the settings need an extra that this installation lacks.
+
+    A running node may use another installation, so the doctor reports it even then.
+    """
+
+
 class HandshakeRefused(Exception):
     """Raised when a client is rejected during the TLS handshake. The message is for the log."""
 

@@ -81,6 +81,40 @@ async def test_doctor_and_node_name_the_setting_that_makes_the_node_start(tmp_pa
         node.start()
 
 
+@pytest.mark.parametrize(
+    ("named", "module"),
+    [
+        ("PKCS12", "cryptography.hazmat.primitives.serialization.pkcs12"),
+        ("signed tokens", "minikafka.server.security.sasl.jwks"),
+    ],
+)
+async def test_doctor_reports_that_only_the_running_node_has_an_extra(
+    tmp_path, monkeypatch, named, module
+):
+    node, keys, store = RunningBroker(tmp_path / "node"), tmp_path / "keys", tmp_path / "node.p12"
+    keys.write_bytes(key_set("ec"))
+    store.write_bytes(Identity("CN=node").pkcs12("secret"))
+    allowed = f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={keys.as_uri()}"
+    environment = processes._environment() | {"KAFKA_OPTS": allowed}
+    monkeypatch.setattr(processes, "_environment", lambda: environment)
+    monkeypatch.setenv("KAFKA_OPTS", allowed)
+    settings = listener_settings(node, Listener("IN", free_port(), "SASL_SSL")) | {
+        "ssl.keystore.location": store.as_posix(),
+        "ssl.keystore.password": "secret",
+        "sasl.enabled.mechanisms": "OAUTHBEARER",
+        "listener.name.in.oauthbearer.sasl.jaas.config": f"{OAUTHBEARER};",
+        HANDLER: JWT_VALIDATOR,
+        "sasl.oauthbearer.jwks.endpoint.url": keys.as_uri(),
+        "sasl.oauthbearer.expected.issuer": "shop",
+        "sasl.oauthbearer.expected.audience": "kafka",
+    }
+    node.configure(settings)
+    with node:
+        monkeypatch.setitem(sys.modules, module, None)
+        problem = found(await examine_at_home(node), "wrong-setting").problem
+    assert (named in problem, "the extra minikafka[security]" in problem) == (True, True)
+
+
 async def test_doctor_reports_unsafe_stored_configs_that_the_running_node_accepts(tmp_path):
     node, root = RunningBroker(tmp_path / "node"), Identity("CN=root")
     oauth = "listener.name.in.oauthbearer."
