@@ -25,6 +25,7 @@ PAGE = "operating/backups.md"
 BACKUP, RESTORE = shell_blocks(PAGE, "Back up and restore")
 (CHECK,) = shell_blocks("operating/upgrading.md", "Checking a node first")
 UPGRADE = shell_blocks("operating/upgrading.md", "Upgrade")[0]
+NEW_ENVIRONMENT = "opt/minikafka-" + re.findall(r"(?m)^release=(\w+)", UPGRADE)[0]
 ADD_DISK, REPLACE_DISK = shell_blocks("operating/disks.md", "Add or replace a disk")
 SHELLS = {"script": "bash", "script-with-set-e": "bash -e", "terminal": "bash --norc -i"}
 CHANGES_DATA = re.compile(
@@ -155,11 +156,10 @@ async def test_a_failed_upgrade_leaves_the_node_and_its_installation(
     assert status_of(node, UPGRADE, shell) != 0, "the new environment does not exist yet"
     assert node.unit.read_text() == unit
 
-    new = "opt/minikafka-" + re.findall(r"(?m)^release=(\w+)", UPGRADE)[0]
-    node.add_environment(new)
+    node.add_environment(NEW_ENVIRONMENT)
     node.add_program("/usr/local/bin/python3.15", ["true"])
     checking = ["python3.15#1", "pip#1"]
-    switching = ["systemd-run#1", "sed#1", "ln#1", "systemctl#1", "systemctl#2"]
+    switching = ["systemd-run#1", "sed#1", "systemctl#1", "systemctl#2", "systemctl#3", "ln#1"]
     for block, steps in ((CHECK, checking), (UPGRADE, switching)):
         for step in steps:
             assert status_of(node, block, shell, step) != 0, step
@@ -168,10 +168,31 @@ async def test_a_failed_upgrade_leaves_the_node_and_its_installation(
 
     assert steps_of(node, CHECK, shell) == checking
     assert steps_of(node, UPGRADE, shell) == switching
-    assert systemctl.read_unit(node.unit)["ExecStart"].startswith(f"{node.root}/{new}/bin/")
+    assert systemctl.read_unit(node.unit)["ExecStart"].startswith(
+        f"{node.root}/{NEW_ENVIRONMENT}/bin/"
+    )
     assert state()[0] != before[0]
     assert state()[1] == before[1]
     await assert_orders(node, b"saved", b"newer")
+
+
+def test_an_upgrade_never_restarts_the_earlier_release(machine: Machine) -> None:
+    machine.run(SETTINGS + FORMAT + UNIT.replace("minikafka-broker", "minikafka broker"))
+    machine.add_environment(NEW_ENVIRONMENT)
+    pid_file, command = machine.unit.with_suffix(".pid"), machine.root / "usr/local/bin/minikafka"
+    before = pid_file.read_text(), command.readlink()
+
+    drop_in = machine.unit.with_suffix(".service.d") / "own.conf"
+    drop_in.parent.mkdir()
+    drop_in.write_text(f"ExecStart={systemctl.read_unit(machine.unit)['ExecStart']}")
+    done = machine.attempt(["bash", "-c", machine.localized(UPGRADE)])
+    assert (done.returncode, "Point the unit's ExecStart" in done.stdout) == (1, True), done.stdout
+    assert (pid_file.read_text(), command.readlink()) == before
+
+    drop_in.unlink()
+    machine.run(UPGRADE)
+    assert f"/{NEW_ENVIRONMENT}/bin/" in systemctl.read_unit(machine.unit)["ExecStart"]
+    assert pid_file.read_text() != before[0]
 
 
 @pytest.mark.parametrize("shell", SHELLS)

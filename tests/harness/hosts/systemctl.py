@@ -115,6 +115,9 @@ if __name__ == "__main__":
     if sys.argv[2:-1] == ["show", "--value", "--property=MainPID"]:
         sys.stdout.write(unit_file.with_stem(sys.argv[-1]).with_suffix(".pid").read_text())
         sys.exit(0)
+    if sys.argv[2:-1] == ["show", "--property=ExecStart"]:
+        sys.stdout.write(f"ExecStart={read_unit(unit_file.with_stem(sys.argv[-1]))['ExecStart']}\n")
+        sys.exit(0)
     assert verb in ("daemon-reload", "enable", "disable", "start", "stop", "restart"), verb
     if "--now" in sys.argv:
         verb = {"enable": "start", "disable": "stop"}[verb]
