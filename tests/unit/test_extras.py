@@ -51,6 +51,16 @@ def test_no_instruction_installs_minikafka_from_an_index():
     assert [path for path in files if by_name.search(path.read_text())] == []
 
 
+def test_every_instruction_that_creates_an_environment_names_the_python():
+    creating = re.compile(
+        r".*(?:-m venv|pipx (?:install|run) |uvx --.* minikafka|uv tool install ).*"
+    )
+    pages = [ROOT / "README.md", ROOT / "bench/README.md", *ROOT.glob("docs/**/*.md")]
+    lines = [line for page in pages for line in creating.findall(page.read_text())]
+    assert lines
+    assert [line for line in lines if "3.15" not in line] == []
+
+
 (AIOHTTP,) = EXTRAS["console"]
 WITH = f'--with "{AIOHTTP}"'
 
