@@ -54,7 +54,7 @@ def test_observer_counts_a_fenced_node(tmp_path):
 
 def test_neighbours_names_the_scenarios_that_it_skips(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(SystemExit, match="needs Go"):
+    with pytest.raises(SystemExit, match="there is no go on PATH"):
         neighbours([])
     lines = capsys.readouterr().out.splitlines()
     assert [line.split()[1] for line in lines] == ["replay", "import", "flood", "stall"]

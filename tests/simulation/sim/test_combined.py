@@ -187,9 +187,13 @@ def test_only_nodes_that_emulate_kafka_lose_letters_and_offsets(more: str, outco
 
 @pytest.mark.parametrize(("more", "outcome"), [(", fsync", "kept"), ("", "lost")])
 def test_only_nodes_that_emulate_kafka_lose_at_a_change_of_leader(more: str, outcome: str) -> None:
-    run = run_only(0, "3", f"safeguards, producers expire{more}")
-    assert run.violations == []
-    assert {each for each in leader_changes.BRANCHES if outcome in each} <= run.reached.keys()
+    missing = {each for each in leader_changes.BRANCHES if outcome in each}
+    for seed in range(10):  # A handover loses a record only if a fetch comes too late for it.
+        run = run_only(seed, "3", f"safeguards, producers expire{more}")
+        assert run.violations == []
+        if not (missing := missing - run.reached.keys()):
+            break
+    assert not missing
 
 
 def test_one_more_part_or_fault_changes_no_other_choice() -> None:

@@ -107,8 +107,9 @@ def test_destructive_command_refuses(line: str, capsys: pytest.CaptureFixture[st
     assert "nothing was changed, because $MINIKAFKA_BOOTSTRAP_SERVER names test.invalid" in message
 
 
-def test_command_is_recognized_if_argparse_colors_its_name() -> None:
-    parser = ArgumentParser("\x1b[1;34m\x1b[0m\x1b[1;35mminikafka topics\x1b[0m delete")
+def test_command_is_recognized_if_argparse_uses_colors(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHON_COLORS", "1")
+    parser = ArgumentParser("minikafka topics").add_subparsers().add_parser("delete")
     add_connection(parser)
     with pytest.raises(UsageError, match="nothing was changed"):
         configured_arguments(parser.parse_args([]), ADMIN)
