@@ -22,6 +22,7 @@ SETTINGS = {
 MAY_GROW = {
     "Api": "Each API is loaded once.",
     "Dispatcher._apis": "Each API is loaded once.",
+    "Channel._headers": "A connection keeps one for each version of an API that it has used.",
     "BrokerServices.encoded_topics": "It keeps a few variants of the existing topics.",
     "LeaderEpochs._": "A log stores its epochs until their records are deleted.",
     "RequestTimedOut": "The last connection to each peer keeps its error.",

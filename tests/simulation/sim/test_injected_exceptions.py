@@ -60,7 +60,6 @@ def test_background_work_continues_after_an_exception_between_its_rounds() -> No
         (856396, "dispatch/coordinator_responses.py:add>PendingResponse.answer"),
         (22418, "log/directories/directory.py:add>LogSegments.report_damage_to"),
         (563914, "network/exchange.py:send_ready>Exchange.take_parts"),
-        (916730, "broker_services/share/persister.py:_take_result>CoordinatorRuntime.is_open"),
         (
             880929,
             "coordinators/group/modern/member.py:is_classic>ConsumerMember.own_session_timeout_ms",

@@ -419,3 +419,17 @@ async def test_share_partition_recovers_from_an_exception(queue, world, monkeypa
     fault = inject(monkeypatch, owner, name, times=1)
     assert await (await queue.worker()).take() == [(0, 2, 1)]
     assert fault.count == 1
+
+
+@pytest.mark.usefixtures("expected_loop_errors")
+@queue_scenario(simulated="1")
+async def test_share_partition_recovers_from_an_exception_in_a_retry(queue, world, monkeypatch):
+    await queue.create()
+    await queue.put(3)
+    inject(monkeypatch, Persister, "_take_result", times=1)
+    in_retry = inject(monkeypatch, Persister, "_send", when=lambda _, call: call.backoff, times=1)
+    assert await (await queue.worker()).take() == [(0, 2, 1)]
+    assert in_retry.count == 1
+    errors = asyncio.get_running_loop().errors
+    assert len(errors) == 1  # The timer reports its exception too.
+    errors.clear()
