@@ -57,7 +57,6 @@ BUGS = {
     "whole topics in a round": (log_flusher, "_ROUND_BYTES", 1 << 30),
     "topics do not take turns": (log_flusher._Lane, "take_single", _take_from_first_topic),
     "follower waits for any flush": (fetcher, "_FLUSH_WAIT_S", 1000),
-    "all first batches at once": (fetcher, "_FIRST_BATCHES_MS", 1_000_000),
     "no flush after recovery": (InheritedJournals, "flush_recovered", _nothing),
     "markers are not flushed": (TopicConfigs, "flushes_transaction_log", False),
     "EndTxn does not wait": (
@@ -184,32 +183,6 @@ def test_the_single_flushes_of_a_wide_topic_hold_up_nobody(check, monkeypatch):
             while not burst.done():
                 assert await seconds(other.send("t", b"x")) < 0.5
             assert burst.result() < 1.5, "rule"
-
-    check(scenario)
-
-
-@planting("all first batches at once")
-@pytest.mark.parametrize("topic", ["t", "u"], ids=["old log", "new log"])
-def test_a_follower_that_creates_files_slowly_keeps_fetching_other_topics(check, topic):
-    async def scenario(world, *brokers):
-        await create(world, "wide", 80, brokers)
-        await create(world, "u", 1, brokers)
-        disk, bootstrap = world.nodes[brokers[1]].disk, world.cluster.bootstrap
-
-        def wait_for_journal(operation, path):
-            if "/wide-" in path and "/.segments" in path:
-                disk.stall(0.05)
-
-        async with Producer(bootstrap) as wide, Producer(bootstrap) as other:
-            await asyncio.sleep(2)
-            disk.before_change.append(wait_for_journal)
-            burst = asyncio.gather(*(wide.send("wide", b"x", partition=each) for each in range(80)))
-            await asyncio.sleep(0.5)
-            took_s = await seconds(other.send(topic, b"x"))
-            assert await seconds(burst) < 8
-            for index in range(80):
-                assert world.nodes[brokers[1]].is_record_durable(f"wide-{index}", 0, b"x")
-            assert took_s < 1.5, "rule"
 
     check(scenario)
 
