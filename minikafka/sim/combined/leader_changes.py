@@ -48,7 +48,7 @@ class LeaderChanges(Part):
         world = self._world
         # After a part has turned the checkers off, `world.image` is stale.
         if PART in world.parts and world.loop.watch is not None and len(world.brokers) >= 3:
-            task = world.loop.machine("operator").start(self._change_leaders)
+            task = world.loop.machine("changer").start(self._change_leaders)
             await world.cluster.within(4 * RECOVERY_TIMEOUT_S, [task], "the leaders do not change")
 
     async def _change_leaders(self) -> None:
