@@ -9,6 +9,7 @@ from harness.brokers.cluster_node import Node
 from harness.waiting import wait_until
 from operating.changed_defaults.releases import Release
 
+from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka_client import EARLIEST, NewTopic, TopicPartition
 from minikafka_client.blocking import Admin, Producer
 
@@ -29,7 +30,10 @@ def _customize(node: Node, code: str) -> None:
 
 
 def slow_disk(node: Node, flush_s: float) -> Callable[[], int]:
-    """Delay each flush of the records in `orders`, and return a function that counts those."""
+    """Delay each flush of the records in `orders`, and return a function that counts those.
+
+    A flush of the journal counts too, so the node must get no other records meanwhile.
+    """
     (flushes := Path(node.directory, "flushes")).touch()
     code = f"""
         import os, time
@@ -37,7 +41,7 @@ def slow_disk(node: Node, flush_s: float) -> Callable[[], int]:
         def slow(flush):
             def call(fd):
                 path = os.readlink(f"/proc/self/fd/{{fd}}")
-                if "/orders-0/" in path and path.endswith(".log"):
+                if "/orders-0/" in path and path.endswith(".log") or "/{JOURNAL_FOLDER}/" in path:
                     time.sleep({flush_s})
                     with open("{flushes}", "a") as file:
                         file.write(".")
