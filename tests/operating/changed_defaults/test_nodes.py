@@ -402,6 +402,7 @@ def test_tombstones(row, old, new, tmp_path: Path) -> None:
     old.install_on(*cluster.nodes)
     for node in cluster.nodes[:2]:
         node.spawn()
+    cluster.wait_unfenced(among=cluster.nodes[:2])
     wait_until(lambda: not keeps(tombstone))  # The upgrade guide warns of this.
 
 
