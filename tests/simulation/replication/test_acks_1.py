@@ -104,6 +104,17 @@ async def test_a_slow_controlled_shutdown_does_not_give_up_on_the_followers(worl
     assert await sending == (REFUSED, about(1))
 
 
+@simulated("1+3", PATIENT)
+async def test_a_shutdown_waits_again_for_followers_that_were_overdue(world):
+    await begin(world)
+    for peer in "c1", "b2", "b3":
+        world.network.cut("b1", peer)
+    assert await send(world) == (OK, about(1))
+    first_broker(world).stop()
+    await asyncio.sleep(0.1)
+    assert await send(world) == (REFUSED, about(1))
+
+
 @pytest.mark.parametrize(("timeout_ms", "wait_s"), [(30_000, 1), (500, 0.25), (0, 0)])
 @simulated("1+3", PATIENT)
 async def test_a_silent_follower_delays_one_request_until_it_has_caught_up(
