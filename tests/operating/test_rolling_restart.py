@@ -1,4 +1,8 @@
-"""Every client produces with its own defaults, while three default nodes restart in turn."""
+"""Every client produces with its own defaults, while three default nodes restart in turn.
+
+`acks=1` is not protected while a follower is over a second behind, so a machine that starves the
+nodes can cause a documented loss.
+"""
 
 from collections import Counter
 from contextlib import ExitStack
@@ -71,6 +75,7 @@ def restart_in_turn(cluster: RunningCluster, producers: list[DefaultProducer]) -
     """Take the steps of docs/operating/upgrading.md#rolling-restart."""
     for node in cluster.nodes:
         wait_for_progress(producers)
+        cluster.controller()
         assert node.stop(CLUSTER_TIMEOUT_S) == 0
         cluster.start()
         cluster.wait_in_sync(*TOPICS.values())
