@@ -23,6 +23,8 @@ _ACKS: Final[Mapping[str, int | str]] = {"0": 0, "1": 1, "all": "all"}
 _SETTINGS: Final = {"acks": "acks", "min_isr": "min.insync.replicas"}
 _IN_SYNC: Final = "in sync"
 _CUT_OFF: Final = "cut off"
+_CUT_OFF_CASES: Final = (("all", 1), ("all", 2), ("1", 2))
+"""The values of `acks` and `min.insync.replicas` that the answer compares."""
 
 
 @measurement(Environment.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **LATENCY}, noisy=True)
@@ -101,8 +103,7 @@ async def _kill_leader(cluster: SimulatedCluster, followers: str, min_isr: int) 
 def explain(speed: Table, loss: Table) -> Answer:
     one, acks_all = speed.row("1", 2), speed.row("all", 2)
     lost = {acks: loss.row(_IN_SYNC, acks, 2).lost for acks in _ACKS}
-    alone, guarded = (loss.row(_CUT_OFF, "all", min_isr).lost for min_isr in (1, 2))
-    unguarded = loss.row(_CUT_OFF, "1", 2).lost
+    alone, guarded, unguarded = (loss.row(_CUT_OFF, *case).lost for case in _CUT_OFF_CASES)
     return Answer(
         summary="""Only `acks=all` together with a `min.insync.replicas` of at least 2 guarantees
             that no acknowledged record is lost when the leader fails. The cost is one round trip to
