@@ -45,6 +45,9 @@ def main() -> int:
 def _sweep(options: argparse.Namespace) -> list[Fault]:
     counts = count_calls()
     _say(f"The script causes {len(counts)} kinds of calls. The seed is {options.seed}.")
+    # Not every build of Python has the flag with which the node calls `preadv`.
+    if unseen := {each.call for each in KNOWN} - {each.name for each in counts} - {"preadv"}:
+        sys.exit(f"interposer.c sees no call of {', '.join(sorted(unseen))} in this Python.")
     broken = [] if options.only_random else _try("known", KNOWN)
     faults = _for_minutes(options.minutes, random_faults(counts, Random(options.seed)))
     return broken + _try("random", faults)

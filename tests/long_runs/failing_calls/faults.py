@@ -8,6 +8,7 @@ from random import Random
 from typing import NamedTuple, Self
 
 FOREVER_MS = 99_999_999
+_JOURNAL_FILE = "/journal+*/N"
 
 
 class Mode(IntEnum):
@@ -77,6 +78,19 @@ KNOWN = (
     *(Fault("restart", "stat", "/meta.properties", "EIO", n) for n in (1, 2)),
     Fault("produce", "sync_file_range", "*", "ENOSPC"),
     Fault("produce", "pthread_create", "-", "EAGAIN", duration_ms=1500),
+    # The first round enlarges the journal, and later ones overwrite it. The large batches of
+    # `produce` bypass it, so that step writes only the headers of checkpoints.
+    *(
+        Fault(step, call, _JOURNAL_FILE, error, ending="kill")
+        for step in ("create", "transact", "produce")
+        for call, error in (
+            ("pwrite", "EIO"),
+            ("pwrite", "partial-ENOSPC"),
+            ("fdatasync", "EIO"),
+            ("fdatasync", "ENOSPC"),
+        )
+    ),
+    Fault("recover", "pread", _JOURNAL_FILE, "EIO"),
     # The error of this call has no file name of its own.
     Fault("start", "close", "/.lock", "late-EIO"),
     # The kernel, the file system or a sandbox lacks a call.

@@ -157,6 +157,14 @@ ON_FD(flock, "flock")
 ON_FD(fcntl64, "fcntl")
 WRAP(posix_fadvise64, "fadvise", 0, a, errno, , )
 
+/* A portable Python is built for an older glibc, so it calls these names instead. */
+ON_FD(fcntl, "fcntl")
+#define WITH_VERSION(old, function) \
+    long old(long version, long a, long b) { return wrapped_##function(a, b, 0, 0, 0, 0); }
+WITH_VERSION(__xstat64, stat64)
+WITH_VERSION(__lxstat64, lstat64)
+WITH_VERSION(__fxstat64, fstat64)
+
 ON_BYTES(read, "read")
 ON_BYTES(write, "write")
 ON_BYTES(pread64, "pread")
