@@ -88,6 +88,24 @@ async def test_new_logs_survive_two_power_failures(seed, caplog):
     assert errors(caplog) == []
 
 
+async def test_a_new_log_flushes_its_first_segment_before_a_later_one(broker, monkeypatch):
+    """btrfs could otherwise keep only the later one's name, and replay would skip the entries."""
+    broker.topic("t")
+    partition, mount, rounds = await store(broker), type(broker.directory.disk), []
+    flush_together = mount.flush_together
+
+    def record(self, targets):
+        rounds.append([getattr(each, "path", each) for each in targets])
+        return flush_together(self, targets)
+
+    monkeypatch.setattr(mount, "flush_together", record)
+    partition.log.roll(0)
+    await all_flushed(broker)
+    first, second = rounds
+    assert first == [SEGMENT]
+    assert f"/d/t-0/{1:020}.log" in second
+
+
 async def test_logs_are_flushed_after_a_kill_even_if_replay_adds_nothing(broker):
     partition = broker.topic("t", flush_messages="2")
     await acknowledged(broker, partition, produce(partition, 2))
