@@ -1,6 +1,6 @@
 """Check that a node with much stored state runs and restarts under a limit of 128 MiB, and that a
 start needs little more memory than running. Then measure what each kind of state costs. The exit
-status is 1 if a check fails. The parts `full`, `offsets` and `growth` need root.
+status is 1 if a check fails. The parts `full`, `offsets`, `journal` and `growth` need root.
 """
 
 import argparse
@@ -12,6 +12,7 @@ from long_runs.small_host.node import say
 _PARTS = {
     "full": limited.run_full_node,
     "offsets": limited.run_many_offsets,
+    "journal": limited.run_full_journal,
     "growth": limited.run_growth,
     "starts": starts.run,
     "costs": costs.run,

@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator
 
-from long_runs.small_host import logs, states
-from long_runs.small_host.node import Node, running, say
+from harness.protocol.peer import Peer
+
+from long_runs.small_host import journal, logs, states
+from long_runs.small_host.node import PATIENCE_S, Node, running, say
 
 LIMIT_MIB = 128
 FULL_ENTRIES = (1 << 30) // 4096
@@ -13,6 +15,12 @@ _KEYS = 1_000_000
 
 def _report(node: Node, event: str) -> None:
     say(f"{event}: {node.own_mib:.0f} MiB, after a peak of at most {node.peak_mib:.0f} MiB")
+
+
+def _wrong_ends(peer: Peer, expected: int) -> Iterator[str]:
+    for index in range(states.PARTITIONS):
+        if (end_offset := peer.end_offset(states.TOPIC, index)) != expected:
+            yield f"Partition {index} ends at the wrong offset {end_offset}."
 
 
 def run_full_node() -> Iterator[str]:
@@ -37,10 +45,7 @@ def run_full_node() -> Iterator[str]:
             _report(node, "Restarted after kill -9")
             logs.check_keys(peer, _KEYS)
             written_count += logs.write_to_each(peer)
-            for index in range(states.PARTITIONS):
-                end_offset = peer.end_offset(states.TOPIC, index)
-                if end_offset != FULL_ENTRIES + written_count:
-                    yield f"Partition {index} ends at the wrong offset {end_offset}."
+            yield from _wrong_ends(peer, FULL_ENTRIES + written_count)
 
 
 def run_many_offsets() -> Iterator[str]:
@@ -58,6 +63,21 @@ def run_many_offsets() -> Iterator[str]:
                 states.check_offsets(peer, groups)
             _report(node, f"Restarted after {event}")
     yield from ()
+
+
+def run_full_journal() -> Iterator[str]:
+    """Start after a power failure that has left every record only in the journal."""
+    with running(LIMIT_MIB) as node:
+        with node.connect() as peer:
+            peer.create_topic(states.TOPIC, states.PARTITIONS)
+            topic_id = peer.describe_topic(states.TOPIC).topic_id
+        node.kill()
+        record_count = journal.write_full_files(node, topic_id)
+        node.start(PATIENCE_S)
+        with node.connect() as peer:
+            written_count = logs.replay_beside_load(peer, record_count)
+            _report(node, f"Restored {record_count * states.PARTITIONS:,} entries of the journal")
+            yield from _wrong_ends(peer, record_count + written_count)
 
 
 def run_growth() -> Iterator[str]:

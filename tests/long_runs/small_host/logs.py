@@ -25,7 +25,7 @@ _OLD_MS = NOW_MS - 3_600_000
 _LOAD_RECORDS = 10
 
 
-def _old_batch(offset: int) -> bytes:
+def old_batch(offset: int) -> bytes:
     return build_batch([(_OLD_MS + offset, None, b"v", ())], base_offset=offset, leader_epoch=0)
 
 
@@ -37,9 +37,9 @@ def create_old_topic(node: Node, entry_count: int) -> None:
     with node.connect() as peer:
         peer.create_topic(TOPIC, PARTITIONS, {"index.interval.bytes": "0"})
     node.stop()
-    indexed, batch_bytes = range(1, entry_count), len(_old_batch(0))
+    indexed, batch_bytes = range(1, entry_count), len(old_batch(0))
     files = {
-        f"{0:020}.log": b"".join(map(_old_batch, range(entry_count))),
+        f"{0:020}.log": b"".join(map(old_batch, range(entry_count))),
         f"{0:020}.index": b"".join(struct.pack(">ii", n, n * batch_bytes) for n in indexed),
         f"{0:020}.timeindex": b"".join(struct.pack(">qi", _OLD_MS + n, n) for n in indexed),
         f"{entry_count:020}.snapshot": encode_snapshot([]),
@@ -84,12 +84,12 @@ def write_to_each(peer: Peer) -> int:
 def replay_beside_load(peer: Peer, entry_count: int) -> int:
     """Read all old batches, and write between the fetches. Return the records written to each."""
     positions, written_count = dict.fromkeys(range(PARTITIONS), 0), 0
-    batch_bytes = len(_old_batch(0))
+    batch_bytes = len(old_batch(0))
     while positions:
         written_count += write_to_each(peer)
         for index, data in _fetch(peer, TOPIC, positions).items():
             offset = positions.pop(index)  # The partition moves to the end of the next request.
-            assert data.startswith(_old_batch(offset)), "a fetch has returned the wrong batch"
+            assert data.startswith(old_batch(offset)), "a fetch has returned the wrong batch"
             if (offset := offset + len(data) // batch_bytes) < entry_count:
                 positions[index] = offset
     return written_count
