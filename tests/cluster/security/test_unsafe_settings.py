@@ -197,3 +197,27 @@ def test_node_without_an_address_stays_on_this_machine(tmp_path, words, variable
         finally:
             process.kill()
         assert ("set listeners=PLAINTEXT://:" in process.stderr.read()) != is_open
+
+
+async def test_doctor_reports_an_extra_that_only_a_stored_config_needs(tmp_path, monkeypatch):
+    node, root, store = RunningBroker(tmp_path / "node"), Identity("CN=root"), tmp_path / "node.p12"
+    store.write_bytes(Identity("CN=node", root).pkcs12("secret"))
+    static = {
+        "ssl.keystore.location": Identity("CN=node", root).write_pem(tmp_path / "node.pem"),
+        "minikafka.metrics.port": str(free_port()),
+    }
+    node.configure(listener_settings(node, Listener("IN", free_port(), "SSL")) | static)
+    stored = {
+        "listener.name.in.ssl.keystore.location": store.as_posix(),
+        "listener.name.in.ssl.keystore.password": "secret",
+    }
+    with node:
+        async with Admin(node.bootstrap) as admin:
+            await admin.alter_configs(ResourceType.BROKER, node.node_id, stored)
+        assert codes(await examine_at_home(node)) == []
+        monkeypatch.setitem(
+            sys.modules, "cryptography.hazmat.primitives.serialization.pkcs12", None
+        )
+        assert (
+            "minikafka[security]" in found(await examine_at_home(node), "configs-unapplied").problem
+        )

@@ -6,7 +6,7 @@ import errno
 import pytest
 from simulation.damage_world import NO_CHECK, run
 
-from minikafka.server.log.damage.marked_segments import damage_of
+from minikafka.server.log.damage.marked_segments import damage_of, mark_unreadable
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN
 from minikafka.server.replication.repair import log_checker
 from minikafka.sim import file_damage
@@ -196,3 +196,17 @@ def test_check_clears_the_damage_of_a_segment_that_was_restored():
         assert not any(path.endswith(".damaged") for path in world.nodes[only].copy_files())
 
     run(scenario, topology="1")
+
+
+def test_a_log_that_a_reader_has_found_damaged_no_longer_counts_as_checked():
+    async def scenario(world, only):
+        await asyncio.sleep(10)
+        log = world.log(only)
+        entry = f"\n{log.topic} {log.partition} ".encode()
+        assert entry in world.nodes[only].copy_files()[TIMES]
+        mark_unreadable(log, log.segments.all[1].base_offset, OSError("found by a reader"))
+        await world.stop(only)
+        assert entry not in world.nodes[only].copy_files()[TIMES]
+
+    settings = {"log.initial.task.delay.ms": "6000", "log.retention.check.interval.ms": "300000"}
+    run(scenario, settings, topology="1")

@@ -134,9 +134,7 @@ class LogChecker:
         while not partition.retired:
             offset = max(offset, partition.log.log_start_offset)
             if offset >= min(end_offset, partition.log.log_end_offset):
-                if damage_of(partition.log):  # A repair keeps the files' times, so none shows it.
-                    self._intact_ms.pop(partition.log, None)
-                elif partition.log.size_bytes:
+                if partition.log.size_bytes:
                     self._intact_ms[partition.log] = self._wall_clock.now_ms()
                 return
             try:
@@ -177,7 +175,12 @@ class LogChecker:
     async def _save(self) -> None:
         # A recreated topic must not inherit the time of the deleted log with the same name.
         logs = {log for each in self._logs.online_directories for log in each.logs.values()}
-        self._intact_ms = {log: at_ms for log, at_ms in self._intact_ms.items() if log in logs}
+        # A repair keeps the files' times, so the next start could not tell that it needs a check.
+        self._intact_ms = {
+            log: at_ms
+            for log, at_ms in self._intact_ms.items()
+            if log in logs and not damage_of(log)
+        }
         if self._files is None:
             return
         times, position = self._files
