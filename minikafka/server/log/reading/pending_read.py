@@ -32,7 +32,7 @@ class PendingRead:
     takes its result. In between, the fetch lets it `proceed`.
     """
 
-    __slots__ = ("_on_end", "_outcome", "_reader", "_state", "_version", "request")
+    __slots__ = ("_on_end", "_outcome", "_reader", "_state", "_version", "max_size", "request")
 
     def __init__(self, reader: LogReader, request: ReadRequest) -> None:
         self._reader = reader
@@ -41,6 +41,7 @@ class PendingRead:
         self._on_end: Callable[[], None] | None = None
         self._outcome: ReadOutcome | Exception | None = None
         self.request = request
+        self.max_size = reader.max_size(request)
 
     @property
     def state(self) -> ReadState:
