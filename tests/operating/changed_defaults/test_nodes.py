@@ -427,7 +427,7 @@ def test_abandoned_groups(row, old, new, node) -> None:
     def assert_groups(release, settings: dict[str, str], kept: set[str]) -> None:
         abandon_groups(release, node, FREQUENT_CHECKS)
         release.serve(node, FREQUENT_CHECKS | settings)
-        assert wait_until(lambda: groups_with_offsets(node), lambda all: "news" not in all) == kept
+        assert wait_until(lambda: groups_with_offsets(node), lambda all: all <= kept) == kept
 
     assert_groups(old, {}, set())
     assert_groups(new, {}, {"archive"})
