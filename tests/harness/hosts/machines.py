@@ -107,7 +107,7 @@ class Machine:
         (self.root / "borrowed").touch()
         self.run("\n".join(re.findall(r"(?m)^install .*", SOFTWARE)))
         self.add_environment("opt/minikafka")
-        self.run("ln -s /opt/minikafka/bin/minikafka* /usr/local/bin/")
+        self.run("ln -sf /opt/minikafka/bin/minikafka* /usr/local/bin/")
 
     def add_environment(self, folder: str) -> None:
         """Put commands that run this checkout into a folder below the root, as pip would."""
