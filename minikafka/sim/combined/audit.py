@@ -190,7 +190,8 @@ class Replica:
         return f"{self.name} cannot be read beyond offset {self._checked_end}"
 
     async def check_records(self, client: ProtocolClient) -> None:
-        partition, offset, first_dirty = self.partition, 0, self._first_dirty()
+        partition, offset = self.partition, 0
+        first_dirty = 0 if self._node_id in self._world.wrongly_compacted else self._first_dirty()
         log, version = partition.log, partition.log.segments.version
         # Short reads depend on more index entries.
         max_bytes = _FEW_BYTES if self._world.is_damaged else _MANY_BYTES

@@ -15,7 +15,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 from minikafka.server.disk_reserve import Reserve
-from minikafka.server.log.formats.checkpoints import PARTITION_METADATA
+from minikafka.server.log.formats.checkpoints import CLEANER_OFFSETS, PARTITION_METADATA
 from minikafka.server.log.formats.segment_files import KINDS
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
 from minikafka.sim.cluster.log_files import segments
@@ -241,7 +241,7 @@ async def set_one_broker_back(world: World, random: Random) -> None:
     if is_moving(world):
         return
     node = world.cluster.nodes[node_id := pick(random, world.brokers)]
-    files = copy_directories(node)
+    files = first = copy_directories(node)
     await asyncio.sleep(0.5 + 2 * random())
     if random() < 0.5:
         files = with_later_checkpoints(node, files)
@@ -250,6 +250,8 @@ async def set_one_broker_back(world: World, random: Random) -> None:
         return
     async with stopped(world, [node_id]):
         world.harmed.add(node_id)
+        if any(path.endswith(CLEANER_OFFSETS) and files[path] != first.get(path) for path in files):
+            world.wrongly_compacted.add(node_id)
         world.cluster.partitions.emptied[node_id] = world.cluster.metadata.broker_epoch(node_id)
         is_merged = random() < 0.5
         world.log_event(f"{node.machine.name} gets an older copy (merged: {is_merged})")

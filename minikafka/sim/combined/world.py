@@ -92,6 +92,11 @@ class World(Part):
         self.deployment = Deployment(cluster.nodes, dynamic_voters="dynamic voters" in parts)
         self.redeploying = asyncio.Lock()
         self.harmed: set[int] = set()
+        self.wrongly_compacted: set[int] = set()
+        """These nodes were restored with a cleaner's checkpoint that is newer than their segments.
+
+        They may keep superseded values (docs/reference/failures.md#files-that-are-restored).
+        """
         self.unreadable: set[tuple[int, tuple[str, int], int]] = set()
         self.damaged_checkpoints: defaultdict[int, set[str]] = defaultdict(set)
         self._configs = configs

@@ -431,3 +431,8 @@ def test_sliced_work_pauses_from_never_to_always(share: float, slices) -> None:
         steps = (callbacks.add(loop.steps) for _ in range(100))
         loop.run_until_complete(machine.start(partial(in_slices, steps)))
     assert len(callbacks) in slices
+
+
+@pytest.mark.slow
+def test_a_slow_copy_of_a_running_broker_may_keep_superseded_values() -> None:
+    assert run_combined(700000969).violations == []
