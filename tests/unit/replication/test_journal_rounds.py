@@ -121,8 +121,8 @@ async def test_entries_are_voided_if_an_append_overtakes_the_flush_of_a_truncati
 
 
 async def test_a_load_that_outruns_the_checkpoints_lets_the_periodic_one_end(broker, monkeypatch):
-    async def flush_under_load(keys):
-        await flush_logs(keys)
+    async def flush_under_load(keys, **options):
+        await flush_logs(keys, **options)
         if partition.log.log_end_offset < 20:
             await acknowledged(broker, partition, produce(partition))
 

@@ -16,6 +16,7 @@ from minikafka.server.log.directories import journal
 from minikafka.server.log.directories.journal import Journal
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, encode_clean_shutdown
 from minikafka.server.log.formats.journal import BLOCK_BYTES
+from minikafka.server.log.partition_log import PartitionLog
 
 SEGMENT = f"/d/t-0/{0:020}.log"
 
@@ -496,3 +497,23 @@ async def test_a_shortage_closes_the_journal_until_the_next_checkpoint(broker, c
     await broker.crash()
     await broker.start()
     assert (end_of(broker), errors(caplog)) == (8, [])
+
+
+@pytest.mark.parametrize(("log_count", "at_once"), [(12, 1), (40, 3)])
+async def test_a_checkpoint_flushes_a_small_part_of_its_logs_at_a_time(
+    broker, monkeypatch, log_count, at_once
+):
+    async def counted(log, flush=PartitionLog.flush):
+        flushing.add(log)
+        counts.append(len(flushing))
+        await asyncio.sleep(0)
+        await flush(log)
+        flushing.remove(log)
+
+    flushing, counts = set(), []
+    for number in range(log_count):
+        broker.topic(f"t{number}")
+        await store(broker, f"t{number}")
+    monkeypatch.setattr(PartitionLog, "flush", counted)
+    await broker.checkpoint()
+    assert (len(counts), max(counts)) == (log_count, at_once)
