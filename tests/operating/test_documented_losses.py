@@ -101,6 +101,11 @@ class Proxy:
         self._server.close()
 
     async def stop(self):
+        # A connection that is still being accepted would miss the cancellation, and leak.
+        for listening in self._server.sockets:
+            asyncio.get_running_loop().remove_reader(listening.fileno())
+        for _ in range(5):
+            await asyncio.sleep(0)
         self.refuse_new_connections()
         for task in self._tasks:
             task.cancel()
