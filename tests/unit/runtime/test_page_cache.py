@@ -3,6 +3,7 @@
 import ctypes
 import errno
 import os
+import re
 import sys
 import threading
 from collections.abc import Iterator, Sequence
@@ -109,6 +110,32 @@ async def test_read_reports_the_error_that_prefetch_ignores(file: LocalFile) -> 
     await file.prefetch(0, 1)
     with pytest.raises(FileNotFoundError):
         file.pread(1, 0)
+
+
+def test_file_without_a_descriptor_needs_no_prefetch_while_it_is_cached(file: LocalFile) -> None:
+    if not page_cache.is_path_cached("/"):
+        pytest.skip("this system does not say whether a path is cached")
+    file.close_descriptor()
+    assert file.is_cached(5, len(DATA))
+
+
+async def test_evicted_data_of_a_file_without_a_descriptor_is_cold(cold: LocalFile) -> None:
+    cold.close_descriptor()
+    assert not cold.is_cached(5, len(DATA))
+
+
+def test_file_whose_lookup_may_wait_is_not_opened_on_the_loop(file: LocalFile, monkeypatch) -> None:
+    monkeypatch.setattr(page_cache, "_cached_opener", lambda: lambda _: -1)
+    file.close_descriptor()
+    assert not file.is_cached(5, len(DATA))
+    assert file.lend_descriptor() is None
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has these checks")
+def test_root_is_cached_on_a_kernel_that_can_say_so() -> None:
+    release = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
+    is_filtered = "Seccomp:\t0" not in Path("/proc/self/status").read_text()
+    assert page_cache.is_path_cached("/") or release < (5, 12) or is_filtered
 
 
 def test_data_counts_as_cached_without_ctypes(file: LocalFile, monkeypatch) -> None:
