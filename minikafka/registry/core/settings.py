@@ -80,7 +80,7 @@ def effective_config(state: RegistryState, scope: str) -> Json:
     A field that a subject does not set is inherited from its context, and then from the global
     config. Only `alias` is never inherited.
     """
-    config: dict[str, Any] = {LEVEL: "BACKWARD"}
+    config: dict[str, Any] = {LEVEL: state.default_level}
     for each in reversed(scopes_of(scope)):
         config.pop("alias", None)
         config |= state.configs.get(each, {})

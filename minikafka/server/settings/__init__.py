@@ -14,6 +14,7 @@ DescribeConfigs, and whether it can be changed at run time.
 | `dynamic` | a node's static settings combined with its dynamic configs |
 | `derived`, `consistency` | values that are computed from other keys; invalid combinations |
 | `safeguards` | the defaults that are safer than Kafka's, unless a node emulates it |
+| `mistaken_keys` | the ignored keys that would cost a node security or records |
 | `directory_paths` | the paths that `log.dirs` cannot hold |
 | `alter`, `describe` | IncrementalAlterConfigs and DescribeConfigs as pure functions |
 | `properties`, `environment` | parsers for `server.properties` and `KAFKA_*` variables |

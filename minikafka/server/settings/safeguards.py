@@ -102,6 +102,18 @@ SAFEGUARDS: Final = (
         "Copy those records to another topic before you turn on compaction.",
         applies=lambda settings: True,
     ),
+    Safeguard(
+        "log.dirs",
+        "a new container can store its data beside its volume",
+        "In a container, name a directory on the volume in log.dirs.",
+        applies=lambda settings: True,
+    ),
+    Safeguard(
+        "ssl.client.auth",
+        "a mistaken key can admit clients or leave the retention at a week",
+        "After each change of the file, check the values with kafka-configs --describe --all.",
+        applies=lambda settings: True,
+    ),
 )
 
 #: The values that replace the declared defaults on a node that emulates Kafka.

@@ -17,7 +17,12 @@ from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.output import print_json
 from minikafka.doctor import Finding, Report, examine_addresses
 from minikafka.doctor.for_kafka.examination import examine_for_kafka
-from minikafka.doctor.node_examination import NodeStart, examine_container, examine_node
+from minikafka.doctor.node_examination import (
+    NodeStart,
+    examine_container,
+    examine_container_start,
+    examine_node,
+)
 from minikafka.doctor.observing.host import User
 from minikafka.runtime.disk.absence import path_exists
 from minikafka.runtime.printable import printable
@@ -50,6 +55,8 @@ def run(options: Namespace) -> int:
     async def work() -> int:
         if options.file is None:
             report = await examine_container(options.timeout)
+            if isinstance(bootstrap, DefaultBootstrap):  # Otherwise it may be a client's container.
+                report += examine_container_start()
             report += await examine_addresses(bootstrap, arguments, **limits)
         else:
             start = NodeStart(options.file, options.overrides, options.cluster_id, _user(options))

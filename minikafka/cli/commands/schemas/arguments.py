@@ -12,7 +12,7 @@ from minikafka.cli.connecting.arguments import (
 )
 from minikafka.cli.terminal.help_pages import with_help
 
-_LEVELS: Final = (
+LEVELS: Final = (
     "NONE",
     "BACKWARD",
     "BACKWARD_TRANSITIVE",
@@ -152,7 +152,7 @@ def _add_compatibility(action: ArgumentParser) -> None:
         action, "the subject; if it is omitted, print or set the registry's global level", "?"
     )
     action.add_argument(
-        "--set", type=str.upper, choices=_LEVELS, help="the compatibility level to set"
+        "--set", type=str.upper, choices=LEVELS, help="the compatibility level to set"
     )
     action.add_argument(
         "--policy",

@@ -37,8 +37,8 @@ def choose(
 ) -> Launch:
     """Return how to start the program that the first word names, or that the variables configure.
 
-    A broker receives the other words. Services often share one file of variables, so a broker's
-    configuration takes precedence. Raises `UsageError` if no program of this image fits.
+    A broker or a registry receives the other words. Services often share one file of variables, so
+    a broker's configuration takes precedence. Raises `UsageError` if no program of this image fits.
     """
     variables = Variables(environ)
     signs = {each: names[0] for each, sign in _SIGNS.items() if (names := variables.find(sign))}
@@ -58,10 +58,10 @@ def choose(
     match program:
         case "broker":
             return Launch(["minikafka-broker", *words], {}, warnings)
+        case "registry":
+            return registry_launch(variables, words)
         case _ if words:
             raise UsageError(f"to pass options, set the command to `minikafka {program}`")
-        case "registry":
-            return registry_launch(variables)
         case "console":
             return console_launch(variables, exists)
         case _:

@@ -7,11 +7,13 @@ The node recognizes the image's anonymous volume by its path in the mount table.
 names such volumes differently, it takes that volume for the user's, and may warn about the right
 one instead of using it.
 
+A new node refuses to start if its data would be lost although the user has mounted a volume that
+could keep it. A node that has run only warns, because it must serve its data until that is copied.
+
 In a pod, the runtime mounts the anonymous volume over a claim at a parent directory, and deletes it
-with the container. A new node refuses to start there. A node that has run only warns, because it
-must serve its data until that is copied. The mount table does not say which volumes are claims, so
-every volume counts as one, except for those that the kubelet keeps in memory or deletes with the
-pod.
+with the container. A new node refuses to store its data there. The mount table does not say which
+volumes are claims, so every volume counts as one, except for those that the kubelet keeps in memory
+or deletes with the pod.
 
 Bitnami's directory is not a link in the image, because Docker would copy the link into a new
 volume, which would then stay empty.
@@ -25,11 +27,16 @@ from minikafka.server.settings.environment.mounts import Mount, is_within, mount
 
 DATA: Final = "/var/lib/kafka/data"
 BITNAMI_DATA: Final = "/bitnami/kafka/data"
-_DIRECTORIES: Final = (DATA, BITNAMI_DATA, "/tmp/kraft-combined-logs", "/tmp/kafka-logs")
-
-#: People also mount volumes for the data here, but the node does not choose them. The anonymous
-#: volume hides the data directory in the first, and the second is that of wurstmeister/kafka.
-_MISTAKEN_MOUNT_POINTS: Final = ("/var/lib/kafka", "/kafka")
+#: People also mount volumes for the data here, and the node then uses a subdirectory. The anonymous
+#: volume hides `DATA` in the first, and the second is that of wurstmeister/kafka.
+_SUBDIRECTORIES: Final = {point: f"{point}/kafka-logs" for point in ("/var/lib/kafka", "/kafka")}
+_DIRECTORIES: Final = (
+    DATA,
+    BITNAMI_DATA,
+    "/tmp/kraft-combined-logs",
+    "/tmp/kafka-logs",
+    *_SUBDIRECTORIES.values(),
+)
 
 #: A node that has run leaves one of these files. meta.properties proves nothing, because many start
 #: commands format the directory in each new container.
@@ -52,7 +59,7 @@ class DataDirectory(NamedTuple):
 
 
 def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> DataDirectory | None:
-    """In a container, give `log.dirs` its default and warn about volumes that stay unused.
+    """In a container, give `log.dirs` its default and report the volumes that stay unused.
 
     Return None outside a container. Raises `VariableError` if a new node in a pod would store its
     data on the image's volume although a claim lies beneath it.
@@ -71,15 +78,17 @@ def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> DataDirectory | 
     elif is_bitnami and chosen.path != BITNAMI_DATA and mount_of(BITNAMI_DATA, mounts) is None:
         chosen = chosen._replace(needs_bitnami_link=True)
     used = [files.real_path(each) for each in (*draft.words(key), *draft.words("metadata.log.dir"))]
+    is_new = not any(files.exists(f"{path}/{name}") for path in used for name in _SIGNS_OF_USE)
     if draft.in_pod:
-        if not any(files.exists(f"{path}/{name}") for path in used for name in _SIGNS_OF_USE):
+        if is_new:
             _require_no_hidden_claim(key, used, mounts)
         draft.warnings += _ephemeral_warnings(used, mounts)
-    draft.warnings += [
-        _unused_warning(files, point, directory, chosen)
-        for point, directory in _offered(mounts).items()
-        if not any(_is_stored_on(path, point, mounts) for path in used)
-    ]
+    exposed = [path for path in used if not _has_own_volume(path, mounts)]
+    for volume, directory in _offered(mounts).items():
+        if not any(_is_stored_on(path, volume.point, mounts) for path in used):
+            draft.warnings.append(_unused_warning(files, volume.point, directory, chosen))
+            if is_new and exposed and volume.outlives_pod and not volume.is_read_only:
+                draft.refusals.append(_unused_refusal(files, volume.point, directory, exposed[0]))
     return chosen._replace(is_mounted=all(mount_of(path, mounts) for path in used))
 
 
@@ -115,17 +124,23 @@ def _users_volume(directory: str, mounts: Sequence[Mount]) -> Mount | None:
     if mount is None or mount.is_in_memory or (directory == DATA and mount.is_anonymous):
         return None
     # Bitnami's manual mounts a parent directory. A mount at /tmp or /var/lib has other purposes.
-    return mount if directory in (mount.point, BITNAMI_DATA) else None
+    is_for_data = directory in (mount.point, BITNAMI_DATA, _SUBDIRECTORIES.get(mount.point))
+    return mount if is_for_data else None
 
 
-def _offered(mounts: Sequence[Mount]) -> dict[str, str]:
-    """Map the mount point of each volume that seems meant for data to a data directory on it."""
-    found = {each.point: path for path in _DIRECTORIES if (each := _users_volume(path, mounts))}
-    for point in _MISTAKEN_MOUNT_POINTS:
-        mount = mount_of(point, mounts)
-        if mount is not None and mount.point == point and not mount.is_in_memory:
-            found[point] = f"{point}/kafka-logs"
-    return found
+def _offered(mounts: Sequence[Mount]) -> dict[Mount, str]:
+    """Map each volume that seems meant for data to a data directory on it."""
+    return {volume: path for path in _DIRECTORIES if (volume := _users_volume(path, mounts))}
+
+
+def _has_own_volume(path: str, mounts: Sequence[Mount]) -> bool:
+    """Return whether `path` is on a lasting volume, or the user has mounted a temporary one at
+    exactly that path, which shows that the data may be lost.
+    """
+    mount = mount_of(path, mounts)
+    if mount is None:
+        return False
+    return mount.outlives_pod or (mount.point == path and not mount.is_anonymous)
 
 
 def _is_stored_on(path: str, point: str, mounts: Sequence[Mount]) -> bool:
@@ -144,6 +159,18 @@ def _unused_warning(files: Files, point: str, directory: str, chosen: DataDirect
     else:
         advice = "This user cannot write to the volume; check its owner and mount options"
     return f"the volume at {point} is not used, because the data is in {chosen.path}. {advice}"
+
+
+def _unused_refusal(files: Files, point: str, directory: str, path: str) -> str:
+    if files.is_writable(directory):
+        advice = f"Set log.dirs to {directory}"
+    else:
+        advice = "Change the volume's owner, because this user cannot write to it"
+    return (
+        f"the volume at {point} is not used, so the data in {path} would be lost with the "
+        f"container. {advice}. If the volume has another purpose, mount it read-only, or mount "
+        f"another one at {DATA if is_within(path, DATA) else path}"
+    )
 
 
 def _require_no_hidden_claim(key: str, used: Sequence[str], mounts: Sequence[Mount]) -> None:

@@ -51,6 +51,7 @@ class Draft:
         missing_files: For each setting whose file does not exist, a text that names the variable
             and the path.
         warnings: Messages that the node logs at startup.
+        refusals: Messages with which the node exits, unless it emulates Kafka.
     """
 
     def __init__(self, environ: Mapping[str, str], files: Files) -> None:
@@ -70,6 +71,7 @@ class Draft:
         self.values: dict[str, str] = {}
         self.missing_files: dict[str, str] = {}
         self.warnings: list[str] = []
+        self.refusals: list[str] = []
 
     def take(self, *names: str) -> str:
         """Return the value of the first non-empty environment variable in `names`, and mark that

@@ -27,6 +27,7 @@ class Mount(NamedTuple):
     point: str
     root: str
     file_system: str
+    is_read_only: bool
 
     @property
     def is_in_memory(self) -> bool:
@@ -53,8 +54,9 @@ def parse_mounts(table: str) -> list[Mount]:
     for line in table.split("\n"):
         before, _, after = line.partition(" - ")
         fields = before.split(" ")
-        if len(fields) > 4 and after and fields[4] != "/":
-            mounts.append(Mount(_unescape(fields[4]), fields[3], after.partition(" ")[0]))
+        if len(fields) > 5 and after and fields[4] != "/":
+            file_system, is_read_only = after.partition(" ")[0], "ro" in fields[5].split(",")
+            mounts.append(Mount(_unescape(fields[4]), fields[3], file_system, is_read_only))
     return mounts
 
 

@@ -2,19 +2,14 @@
 would not provide.
 """
 
-import re
 from collections.abc import Mapping
 from typing import Final
 
-from minikafka.server.settings.broker import unprefixed
 from minikafka.server.settings.environment import PLAINTEXT_VARIABLE
 from minikafka.server.settings.environment.bitnami import SECURITY_VARIABLES
 from minikafka.server.settings.environment.draft import Draft, VariableError
+from minikafka.server.settings.mistaken_keys import loses_security
 
-_LISTENER_KEYS: Final = ("listeners", "advertised.listeners", "listener.security.protocol.map")
-_SECURED_NAME: Final = re.compile(
-    r"([\w-]+)\s*:\s*(?:SSL|SASL_SSL|SASL_PLAINTEXT)\b|\b(SSL|SASL_SSL|SASL_PLAINTEXT)://"
-)
 _TRUE: Final = ("1", "true", "yes")
 
 
@@ -25,19 +20,8 @@ def require_no_lost_security(draft: Draft, lost: Mapping[str, str]) -> None:
     `lost` maps each misspelled or overridden variable to the setting that it was meant for.
     """
     protocols = {each.name: each.security_protocol for each in draft.listeners()}
-    is_all_open = set(protocols.values()) <= {"PLAINTEXT", ""}
     for variable, key in lost.items():
-        text, actual = draft.variables[variable].strip(), draft.values.get(key, "").strip()
-        if key in _LISTENER_KEYS:
-            names = ["".join(found) for found in _SECURED_NAME.findall(text.upper())]
-            # A protocol map often lists the protocols under their own names without using them.
-            meant = [name for name in names if f"{name}:{name}" not in text.upper()]
-            is_lost = bool(meant) and (is_all_open or "PLAINTEXT" in map(protocols.get, meant))
-        elif unprefixed(key) == "ssl.client.auth":
-            is_lost = text == "required" != actual and not is_all_open
-        else:
-            is_lost = key == "authorizer.class.name" and bool(text) and not actual
-        if is_lost:
+        if loses_security(key, draft.variables[variable], draft.values, protocols):
             raise VariableError(
                 variable,
                 f"this variable is misspelled or overridden, so {key} would not secure the node "
