@@ -502,6 +502,8 @@ def test_a_safer_default_is_a_note_until_the_file_has_its_remedy(node: Node) -> 
         "compression.type",
         "cleanup.policy",
         "acks",
+        "log.dirs",
+        "ssl.client.auth",
     }
     node.edit(dict.fromkeys(remedies) | {"minikafka.emulate.kafka": "true"})
     assert [each["code"] for each in node.report()["notes"]] == ["kafka-ignored"]

@@ -122,8 +122,7 @@ def test_guide_locks_out_the_users_of_bitnamis_variables(tmp_path):
         wait_until(lambda: old_logins() == ([], []))
         assert accepting(port, "user", "bitnami") == []
     with started(tmp_path / "log", shared) as wait_for:
-        wait_for(STARTED)
-        assert accepting(port, "user", "bitnami") == ["PLAIN"]
+        wait_for("KAFKA_CLIENT_PASSWORDS: must be set")
 
 
 def test_default_user_is_refused_while_the_variables_omit_it(tmp_path):
@@ -135,16 +134,16 @@ def test_default_user_is_refused_while_the_variables_omit_it(tmp_path):
         "CONTROLLER:SASL_PLAINTEXT",
         "KAFKA_CFG_INTER_BROKER_LISTENER_NAME": "CLIENT",
     }
-    with started(tmp_path / "log", defaults | {"KAFKA_CLIENT_PASSWORDS": "own"}) as wait_for:
-        wait_for("KAFKA_CONTROLLER_PASSWORD: must be set")
+    with started(tmp_path / "log", defaults) as wait_for:
+        wait_for("KAFKA_CONTROLLER_PASSWORD and KAFKA_CLIENT_PASSWORDS: must be set")
     for users, passwords, accepted in (
-        ("", "", EVERY),
+        ("", "bitnami", EVERY),
         ("app", "own", []),
         ("app,user", "own,bitnami", EVERY),
     ):
         chosen = {"KAFKA_CLIENT_USERS": users, "KAFKA_CLIENT_PASSWORDS": passwords}
         chosen["KAFKA_CONTROLLER_PASSWORD"] = "bitnami"  # The refusal has advised this.
-        with started(tmp_path / "log", defaults | (chosen if users else {})) as wait_for:
+        with started(tmp_path / "log", defaults | chosen) as wait_for:
             wait_for(STARTED)
             wait_until(lambda expected=accepted: accepting(port, "user", "bitnami") == expected)
 

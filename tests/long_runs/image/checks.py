@@ -276,12 +276,13 @@ def test_registry_and_console_start_from_the_variables_of_their_images(network):
         "SASL_JAAS_CONFIG": jaas_entry("PLAIN", {"username": "user", "password": "secret"}),
     }
     store = login | {"BOOTSTRAP_SERVERS": "SASL_PLAINTEXT://kafka:9092"}
+    of_registry = {f"SCHEMA_REGISTRY_KAFKASTORE_{name}": text for name, text in store.items()}
     cluster = {f"PROPERTIES_{name}": text for name, text in login.items()}
     cluster |= {"BOOTSTRAPSERVERS": "kafka:9092", "SCHEMAREGISTRY": "http://registry:8081"}
     of_ui = {f"KAFKA_CLUSTERS_0_{name}": text for name, text in cluster.items()}
     kafka = network.create("kafka", broker)
     registry = network.create(
-        "registry", {f"SCHEMA_REGISTRY_KAFKASTORE_{n}": t for n, t in store.items()}
+        "registry", of_registry | {"SCHEMA_REGISTRY_AUTHENTICATION_METHOD": "NONE"}
     )
     ui = network.create("ui", of_ui | {"MINIKAFKA_CONSOLE_TOKEN": "token"})
     kafka.start().wait_until_healthy()

@@ -33,6 +33,8 @@ def assert_records_are_kept(node, command=()):
         ("plain", "/bitnami/kafka", "minikafka-start"),
         ("plain", "/bitnami", "/etc/confluent/docker/run"),
         ("bitnami", BITNAMI_DATA, "/run.sh"),
+        ("plain", "/var/lib/kafka", "/etc/confluent/docker/run"),
+        ("plain", "/kafka", "minikafka-start"),
     ],
 )
 def test_new_node_uses_the_users_volume(network, variables, point, command):
@@ -106,12 +108,27 @@ def test_tmpfs_at_the_usual_place_is_used(network):
     assert not any(node.volumes[DATA].iterdir())
 
 
-def test_unwritable_volume_at_another_place_gets_a_warning(network):
+def test_new_node_starts_once_it_can_write_to_its_volume(network):
     node = network.create("kafka", PLAIN)
-    network.add_volume(node, "/tmp/kafka-logs").chmod(0o555)
-    write(node)
+    (volume := network.add_volume(node, "/tmp/kafka-logs")).chmod(0o555)
+    assert node.start().wait() == 2
     assert "the volume at /tmp/kafka-logs is not used" in node.log()
-    assert "cannot write to the volume" in node.log()
+    assert "this user cannot write to it" in node.log()
+    volume.chmod(0o775)
+    write(node)
+    assert_records_are_kept(network.replace(node))
+
+
+@pytest.mark.parametrize("command", ["minikafka-start", "/etc/confluent/docker/run"])
+def test_new_node_starts_once_log_dirs_is_on_its_volume(network, command):
+    node = network.create("kafka", PLAIN | {"KAFKA_LOG_DIRS": "/tmp/kraft-combined-logs"})
+    network.add_volume(node, DATA)
+    for words, status in ((["minikafka", "doctor"], 1), ([command], 2)):
+        assert node.start(words).wait() == status
+        assert f"Set log.dirs to {DATA}." in node.log()
+    node.variables["KAFKA_LOG_DIRS"] = DATA
+    write(node, [command])
+    assert_records_are_kept(network.replace(node), [command])
 
 
 def test_unwritable_volume_at_the_usual_place_fails_at_startup(network):
@@ -144,7 +161,7 @@ def test_volume_of_another_user_is_left_untouched(network):
     ],
 )
 def test_pod_starts_only_once_its_claim_is_not_hidden(network, command):
-    node = network.create("kafka", PLAIN | IN_POD)
+    node = network.create("kafka", PLAIN | IN_POD | {"KAFKA_LOG_DIRS": DATA})
     claim = network.add_volume(node, "/var/lib/kafka")
     assert node.start(["sh", "-c", command]).wait() != 0
     assert f"Mount the claim at {DATA} instead" in node.log()
@@ -161,13 +178,14 @@ def test_pod_without_a_claim_gets_a_warning(network, point):
     if point is not None:
         network.add_volume(node, point, "kubernetes.io~empty-dir/data")
     node.start().wait_until_healthy()
-    assert f"the data in {DATA} is lost when" in node.log()
+    directory = f"{point}/kafka-logs" if point == "/var/lib/kafka" else DATA
+    assert f"the data in {directory} is lost when" in node.log()
 
 
 def test_node_that_has_data_starts_although_a_claim_is_hidden(network):
     node = network.create("kafka", PLAIN)
-    network.add_volume(node, "/var/lib/kafka")
     write(node)
+    network.add_volume(node, "/var/lib/kafka")
     node.variables |= IN_POD
     node = network.replace(node, keeps_anonymous_volume=True)
     assert_records_are_kept(node)

@@ -3,6 +3,7 @@
 import pytest
 from unit.settings.test_image_translation import IMAGE, Files
 
+from minikafka.cli.commands.registry.arguments import parser
 from minikafka.cli.commands.start_container.choice import choose
 from minikafka.cli.exits import UsageError
 from minikafka.server.settings.environment.translation import configures_broker
@@ -20,7 +21,9 @@ SERVICE_LINKS = {
         ("PORT_80_TCP_PORT", "80"),
     )
 }
-STARTS_REGISTRY = "minikafka registry --allow-anonymous --host=0.0.0.0 --port=8081"
+OPEN = {"SCHEMA_REGISTRY_AUTHENTICATION_METHOD": "NONE"}
+AVRO, SCHEMA = (f"SCHEMA_REGISTRY_{each}_COMPATIBILITY_LEVEL" for each in ("AVRO", "SCHEMA"))
+STARTS_REGISTRY = "minikafka registry --host=0.0.0.0 --port=8081"
 STARTS_CONSOLE = "minikafka console --host=0.0.0.0 --port=8080"
 
 
@@ -56,7 +59,7 @@ def launch(variables, words="", files=()):
         (
             REGISTRY | {"SCHEMA_REGISTRY_LISTENERS": "http://[::1]:85"},
             "",
-            "minikafka registry --allow-anonymous --host=::1 --port=85",
+            "minikafka registry --host=::1 --port=85",
         ),
         (UI | {"AUTH_TYPE": "DISABLED", f"{CLUSTER}READONLY": "false"}, "", STARTS_CONSOLE),
         (UI | {"JAVA_OPTS": "-Xmx1g -Djava.security.egd=file:/dev/urandom"}, "", STARTS_CONSOLE),
@@ -68,6 +71,30 @@ def launch(variables, words="", files=()):
 def test_variables_select_the_program(variables, words, command):
     for links in ({}, SERVICE_LINKS):
         assert launch(links | variables, words).command == command.split()
+
+
+@pytest.mark.parametrize(
+    ("variables", "words", "option", "value"),
+    [
+        ({}, "", "allow_anonymous", False),
+        (dict.fromkeys(OPEN, "false"), "", "allow_anonymous", False),
+        (OPEN, "", "allow_anonymous", True),
+        (OPEN, "--password /users", "allow_anonymous", False),
+        ({}, "--allow-anonymous", "allow_anonymous", True),
+        ({}, "", "compatibility", "BACKWARD"),
+        ({SCHEMA: "none"}, "", "compatibility", "NONE"),
+        ({SCHEMA: "none", AVRO: "full"}, "", "compatibility", "FULL"),
+        ({SCHEMA: "none"}, "--compatibility forward", "compatibility", "FORWARD"),
+        ({"SCHEMA_REGISTRY_LISTENERS": "http://:85"}, "--port 86", "port", 86),
+        (dict.fromkeys(REGISTRY, ""), "-b c:1", "bootstrap_server", "c:1"),
+        ({}, "-F /client -b c:1", "bootstrap_server", "c:1"),
+        ({}, "-F /client", "bootstrap_server", "a:9092,b:9092"),
+    ],
+)
+def test_registrys_options_win_over_its_variables(variables, words, option, value):
+    found = launch(REGISTRY | variables, f"registry {words}")
+    assert getattr(parser().parse_args(found.command[2:]), option) == value
+    assert bool(found.client_settings) != ("-F" in words)  # Their file would replace the user's.
 
 
 def test_broker_with_a_mounted_file_names_the_program_that_it_is_not():

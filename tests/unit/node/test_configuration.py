@@ -37,12 +37,12 @@ def test_unknown_keys_from_all_sources_are_reported_once() -> None:
     loaded = load(
         {"num.partition": "2", "foo.bar.baz": "1"},
         ["num.partition=3"],
-        {"KAFKA_LOG_RETENTON_MS": "5", "KAFKA_HOME": "/opt", "HOME": "/root"},
+        {"KAFKA_LOG_SEGMNT_BYTES": "5", "KAFKA_HOME": "/opt", "HOME": "/root"},
     )
     assert loaded.unknown == [
         ("num.partition", "num.partitions"),
         ("foo.bar.baz", None),
-        ("KAFKA_LOG_RETENTON_MS", "log.retention.ms"),
+        ("KAFKA_LOG_SEGMNT_BYTES", "log.segment.bytes"),
     ]
 
 

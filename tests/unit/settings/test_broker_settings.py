@@ -329,7 +329,7 @@ def test_accepted_keys_have_values_too() -> None:
 
 def test_unknown_keys_are_reported_with_suggestions() -> None:
     values = {
-        "log.retenton.ms": "1",
+        "log.segmnt.bytes": "1",
         "zookeeper.connect": "x",
         "listener.name.external.ssl.keystore.location": "/x",
         "listener.name.external.scram-sha-256.sasl.jaas.config": "x",
@@ -338,7 +338,7 @@ def test_unknown_keys_are_reported_with_suggestions() -> None:
         "num.partitions": "3",
     }
     assert unknown_keys(values) == [
-        ("log.retenton.ms", "log.retention.ms"),
+        ("log.segmnt.bytes", "log.segment.bytes"),
         ("zookeeper.connect", None),
     ]
     assert BrokerSettings.parse(values).num_partitions == 3

@@ -2,13 +2,16 @@
 
 import pytest
 from unit.settings.test_image_translation import IMAGE, READ_ONLY, translated
+from unit.settings.test_mistaken_keys import refusals_of
 
 from minikafka.server.settings.environment.draft import VariableError
 from minikafka.server.settings.environment.mounts import MOUNT_TABLE, mount_of, parse_mounts
 
 DATA, BITNAMI_DATA = "/var/lib/kafka/data", "/bitnami/kafka/data"
 COMBINED, KAFKA_LOGS = "/tmp/kraft-combined-logs", "/tmp/kafka-logs"
+IN_PARENT, IN_KAFKA = "/var/lib/kafka/kafka-logs", "/kafka/kafka-logs"
 BITNAMI = IMAGE | {"ALLOW_PLAINTEXT_LISTENER": "yes"}
+HAS_RUN = "__cluster_metadata-0/quorum-state"
 ID = "5d1c9e0f" * 8
 POD = "/var/lib/kubelet/pods/0b6f1c1e-7d0a-4c55-9a3e-2f1d6c8e4b77"
 PODMAN = "/home/me/.local/share/containers/storage/volumes"
@@ -89,11 +92,12 @@ def test_new_node_uses_the_users_volume_whatever_its_variables(engine):
     anonymous, volume = ENGINES[engine]
     places = {each: each for each in (DATA, COMBINED, KAFKA_LOGS)}
     places |= dict.fromkeys(("/bitnami", "/bitnami/kafka", BITNAMI_DATA), BITNAMI_DATA)
+    places |= {"/var/lib/kafka": IN_PARENT, "/kafka": IN_KAFKA, IN_KAFKA: IN_KAFKA}
     for variables in (IMAGE, BITNAMI):
         for point, directory in places.items():
             found = chosen(variables, {point: volume}, anonymous=anonymous)
             assert found.data_directory[:2] == (directory, f"a volume is mounted at {point}")
-            assert not found.warnings
+            assert (found.warnings, found.refusals) == ([], [])
         found = chosen(variables, {}, anonymous=anonymous)
         assert (found.data_directory.path, found.warnings) == (DATA, [])
 
@@ -112,10 +116,11 @@ def test_new_node_uses_the_users_volume_whatever_its_variables(engine):
         (BITNAMI, {"/bitnami": NAMED, DATA: NAMED}, BITNAMI_DATA, BITNAMI_DATA, [DATA]),
         (IMAGE, {"/bitnami": NAMED, KAFKA_LOGS: NAMED}, BITNAMI_DATA, KAFKA_LOGS, ["/bitnami"]),
         (IMAGE, {COMBINED: NAMED}, COMBINED, DATA, [COMBINED]),
-        (IMAGE, {"/kafka": NAMED}, None, DATA, ["/kafka"]),
-        (IMAGE, {"/var/lib/kafka": NAMED}, None, DATA, ["/var/lib/kafka"]),
+        (IMAGE, {"/kafka": NAMED}, IN_KAFKA, DATA, ["/kafka"]),
+        (IMAGE, {"/kafka": NAMED, KAFKA_LOGS: NAMED}, None, KAFKA_LOGS, ["/kafka"]),
+        (IMAGE, {"/kafka": TMPFS}, None, DATA, []),
         (IMAGE, {"/var/lib/kafka": NAMED, DATA: NAMED}, None, DATA, []),
-        (IMAGE, {"/var/lib/kafka": NAMED, DATA: ""}, None, DATA, []),
+        (IMAGE, {"/var/lib/kafka": NAMED, DATA: ""}, None, IN_PARENT, []),
     ],
 )
 def test_choice_among_several_mounts(variables, mounts, read_only, directory, warned):
@@ -128,6 +133,49 @@ def test_directory_with_data_comes_before_an_empty_volume(directory):
     found = chosen(BITNAMI, {"/bitnami": NAMED}, {f"{directory}/meta.properties": ""})
     assert found.data_directory == (directory, "it already holds data", False, directory == DATA)
     assert unused(found) == ["/bitnami"]
+
+
+@pytest.mark.parametrize("point", ["/var/lib/kafka", "/kafka"])
+def test_data_in_a_subdirectory_is_found_and_other_data_stays_in_place(point):
+    for directory in (f"{point}/kafka-logs", DATA):
+        files = {f"{directory}/{name}": "" for name in ("meta.properties", HAS_RUN)}
+        found = chosen(IMAGE, {point: NAMED}, files)
+        assert found.data_directory[:2] == (directory, "it already holds data")
+        assert (unused(found), found.refusals) == ([point] * (directory == DATA), [])
+
+
+@pytest.mark.parametrize(
+    ("more", "mounts", "files", "advice"),
+    [
+        ({"KAFKA_LOG_DIRS": COMBINED}, {DATA: NAMED}, {}, f"Set log.dirs to {DATA}."),
+        ({"KAFKA_LOG_DIRS": COMBINED}, {DATA: NAMED, "/tmp": TMPFS}, {}, f"one at {COMBINED}"),
+        ({"KAFKA_LOG_DIRS": DATA}, {"/var/lib/kafka": NAMED}, {}, f"log.dirs to {IN_PARENT}."),
+        ({"KAFKA_LOG_DIRS": "/a,/b"}, {DATA: NAMED, "/a": NAMED}, {}, "the data in /b "),
+        ({}, {"/kafka": NAMED}, {IN_KAFKA: READ_ONLY}, "Change the volume's owner"),
+        ({}, {"/kafka": NAMED}, {f"{DATA}/meta.properties": "just formatted"}, IN_KAFKA),
+    ],
+)
+def test_new_node_refuses_to_miss_a_volume(more, mounts, files, advice):
+    (refusal,) = refusals_of(chosen(IMAGE | more, mounts, files))
+    assert advice in refusal
+    emulating = chosen(IMAGE | more | {"KAFKA_MINIKAFKA_EMULATE_KAFKA": "true"}, mounts, files)
+    assert (len(unused(emulating)), refusals_of(emulating)) == (1, [])
+
+
+@pytest.mark.parametrize(
+    ("mounts", "files"),
+    [
+        ({"/kafka": NAMED.replace("rw,relatime", "ro,relatime")}, {}),
+        ({"/kafka": EMPTY_DIR}, {}),
+        ({"/kafka": DOCKER_ANONYMOUS}, {}),
+        ({"/kafka": NAMED, "/srv": NAMED}, {}),
+        ({"/kafka": NAMED, "/srv/data": TMPFS}, {}),
+        ({"/kafka": NAMED}, {f"/srv/data/{HAS_RUN}": ""}),
+    ],
+)
+def test_other_unused_volumes_only_cause_a_warning(mounts, files):
+    found = chosen(IMAGE | {"KAFKA_LOG_DIRS": "/srv/data"}, mounts, files)
+    assert (unused(found), refusals_of(found)) == (["/kafka"], [])
 
 
 @pytest.mark.parametrize(
@@ -183,13 +231,14 @@ def test_new_node_in_a_pod_refuses_to_hide_a_claim(runtime, claim):
     anonymous, volume = RUNTIMES[runtime], CLAIMS[claim]
     for point in ("/var/lib/kafka", "/var/lib"):
         with pytest.raises(VariableError, match=f"claim at {point}, .* Mount the claim at {DATA} "):
-            chosen(IN_POD, {point: volume}, anonymous=anonymous)
-        assert chosen(IMAGE, {point: volume}, anonymous=anonymous).data_directory.path == DATA
+            chosen(IN_POD | {"KAFKA_LOG_DIRS": DATA}, {point: volume}, anonymous=anonymous)
         # The claim is at the right place, instead of the image's volume or on top of it.
         for lines in (volume, anonymous.format(DATA) + volume):
             assert not chosen(IN_POD, {point: volume, DATA: lines}).warnings
         beside = IN_POD | {"KAFKA_LOG_DIRS": "/var/lib/kafka/data-0"}
         assert not chosen(beside, {point: volume}, anonymous=anonymous).warnings
+    assert not chosen(IN_POD, {"/var/lib/kafka": volume}, anonymous=anonymous).warnings
+    assert chosen(IMAGE, {"/var/lib": volume}, anonymous=anonymous).data_directory.path == DATA
 
 
 @pytest.mark.parametrize(
@@ -199,7 +248,7 @@ def test_new_node_in_a_pod_refuses_to_hide_a_claim(runtime, claim):
         ({"KAFKA_LOG_DIRS": f"/var/lib/kafka/a,{DATA}"}, {}),
         ({"KAFKA_LOG_DIRS": "/var/lib/kafka/a", "KAFKA_METADATA_LOG_DIR": DATA}, {}),
         ({"KAFKA_LOG_DIRS": "/link"}, {"/link ->": DATA}),
-        ({"KAFKA_CFG_NODE_ID": "1"}, {}),
+        ({"KAFKA_CFG_NODE_ID": "1"}, {IN_PARENT: READ_ONLY}),
         ({}, {f"{DATA}/meta.properties": "the start command has just formatted it"}),
     ],
 )
@@ -213,11 +262,15 @@ def test_hidden_claim_is_found_however_the_directory_was_chosen(more, files):
     [
         ({}, {}, "the container restarts"),
         ({DATA: ""}, {}, "the container restarts"),
-        ({"/var/lib/kafka": EMPTY_DIR}, {}, "the container restarts"),
+        ({"/var/lib/kafka": EMPTY_DIR}, {}, "the pod is deleted"),
         ({"/var/lib/kafka": TMPFS}, {}, "the container restarts"),
-        ({"/var/lib": CLAIM, "/var/lib/kafka": EMPTY_DIR}, {}, "the container restarts"),
-        ({"/var/lib/kafka-old": CLAIM, "/kafka": CLAIM}, {}, "the container restarts"),
-        ({"/var/lib/kafka": CLAIM}, [f"{DATA}/__cluster_metadata-0/quorum-state"], "the container"),
+        ({"/var/lib": CLAIM, "/var/lib/kafka": EMPTY_DIR}, {}, "the pod is deleted"),
+        ({"/var/lib/kafka-old": CLAIM}, {}, "the container restarts"),
+        (
+            {"/var/lib/kafka": CLAIM},
+            [f"{DATA}/{HAS_RUN}", f"{DATA}/meta.properties"],
+            "the container",
+        ),
         ({DATA: EMPTY_DIR}, {}, "the pod is deleted"),
         ({"/var/lib/kafka": CLAIM, DATA: EMPTY_DIR}, {}, "the pod is deleted"),
         ({"/var/lib/kafka": CLAIM, DATA: ""}, {}, None),

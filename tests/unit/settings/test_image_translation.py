@@ -311,29 +311,32 @@ def test_default_controller_user_keeps_its_client_password():
     [
         {"KAFKA_OPTS": "-Djava.security.auth.login.config=/jaas"},
         {"KAFKA_LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG": 'M required user_admin="own";'},
-        {"KAFKA_OPTS": "-Djava.security.auth.login.config==file:///jaas"},
-        {"KAFKA_SASL_JAAS_CONFIG": 'M required password="bitnami;2" /* ; */ username=admin;'},
-        {"KAFKA_MINIKAFKA_SCRAM_USERS": "admin=own"},
+        {},
+        {"KAFKA_CLIENT_PASSWORDS": ""},
         {"KAFKA_CLIENT_PASSWORD": "own"},
-        {"KAFKA_MINIKAFKA_SCRAM_USERS": "other=own"},
-        {"KAFKA_LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG": 'M required user_other="own";'},
+        {"KAFKA_MINIKAFKA_SCRAM_USERS": "admin=own"},
         {"KAFKA_INTER_BROKER_USER": "broker", "KAFKA_INTER_BROKER_PASSWORD": "own"},
     ],
 )
-def test_no_user_gets_the_default_beside_a_chosen_password(elsewhere):
-    files = {"/jaas": 'KafkaServer { M required username="admin"\n password="own"; };'}
+def test_no_user_gets_the_default_password_unasked(elsewhere):
     with pytest.raises(SettingError, match="KAFKA_CLIENT_PASSWORDS: must be set"):
-        translated(SASL | {"KAFKA_CLIENT_USERS": "admin"} | elsewhere, files)
+        translated(SASL | {"KAFKA_CLIENT_USERS": "admin"} | elsewhere)
 
 
 def test_written_settings_with_a_default_password_can_be_loaded_again():
-    variables = SASL | {"KAFKA_CLIENT_USERS": "admin"}
+    variables = SASL | {"KAFKA_CLIENT_USERS": "admin", "KAFKA_CLIENT_PASSWORDS": "bitnami"}
     written = translated(variables).values
     assert translated(variables, file=written).values == written
 
 
+def test_refusal_names_all_missing_passwords():
+    names = "KAFKA_CONTROLLER_PASSWORD and KAFKA_CLIENT_PASSWORDS"
+    with pytest.raises(SettingError, match=f"{names}: must be set"):
+        translated(SECURED_CONTROLLER | {"KAFKA_MINIKAFKA_EMULATE_KAFKA": "true"})
+
+
 def test_default_user_is_announced():
-    found = translated(SASL)
+    found = translated(SASL | {"KAFKA_CLIENT_PASSWORDS": "bitnami"})
     assert plain_users(found) == {"user": "bitnami"}
     assert "publicly known" in found.warnings[0]
 
@@ -365,7 +368,8 @@ def test_controller_with_its_own_login_gets_no_default_user():
         "KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL": "SCRAM-SHA-256",
     }
     own = {"KAFKA_CFG_LISTENER_NAME_CONTROLLER_SCRAM-SHA-256_SASL_JAAS_CONFIG": "own"}
-    assert "bitnami" in "".join(translated(variables).values.values())
+    with pytest.raises(SettingError, match="KAFKA_CONTROLLER_PASSWORD: must be set"):
+        translated(variables)
     assert "bitnami" not in "".join(translated(variables | own).values.values())
 
 
