@@ -16,7 +16,7 @@ from harness.brokers.broker import Listener, RunningBroker, free_port, listener_
 from harness.schemas.registry_requests import HttpRegistry, record
 from harness.security.certificates import Identity
 from harness.tools.commands import captured
-from harness.tools.examinations import examine_at_home
+from harness.tools.examinations import codes, examine_at_home
 from unit.settings.test_data_directory import NAMED
 
 from minikafka.cli.main import main
@@ -45,13 +45,11 @@ async def test_mistaken_keys_are_predicted_and_their_corrections_apply(tmp_path)
         "authorizer.class": AUTHORIZER,
         "listener.name.inn.ssl.client.auth": "required",
     }
-    node.start(others | mistakes | {"minikafka.emulate.kafka": "true"})
-    try:
-        # The node keeps running with the old file, as it does before an upgrade.
-        text = node.properties_file.read_text()
-        node.properties_file.write_text(f"{text}\nminikafka.emulate.kafka=false\n")
+    node.configure(others | mistakes | {"minikafka.emulate.kafka": "true"})
+    with node:
+        node.configure(others | mistakes)  # The node keeps running, as it does before an upgrade.
         report = await examine_at_home(node)
-        node.kill()
+        node.stop()
         refused = run({}, node.properties_file)
         lines = refused.stderr.removeprefix("minikafka-broker: ").splitlines()
         assert (refused.returncode, {each.split(":")[0] for each in lines}) == (2, set(mistakes))
@@ -65,14 +63,13 @@ async def test_mistaken_keys_are_predicted_and_their_corrections_apply(tmp_path)
             re.search(r"so (\S+) would not secure", refused.stderr)[1]: AUTHORIZER,
             "listener.name.in.ssl.client.auth": "required",
         }
-        node.start(others | corrected)
+        node.configure(others | corrected)
+        node.start()
         async with Admin(node.bootstrap) as admin:
             await admin.create_topic("orders")
             configs = await admin.describe_configs(ResourceType.TOPIC, "orders")
         assert configs["retention.ms"].value == str(365 * 86_400_000)
-        assert "wrong-setting" not in [e.code for e in (await examine_at_home(node)).findings]
-    finally:
-        node.kill()
+        assert "wrong-setting" not in codes(await examine_at_home(node))
 
 
 @pytest.mark.parametrize(
@@ -123,7 +120,9 @@ def image_registry(variables, *options):
 
 @pytest.mark.slow
 def test_images_registry_lends_its_credentials_only_on_request(tmp_path):
-    with Cluster(security={"kind": "plain", "users": {"registry": "secret"}}) as cluster:
+    with Cluster(
+        security={"kind": "plain", "tls": False, "users": {"registry": "secret"}}
+    ) as cluster:
         login = jaas_entry("PLAIN", {"username": "registry", "password": "secret"})
         variables = {
             f"{STORE}BOOTSTRAP_SERVERS": f"SASL_PLAINTEXT://{cluster.bootstrap}",

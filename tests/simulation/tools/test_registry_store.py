@@ -314,6 +314,26 @@ def test_deleted_topic_empties_the_registry_but_frees_no_id(is_recreated):
     play(scenario)
 
 
+def test_default_level_applies_while_none_is_stored():
+    async def scenario(world: World) -> None:
+        async def level() -> str:
+            return (await instance.ask("GET", "/config"))["compatibilityLevel"]
+
+        world.options = world.options._replace(default_level="NONE")
+        instance = world.instance()
+        assert [await instance.register("s", record(name)) for name in "AB"] == [1, 2]
+        await instance.ask("PUT", "/config", {"compatibility": "FULL"})
+        assert await level() == "FULL"
+        await instance.ask("DELETE", "/config")
+        assert await level() == "NONE"
+        async with Admin(world.bootstrap) as admin:
+            await admin.delete_topic("_schemas")
+        assert await instance.ask("GET", "/subjects") == []
+        assert await level() == "NONE"
+
+    play(scenario)
+
+
 def test_instances_agree_on_the_sequence_after_compaction_and_expiry():
     """The last change is a tombstone, and the broker has forgotten the producer."""
 
