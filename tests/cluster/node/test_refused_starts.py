@@ -24,7 +24,7 @@ from minikafka.doctor import node_examination
 from minikafka.server.node import container
 from minikafka.server.settings.jaas_text import jaas_entry
 from minikafka.testing import Cluster
-from minikafka_client import Admin, ResourceType
+from minikafka_client import Admin, NewTopic, ResourceType
 
 pytestmark = pytest.mark.own_broker
 
@@ -66,7 +66,7 @@ async def test_mistaken_keys_are_predicted_and_their_corrections_apply(tmp_path)
         node.configure(others | corrected)
         node.start()
         async with Admin(node.bootstrap) as admin:
-            await admin.create_topic("orders")
+            await admin.create_topic(NewTopic("orders"))
             configs = await admin.describe_configs(ResourceType.TOPIC, "orders")
         assert configs["retention.ms"].value == str(365 * 86_400_000)
         assert "wrong-setting" not in codes(await examine_at_home(node))
