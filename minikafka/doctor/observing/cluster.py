@@ -7,6 +7,7 @@ import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from minikafka.doctor.judging.broker_permissions import AUTHORIZER
 from minikafka.doctor.judging.replication import (
     DEFAULT_FACTOR,
     INTERNAL_TOPICS,
@@ -57,6 +58,7 @@ _BROKER_KEYS: Final = (
     CHECK_INTERVAL,
     BROKER_FLUSH_COUNT,
     EMULATE_KAFKA,
+    AUTHORIZER,
 )
 
 

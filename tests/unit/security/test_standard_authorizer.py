@@ -259,3 +259,70 @@ def test_deny_ignores_its_zone(host, is_denied):
     caller = world.caller(host="fe80::1%lo")
     assert caller.may(Permission.WRITE_TOPIC, "shop") != is_denied
     assert caller.may_on_any(Permission.WRITE_TOPIC) != is_denied
+
+
+@pytest.mark.parametrize(
+    ("host", "address", "matches"),
+    [
+        ("::1", "::1", True),
+        ("[::1]", "::1", True),
+        ("0000:0000:0000:0000:0000:0000:0000:0001", "::1", True),
+        ("2001:DB8::0a", "2001:db8:0:0:0:0:0:a", True),
+        ("::ffff:192.0.2.1", "192.0.2.1", True),
+        ("::ffff:c000:201", "::ffff:192.0.2.1", True),
+        ("::ffff:192.0.2.010", "192.0.2.10", True),
+        ("192.000.002.010", "192.0.2.10", True),
+        ("192.0.2.010", "192.0.2.8", False),
+        ("192.0.2.100", "192.0.2.1", False),
+        ("::192.0.2.1", "192.0.2.1", False),
+        ("::1", "127.0.0.1", False),
+        ("127.1", "127.0.0.1", False),
+        ("127.0.0.1%lo", "127.0.0.1", False),
+        ("localhost", "127.0.0.1", False),
+        ("not:an:address", "?", False),
+    ],
+)
+def test_hosts_are_compared_as_addresses_and_keep_their_text(host, address, matches):
+    allowing = World(acl("ALLOW alice WRITE shop", host=host), emulates_kafka=False)
+    assert [each.host for each in allowing.controller.image.acls.values()] == [host]
+    assert allowing.caller(host=address).may(Permission.WRITE_TOPIC, "shop") == matches
+    assert allowing.caller(host=address).may_on_any(Permission.WRITE_TOPIC) == matches
+    denying = World("ALLOW alice WRITE shop", acl("DENY alice WRITE shop", host=host))
+    assert denying.caller(host=address).may(Permission.WRITE_TOPIC, "shop") != matches
+
+
+@pytest.mark.parametrize("host", ["fe80::1%eth0", "[fe80::1%2]", "fe80:0:0:0:0:0:0:1%lo"])
+def test_a_zone_widens_a_deny_and_voids_an_allow_in_every_spelling(host):
+    rules = ("ALLOW alice WRITE shop", acl("DENY alice WRITE shop", host=host))
+    world = World(*rules, acl("ALLOW alice READ shop", host=host), emulates_kafka=False)
+    assert not world.caller(host="fe80::1%lo").may(Permission.WRITE_TOPIC, "shop")
+    assert not world.caller(host="fe80::1%lo").may(Permission.READ_TOPIC, "shop")
+
+
+@pytest.mark.parametrize(
+    ("text", "fields", "is_refused"),
+    [
+        ("bob READ shop*", {}, True),
+        ("bob READ *shop", {}, True),
+        ("bob READ shop*…", {}, True),
+        ("bob READ *…", {}, True),
+        ("b* READ shop", {}, True),
+        ("bob READ shop", {"principal": "user:bob"}, True),
+        ("bob READ shop", {"principal": "Group:*"}, True),
+        ("bob READ shop", {"host": "localhost"}, True),
+        ("bob READ shop", {"host": "192.0.2.*"}, True),
+        ("bob READ shop", {"host": "192.0.2.256"}, True),
+        ("bob READ shop", {"host": "192.0.2.1:9092"}, True),
+        ("bob READ shop", {"host": "192.0.2.1%eth0"}, True),
+        ("bob READ shop", {"host": "[::1"}, True),
+        ("* READ *", {"host": "192.0.2.007"}, False),
+        ("CN=*.example.com,O=Shop READ shop…", {"host": "192.0.2.0/24"}, False),
+        ("bob READ shop", {"host": "2001:db8::1"}, False),
+    ],
+)
+def test_only_a_deny_that_would_not_take_effect_is_refused(text, fields, is_refused):
+    denial, world = acl(f"DENY {text}", **fields), World(emulates_kafka=False)
+    code = ErrorCode.INVALID_REQUEST if is_refused else ErrorCode.NONE
+    assert world.create(denial, acl(f"ALLOW {text}", **fields)) == [code, ErrorCode.NONE]
+    assert len(world.controller.image.acls) == 2 - is_refused
+    assert World(emulates_kafka=True).create(denial) == [ErrorCode.NONE]

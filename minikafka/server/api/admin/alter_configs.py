@@ -166,6 +166,7 @@ def _check(
         # Authorize here instead of leaving it to the controller, because the checks below open
         # files and reveal details of this broker.
         context.caller.require(Permission.ALTER_CLUSTER_CONFIGS)
+        context.exchange.connection.alters_broker_configs = True
     if kind == BROKER_LOGGER_RESOURCE and with_loggers:
         check_node(context, name)
         check_changes(operations)

@@ -48,10 +48,18 @@ _HANDSHAKE_KEY: Final = ApiKey.SASL_HANDSHAKE.to_bytes(2)
 
 
 class Mechanism(NamedTuple):
-    """A SASL mechanism that a listener offers. `max_session_ms` is 0 if sessions never expire."""
+    """A SASL mechanism that a listener offers. `max_session_ms` is 0 if sessions never expire.
+    `users` are those that the settings list, which only PLAIN has.
+    """
 
     new_server: Callable[[], SaslServer]
     max_session_ms: int = 0
+    users: frozenset[str] = frozenset()
+
+
+def is_removed_user(offered: Mapping[str, Mechanism], mechanism: str, user: str) -> bool:
+    """Return whether a user that has authenticated with `mechanism` is a PLAIN user that is gone."""
+    return mechanism == "PLAIN" and not (mechanism in offered and user in offered[mechanism].users)
 
 
 class Reply(NamedTuple):
@@ -82,7 +90,7 @@ class _State(Enum):
 
 class SaslAuthenticator:
     """Runs the server side of SASL authentication on one connection. `principal` is None until the
-    client has authenticated.
+    client has authenticated, and `mechanism` is empty until it has chosen one.
 
     The function `mechanisms` returns the enabled SASL mechanisms. It is called at each handshake,
     because the settings can change. `now_ms` arguments are event loop times.
@@ -94,7 +102,7 @@ class SaslAuthenticator:
         self._mechanisms = mechanisms
         self._state = _State.HANDSHAKE
         self._api_versions_left = _API_VERSIONS_MAX
-        self._mechanism = ""
+        self.mechanism = ""
         self._max_session_ms = 0
         self._server: SaslServer | None = None
         self._reauthenticated_ms: float = -inf
@@ -130,14 +138,14 @@ class SaslAuthenticator:
             return self._refuse(
                 None,
                 "the client attempted re-authentication with a mechanism other than "
-                f"{self._mechanism}",
+                f"{self.mechanism}",
             )
         if self._state is _State.BARE_TOKENS:
             try:
                 challenge = self._evaluate(bytes(frame), now_ms, wall_ms)
                 return Reply(challenge, self._failure_in(challenge))
             except SaslAuthenticationError as error:
-                return self._refuse(None, f"{self._mechanism} with {error}")
+                return self._refuse(None, f"{self.mechanism} with {error}")
         header, start = split_request(frame[:_SMALL_BYTES])
         key, body = header.request_api_key, frame[start:]
         if self._state is _State.SESSION:
@@ -170,11 +178,11 @@ class SaslAuthenticator:
             response.error_code = ErrorCode.UNSUPPORTED_SASL_MECHANISM
             reason = f"the mechanism {name[:20]!r} is not enabled"
             return self._refuse(_encoded(header, response), reason)
-        if self.principal is not None and name != self._mechanism:
+        if self.principal is not None and name != self.mechanism:
             self._state = _State.REFUSED  # As in Kafka, the connection is closed at its next frame.
         else:
             self._state = _State.AUTHENTICATE if version else _State.BARE_TOKENS
-            self._mechanism, self._max_session_ms = name, offered[name].max_session_ms
+            self.mechanism, self._max_session_ms = name, offered[name].max_session_ms
             self._server = offered[name].new_server()
         return Reply(_encoded(header, response))
 
@@ -190,9 +198,9 @@ class SaslAuthenticator:
             response.error_code = ErrorCode.SASL_AUTHENTICATION_FAILED
             response.error_message = error.client_message or (
                 f"Authentication failed during {during} due to invalid credentials with SASL "
-                f"mechanism {self._mechanism}"
+                f"mechanism {self.mechanism}"
             )
-            return self._refuse(_encoded(header, response), f"{self._mechanism} with {error}")
+            return self._refuse(_encoded(header, response), f"{self.mechanism} with {error}")
         if self.has_session and self.session_end_ms != inf:
             response.session_lifetime_ms = int(self.session_end_ms - now_ms)
         return Reply(_encoded(header, response), self._failure_in(challenge))
@@ -206,7 +214,7 @@ class SaslAuthenticator:
         if not isinstance(challenge, ErrorChallenge):
             return None
         self._has_reported_failure = True
-        return f"{self._mechanism} with {challenge.reason}"
+        return f"{self.mechanism} with {challenge.reason}"
 
     def _evaluate(self, token: bytes, now_ms: int, wall_ms: int) -> bytes:
         """Pass a client's SASL message to the selected mechanism, and return the mechanism's reply.
@@ -225,6 +233,9 @@ class SaslAuthenticator:
                 "Cannot change principals during re-authentication from "
                 f"{before.type}.{before.name[:255]}: {now.type}.{now.name[:255]}",
             )
+        # The server has the users from the time of the handshake.
+        if is_removed_user(self._mechanisms(), self.mechanism, now.name):
+            raise SaslAuthenticationError(f"the removed user {now.name!r}")
         lifetime_ms = self._max_session_ms if self._max_session_ms > 0 else inf
         if outcome.expires_wall_ms is not None:
             lifetime_ms = min(lifetime_ms, max(outcome.expires_wall_ms - wall_ms, 0))

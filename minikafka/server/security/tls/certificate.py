@@ -45,6 +45,7 @@ class Certificate(NamedTuple):
     validity: Element
     public_key: Element
     extensions: Element | None
+    serial_number: int
 
     @property
     def is_root(self) -> bool:
@@ -59,11 +60,12 @@ def read_certificate(der: bytes) -> Certificate:
         case _:
             fields = []
     match fields:
-        case [_, _, issuer, validity, subject, public_key, *optional]:
+        case [serial, _, issuer, validity, subject, public_key, *optional]:
             names = distinguished_name(subject), distinguished_name(issuer)
             extensions = next((each for each in optional if each.tag == _EXTENSIONS), None)
             alternatives = _alternative_names(extensions)
-            return Certificate(der, *names, alternatives, validity, public_key, extensions)
+            number = serial.integer()
+            return Certificate(der, *names, alternatives, validity, public_key, extensions, number)
         case _:
             raise DerError("not a certificate")
 

@@ -5,12 +5,13 @@ in the chain has no current list.
 """
 
 import ssl
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from minikafka.runtime.memory_files import as_path
 from minikafka.server.security.tls import pem
-from minikafka.server.security.tls.certificate import Certificate
+from minikafka.server.security.tls.certificate import Certificate, distinguished_name
+from minikafka.server.security.tls.der import SEQUENCE, read_element
 from minikafka.server.security.tls.entries import StoreError
 
 _LABEL: Final = b"X509 CRL"
@@ -41,6 +42,18 @@ def read_lists(content: bytes) -> bytes:
 def split_lists(lists: bytes) -> list[bytes]:
     """Return each list in the result of `read_lists` as DER."""
     return pem.read_blocks(lists, _LABEL)
+
+
+def revoked_certificates(der: bytes) -> Iterator[tuple[str, int]]:
+    """Yield the issuer and the serial number of each entry of a list. Raises `ValueError` if the
+    list is malformed.
+    """
+    signed, _, _ = read_element(der).children()
+    _, name, *entries = (each for each in signed.children() if each.tag == SEQUENCE)
+    issuer = distinguished_name(name)
+    for entry in entries[0].each_child() if entries else ():
+        serial, *_ = entry.children()
+        yield issuer, serial.integer()
 
 
 def require_complete_chains(trusted: Sequence[Certificate]) -> None:

@@ -8,7 +8,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.serialization import Encoding
 from harness.security.certificates import Identity, client_context, jks, pkcs12_trust_store
-from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, settings_of
+from unit.network import rig
+from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, TlsClient, listening, settings_of
 
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
@@ -90,6 +91,27 @@ async def test_setting_the_same_path_again_reloads_the_lists(tmp_path, key):
         factory = server.security.of_listener(settings_of(values).listeners[0]).tls
         factory.reconfigure(settings_of(values), [key])
         assert await accepted(server, tmp_path, ALICE, BOB) == [ALICE]
+
+
+async def test_a_handshake_that_spans_a_revocation_is_dropped(tmp_path):
+    (tmp_path / "crl").write_bytes(crl(ROOT))
+    values = MUTUAL | {CRL: f"{tmp_path}/crl"}
+    async with listening(values) as server, rig.client(server.port) as raw:
+        bob = TlsClient(raw, client_context(ROOT, BOB.write_pem(tmp_path / "bob.pem")))
+        await raw.send(bob.hello())
+        greeting = await bob.loop.sock_recv(bob.sock, 1 << 18)
+        (tmp_path / "crl").write_bytes(crl(ROOT, BOB))
+        factory = server.security.of_listener(settings_of(values).listeners[0]).tls
+        factory.reconfigure(settings_of(values), [CRL])
+
+        async def finish_and_ask():
+            bob._incoming.write(greeting)
+            await bob.shake_hands()
+            await bob.ask(rig.OTHER)
+
+        with pytest.raises((ssl.SSLError, ConnectionError, EOFError)):
+            await finish_and_ask()
+        assert await accepted(server, tmp_path, ALICE) == [ALICE]
 
 
 @pytest.mark.parametrize(

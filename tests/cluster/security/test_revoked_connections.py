@@ -1,0 +1,56 @@
+"""Reloading a revocation list closes the connections of the certificates that it names."""
+
+import asyncio
+from contextlib import ExitStack
+
+import pytest
+from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
+from harness.security.certificates import Identity, client_context
+from harness.security.logins import PLAIN, USERS, Client, config_change
+from harness.waiting import eventually
+from unit.security.tls.listeners import BROKER, ROOT
+from unit.security.tls.test_revocation import ALICE, BOB, CAROL, CRL, MIDDLE, crl
+
+from minikafka.protocol.errors import ErrorCode
+
+pytestmark = pytest.mark.own_broker
+
+TRUST_STORE = "listener.name.in.ssl.truststore.location"
+
+
+@pytest.mark.parametrize(("protocol", "key"), [("SSL", CRL), ("SASL_SSL", TRUST_STORE)])
+async def test_only_revoked_certificates_are_disconnected(tmp_path, protocol, key):
+    node, port, lists = RunningBroker(tmp_path / "node"), free_port(), tmp_path / "lists.pem"
+    lists.write_bytes(ROOT.pem.encode() + crl(ROOT) + crl(MIDDLE))
+    (tmp_path / "ca.pem").write_text(ROOT.pem)
+    settings = listener_settings(node, Listener("IN", port, protocol)) | {
+        "ssl.keystore.location": BROKER.write_pem(tmp_path / "node.pem"),
+        TRUST_STORE: (tmp_path / "ca.pem").as_posix(),
+        "listener.name.in.ssl.client.auth": "requested",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.in.plain.sasl.jaas.config": f"{PLAIN} {USERS};",
+    }
+    node.configure(settings | {key: lists.as_posix()})
+
+    async def connect(identity: Identity | None) -> Client:
+        context = client_context(ROOT, identity and identity.write_pem(tmp_path / "client.pem"))
+        loop = asyncio.get_running_loop()
+        transport, client = await loop.create_connection(Client, node.host, port, ssl=context)
+        client.transport = transport
+        stack.callback(transport.abort)
+        if protocol == "SASL_SSL":
+            assert await client.log_in("alice") == ErrorCode.NONE
+        assert await client.is_served()
+        return client
+
+    with node, ExitStack() as stack:
+        kept = [await connect(each) for each in (ALICE, CAROL, None)]
+        idle, asking = await connect(BOB), await connect(BOB)
+        # Carol's serial number is revoked too, but by an authority that is not her issuer.
+        lists.write_bytes(ROOT.pem.encode() + crl(ROOT, CAROL, BOB, others=5000) + crl(MIDDLE))
+        answer = await asking.call(config_change(str(node.node_id), key, lists.as_posix()))
+        assert answer.responses[0].error_code == ErrorCode.NONE
+        await eventually(lambda: idle.is_closed and asking.is_closed)
+        assert [await each.is_served() for each in kept] == [True] * 3
+        stack.close()
+        await eventually(lambda: all(each.is_closed for each in kept))
