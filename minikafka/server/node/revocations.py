@@ -11,8 +11,8 @@ from minikafka.runtime.slices import Steps, in_slices
 from minikafka.runtime.tasks import Scope
 from minikafka.server.network.connection import Connection
 from minikafka.server.network.listeners import Listeners
+from minikafka.server.network.tls_transport import TlsTransport
 from minikafka.server.settings.broker import BrokerSettings
-lazy from minikafka.server.network.tls_transport import TlsTransport
 lazy from minikafka.server.security.sasl.authenticator import is_removed_user
 lazy from minikafka.server.security.tls.certificate import read_certificate
 lazy from minikafka.server.security.tls.revocation import revoked_certificates, split_lists

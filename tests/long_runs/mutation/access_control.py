@@ -16,7 +16,7 @@ AREAS = {
     "authorizer": """
         security/authorizer/caller.py security/authorizer/hosts.py
         security/authorizer/permissions.py security/authorizer/standard_authorizer.py
-        metadata/acl_image.py
+        security/authorizer/denials.py metadata/acl_image.py
     """,
     "sasl": """
         network/sasl_gate.py security/sasl/authenticator.py security/sasl/mechanism.py

@@ -38,8 +38,10 @@ def acl(text, **fields):
 
 
 class World:
-    def __init__(self, *acls):
+    def __init__(self, *acls, emulates_kafka=True):
+        """By default, the controller also stores the DENY ACLs that are otherwise refused."""
         values = {
+            "minikafka.emulate.kafka": str(emulates_kafka).lower(),
             "authorizer.class.name": STANDARD_AUTHORIZER,
             "super.users": "User:CN=a,O=b; User:root ;User:in\xa0;User:last\u3000 ",
         }

@@ -58,7 +58,7 @@ class Mechanism(NamedTuple):
 
 
 def is_removed_user(offered: Mapping[str, Mechanism], mechanism: str, user: str) -> bool:
-    """Return whether a user that has authenticated with `mechanism` is a PLAIN user that is gone."""
+    """Return whether a session's user has authenticated with PLAIN, and no longer could."""
     return mechanism == "PLAIN" and not (mechanism in offered and user in offered[mechanism].users)
 
 
