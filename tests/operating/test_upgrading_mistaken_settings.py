@@ -1,5 +1,6 @@
 """Upgrades a secured cluster from 0.14.0 under load, with keys and ACLs that did nothing there."""
 
+import asyncio
 from pathlib import Path
 
 import pytest
@@ -52,7 +53,7 @@ def doctor_codes(commands: Commands) -> set[str]:
 
 
 @pytest.mark.timeout(600)
-async def test_only_the_node_whose_steps_are_skipped_stops(tmp_path: Path) -> None:
+def test_only_the_node_whose_steps_are_skipped_stops(tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, 3, software=Software.MINIKAFKA)
     packages, commands = check_out(RELEASE, tmp_path / "release"), Commands(cluster.bootstrap)
     (trusted := tmp_path / "ca.pem").write_text(AUTHORITY.pem)
@@ -96,10 +97,10 @@ async def test_only_the_node_whose_steps_are_skipped_stops(tmp_path: Path) -> No
             assert "::ffff:127.0.0.1" in commands.run("acls", "list").out
             commands.run("acls", "remove", *DORMANT.split(), "--yes")
             for node in cluster.nodes:
-                found = await refusals(node)
+                found = asyncio.run(refusals(node))
                 assert all(key in found for key in MISTAKES)
                 node.configure(files[node] | CORRECTED)
-                assert not await refusals(node)
+                assert not asyncio.run(refusals(node))
                 upgrade(node, cluster, load)
 
             assert "ineffective-deny" in doctor_codes(commands)
