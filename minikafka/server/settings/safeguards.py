@@ -91,6 +91,13 @@ SAFEGUARDS: Final = (
         applies=lambda settings: True,
     ),
     Safeguard(
+        "authorizer.class.name",
+        "a DENY ACL with a pattern such as shop* or a host name is stored, and denies nothing",
+        "Test each DENY ACL with a client, and write its address as Java does: 0:0:0:0:0:0:0:1.",
+        role="controller",
+        applies=lambda settings: bool(settings.authorizer_class_name),
+    ),
+    Safeguard(
         "compression.type",
         "a compressed record with a wrong length is stored, and stops consumers",
         "Give kafkajs a Buffer instead of a Uint8Array.",
