@@ -140,7 +140,8 @@ class ClusterState(NamedTuple):
     lists the partitions whose records have all been deleted. `own_min_isr` has each node's static
     `min.insync.replicas`, and `stored_min_isr` is the cluster-wide dynamic value.
     `leaders_without_log` has the partitions whose leader reports no log, with that broker's id.
-    `weakly_flushed` has the topics that set their own `flush.messages` above 1.
+    `weakly_flushed` has the topics that set their own `flush.messages` above 1, and
+    `inheriting_min_isr_1` those whose `min.insync.replicas=1` is the cluster's or the default.
     """
 
     wall_ms: int
@@ -160,6 +161,7 @@ class ClusterState(NamedTuple):
     stored_min_isr: int | None = None
     leaders_without_log: Mapping[TopicPartition, int] = {}
     weakly_flushed: Sequence[str] = ()
+    inheriting_min_isr_1: frozenset[str] = frozenset()
 
 
 class OpenTransaction(NamedTuple):

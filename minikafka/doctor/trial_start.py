@@ -1,4 +1,4 @@
-"""Finds the damaged files that keep a stopped node from starting, with the node's own code.
+"""Finds the files and mounts that keep a stopped node from starting, with the node's own code.
 
 Opening the metadata log recovers it, so the doctor opens a temporary copy.
 """
@@ -19,8 +19,14 @@ from minikafka.server.log.directories.partition_directories import is_journal, s
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, encode_partition_metadata
 from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.node.formatting.broker_epoch import outdated_metadata
 from minikafka.server.node.formatting.lost_metadata import require_metadata
+from minikafka.server.node.formatting.missing_mount import (
+    describe_missing_mount,
+    missing_mount_point,
+)
 from minikafka.server.raft_core.election_state import FILE_NAME as QUORUM_STATE
+from minikafka.server.raft_runtime.inspection import inspect_stored
 from minikafka.server.raft_runtime.loading import replay_log
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.replay import MetadataReplay
@@ -32,12 +38,29 @@ from minikafka.text.shell import write_command
 
 def try_start(settings: BrokerSettings, host: Host) -> Report:
     """Read a stopped node's metadata and partition directories as its next start would."""
-    original = f"{host.directories[0].path}/{METADATA_LOG}"
+    return Report.of(_missing_mount(settings, host)) + _try_files(settings, host)
+
+
+def _missing_mount(settings: BrokerSettings, host: Host) -> Iterator[Finding]:
+    path = host.directories[0].path
+    if host.directories[0].meta or settings.minikafka_cluster_creation_enable:
+        return
+    if settings.is_controller and (point := missing_mount_point(path)):
+        problem, remedy = describe_missing_mount(point)
+        problem = f"The node does not create a cluster in {path}: {problem}."
+        yield Finding("mount-missing", problem, remedy, (point,))
+
+
+def _try_files(settings: BrokerSettings, host: Host) -> Report:
+    path = host.directories[0].path
+    original = f"{path}/{METADATA_LOG}"
     try:
         with closing(LocalDisk()) as disk:
             try:
                 if host.directories[0].meta:  # Otherwise `metadata-missing` reports the loss.
                     require_metadata(settings, disk, [each.path for each in host.directories])
+                    if outdated := outdated_metadata(settings, disk, inspect_stored(disk, path)):
+                        return Report.of([_outdated(*outdated, original)])
                 if not disk.exists(original):
                     return Report()
                 with replayed_copy(settings, disk, original) as (image, _):
@@ -67,6 +90,10 @@ def replayed_copy(
 
 def _refusal(reason: str, remedy: str, path: str) -> Finding:
     return Finding("file-damaged", f"The node cannot start: {reason.rstrip('.')}.", remedy, (path,))
+
+
+def _outdated(problem: str, remedy: str, path: str) -> Finding:
+    return Finding("metadata-outdated", f"The node cannot start: {problem}.", remedy, (path,))
 
 
 def _unusable_metadata(reason: str, directory: str) -> Finding:

@@ -465,6 +465,7 @@ class TwoDisks:
             (self.folder("expiring") / name).touch()
         for name in (".skipped-0-9", ".filled-10-19", ".expired"):
             (self.folder("table-a") / name).touch()  # The move leaves them behind.
+        assert all((disk / "broker-epoch").exists() for disk in self.disks)
         (self.disks[1] / "+probe-0.0-delete").mkdir()
         (self.disks[1] / FLUSHED_SHUTDOWN).write_bytes(
             encode_flushed_shutdown(1, {("events", 0): 1})

@@ -138,6 +138,8 @@ async def outdate_the_metadata(machine: Machine, loss: str) -> None:
         flip_bit(segment, position)
     else:
         shutil.rmtree(segment.parent)
+    if loss == "outdated":
+        machine.run(f"cp -a /var/backups/metadata /{METADATA}")
     for line in "systemctl start minikafka", "minikafka doctor /etc/minikafka/server.properties":
         said = " ".join(machine.run(f"! {line}").split())
         assert "recovery.md#a-corrupt-metadata-log" in said
@@ -168,9 +170,11 @@ async def test_another_brokers_copy_of_the_metadata_keeps_everything(loss: str) 
 
 @shows("A node starts with older metadata", "or export the records and restore the whole node.")
 @needs("Linux")
-@pytest.mark.parametrize(("loss", "is_restored"), [("corrupt", True), ("gone", False)])
+@pytest.mark.parametrize(
+    ("loss", "is_restored"), [("corrupt", True), ("gone", False), ("outdated", True)]
+)
 async def test_newer_records_are_exported_from_a_copy(loss: str, is_restored: bool) -> None:
-    """The first case has a dynamic quorum, and the second has a static one."""
+    """A node that is restored has a dynamic quorum, and the other has a static one."""
     saving, restoring = shell_blocks("operating/backups.md", "Back up and restore")
     ports = {"19092": str(free_port()), "19093": str(free_port())}
     copying, starting, exporting, importing = (

@@ -178,6 +178,7 @@ async def test_older_metadata_deletes_old_records_and_drops_new_ones(world, is_o
     if is_outdated:
         metadata = {path: data for path, data in backup.items() if METADATA in path}
         rest = {path: data for path, data in node.copy_files().items() if METADATA not in path}
+        del rest[f"{node.log_dirs[0]}/broker-epoch"]  # The node would refuse to start.
         node.replace_files(rest | metadata)
     ((path, _),) = node.segments("t-1")
     node.disk.names.file(path).modified_ms = old_ms  # The record has also arrived long ago.

@@ -10,6 +10,7 @@ from simulation.node.test_descriptor_shortage import start
 from simulation.node.test_power_failures import DYNAMIC, LAYOUTS, run, write
 from simulation.quorum.test_lost_disks import play
 
+from minikafka.server.node.formatting.broker_epoch import BROKER_EPOCH_FILE
 from minikafka.server.raft_runtime.committed import COMMITTED_FILE
 from minikafka.server.raft_runtime.storage import METADATA_LOG
 from minikafka.sim.cluster.watcher import quorum_of
@@ -111,6 +112,7 @@ def test_log_that_ends_early_starts_with_a_warning_and_can_be_completed(caplog):
         (path,), disk = segments(node), node.disk.mount()
         complete = {name: data for name, data in node.copy_files().items() if METADATA_LOG in name}
         disk.replace(path, disk.read_bytes(path)[:700])
+        disk.unlink(f"{LOG_DIR}/{BROKER_EPOCH_FILE}")  # The log now lacks the registration too.
         await start(node)
         assert node.is_serving
         await stop(node)

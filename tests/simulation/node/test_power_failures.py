@@ -35,10 +35,10 @@ def run(scenario, settings, seed=0):
         return loop.run_until_complete(scenario(BrokerNode(loop, "broker", settings)))
 
 
-async def write(node):
+async def write(node, topic="t"):
     assert node.failure is None
     async with Producer(node.address) as producer:
-        return (await producer.send("t", b"x")).offset
+        return (await producer.send(topic, b"x")).offset
 
 
 def cut_each_operation(settings, loss):
