@@ -1,5 +1,6 @@
 """The doctor predicts that the only voter refuses older metadata, and names the way forward."""
 
+import asyncio
 import re
 import shutil
 import subprocess
@@ -29,6 +30,7 @@ async def test_the_refusal_is_predicted_and_its_command_starts_the_node(tmp_path
         with pytest.raises(BrokerDied, match=re.escape(finding.remedy)):
             node.start()
         node.kill()
-        subprocess.run(["sh", "-c", re.findall("`(.*?)`", finding.remedy)[-1]], check=True)
+        override = re.findall("`(.*?)`", finding.remedy)[-1]
+        await asyncio.to_thread(subprocess.run, ["sh", "-c", override], check=True)
         assert codes(await examine_at_home(node)) == ["not-running"]
         node.start()
