@@ -119,6 +119,7 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
         stored_min_isr=max(stored_min_isr.values(), default=None),
         leaders_without_log=without_log,
         weakly_flushed=[name for name, each in of_topics.items() if _sets_weak_flushing(each)],
+        inheriting_min_isr_1=frozenset(name for name in of_topics if _inherits_1(of_topics[name])),
     )
 
 
@@ -175,6 +176,12 @@ def _sets_weak_flushing(configs: Mapping[str, ConfigEntry]) -> bool:
     entry = configs.get(TOPIC_FLUSH_COUNT)
     is_own = entry is not None and entry.source is ConfigSource.DYNAMIC_TOPIC_CONFIG
     return is_own and flushes_late(_values(configs))
+
+
+def _inherits_1(configs: Mapping[str, ConfigEntry]) -> bool:
+    entry = configs.get(MIN_ISR)
+    shared = (ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, ConfigSource.DEFAULT_CONFIG)
+    return entry is not None and entry.value == "1" and entry.source in shared
 
 
 def _min_isr_from(
