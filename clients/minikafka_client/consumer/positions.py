@@ -164,7 +164,7 @@ class PositionResolver:
         committed, failures = await self._coordinator.fetch_offsets(partitions, deadline)
         for state in _still_wanted(versions):
             if state.awaits_committed and state.topic_partition not in failures:
-                state.awaits_committed = False
+                state.awaits_committed, state.unconfirmed_start = False, "lookup"
                 offset, epoch = committed.get(state.topic_partition, (UNKNOWN, UNKNOWN))
                 state.committed, state.began_at_committed = offset, offset != UNKNOWN
                 state.begin_at(state.initial_offset if offset == UNKNOWN else offset, epoch)

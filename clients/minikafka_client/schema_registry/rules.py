@@ -4,10 +4,12 @@ Confluent's serializers run these rules on each record, for example to encrypt i
 """
 
 import logging
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Container, Mapping
+from typing import Any, Final
 
 logger = logging.getLogger("minikafka_client")
+
+ENCRYPTIONS: Final = ("ENCRYPT", "ENCRYPT_PAYLOAD")
 
 
 def warn_of_rules(document: Mapping[str, Any]) -> None:
@@ -21,16 +23,18 @@ def warn_of_rules(document: Mapping[str, Any]) -> None:
         )
 
 
-def write_transforms(document: Mapping[str, Any]) -> list[str]:
+def write_transforms(document: Mapping[str, Any], types: Container[str] | None = None) -> list[str]:
     """Return the names of the rules that must change a record before it is written.
 
-    A rule that omits its kind or its mode counts, because it might protect a field.
+    A rule that omits its kind or its mode counts, because it might protect a field. If `types` is
+    given, only the rules of those types count.
     """
     return [
         str(each.get("name"))
         for each in _enabled_rules(document)
         if each.get("kind") in (None, "TRANSFORM")
         and each.get("mode") in (None, "WRITE", "WRITEREAD")
+        and (types is None or each.get("type") in types)
     ]
 
 

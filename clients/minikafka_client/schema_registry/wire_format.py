@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 from uuid import UUID
 
-from minikafka_client.serialization.interfaces import Deserializer, SerializationContext
+from minikafka_client.serialization.interfaces import Deserializer, SerializationContext, Serializer
 
 type SchemaId = int | UUID
 
@@ -62,6 +62,13 @@ def with_id_from_headers(
     if not prefix_of(head):
         raise ValueError(f"the header {ID_HEADERS[field]} does not hold a schema id")
     return head + data
+
+
+class FramedSerializer[T](Serializer[T]):
+    """A serializer that writes the schema id before the payload, so no header may name one."""
+
+    def _stale_header(self, context: SerializationContext, kind: type) -> str:
+        return ID_HEADERS[context.field]
 
 
 class FramedDeserializer[T](Deserializer[T]):

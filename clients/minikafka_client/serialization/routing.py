@@ -34,6 +34,9 @@ class SerializerByTopic(Serializer[Any]):
             raise ConfigError(f"no {context.field} serializer for topic {context.topic}")
         return await _bind(self._serializers[context.topic], context)
 
+    def _stale_header(self, context: SerializationContext, kind: type) -> str | None:
+        return stale_header(self._serializers.get(context.topic), context, kind)
+
 
 class SerializerByType(Serializer[Any]):
     """A serializer that chooses by the object's class, for topics with several event types.
@@ -63,6 +66,10 @@ class SerializerByType(Serializer[Any]):
             raise TypeError(f"no serializer for {type(data).__name__}")
 
         return serialize
+
+    def _stale_header(self, context: SerializationContext, kind: type) -> str | None:
+        listed = (self._serializers[each] for each in kind.__mro__ if each in self._serializers)
+        return stale_header(next(listed, None), context, kind)
 
 
 class DeserializerByTopic(Deserializer[Any]):
@@ -121,6 +128,11 @@ class DeserializerByTopic(Deserializer[Any]):
         return (
             chosen.deserialize(data, context) if isinstance(chosen, Deserializer) else chosen(data)
         )
+
+
+def stale_header(serializer: object, context: SerializationContext, kind: type) -> str | None:
+    """Return the header that any kind of serializer makes wrong for a class, or None."""
+    return serializer._stale_header(context, kind) if isinstance(serializer, Serializer) else None
 
 
 async def _bind(

@@ -174,6 +174,8 @@ def _example(of: AvroType, expanded: set[AvroType]) -> object:
             return of.attributes["symbols"][0]
         case "null":
             return None
+        case "string" if of.logical_type == "uuid":
+            return str(UUID(int=0))
         case _:
             empty = _EMPTY.get(of.kind, bytes(min(of.attributes.get("size", 0), 64)))
             convert = from_underlying(of)

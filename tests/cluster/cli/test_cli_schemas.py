@@ -11,6 +11,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from harness.brokers.broker import free_port
 from harness.schemas.registry_process import RunningRegistry
 from harness.schemas.registry_requests import HttpRegistry
+from harness.schemas.registry_stand_in import standing_in_thread
 from harness.security.certificates import Identity
 from harness.tools.commands import Commands
 
@@ -307,3 +308,29 @@ def test_a_schema_that_must_encrypt_is_only_read_or_copied(cli, topic):
     cli.write_raw(topic, *cli.raw(topic))
     first, second = cli.raw(topic)
     assert first["value"] == second["value"]
+
+
+def test_a_version_from_before_encryption_is_only_read(cli, topic):
+    schema_id = cli.register(f"{topic}-value", order(NOTE))
+    cli.run("produce", topic, stdin=b'{"note": "old"}')
+    rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT"}
+    body = {"schema": order(NOTE), "ruleSet": {"domainRules": [rule]}}
+    assert HttpRegistry(cli.url).register(f"{topic}-value", body) != schema_id
+    for choice in ("--value-version", "1"), ("--value-schema-id", str(schema_id)):
+        refusal = cli.run("produce", topic, *choice, stdin=b'{"note": "secret"}', code=1).err
+        assert "the subject's latest version has rules that must encrypt" in refusal
+    assert cli.run("consume", topic, "-e").out == '{"note":"old"}\n'
+
+
+def test_produce_refuses_a_subject_whose_rules_it_may_not_read(cli, topic):
+    with standing_in_thread() as server:
+        schema_id = server.add(f"{topic}-value", order(NOTE))["id"]
+        registry = "--schema-registry", server.url
+        produce = "produce", topic, *registry, "--encode", "value", "--value-schema-id", schema_id
+        server.latest_status = 403
+        refusal = cli.plain.run(*map(str, produce), stdin=b'{"note": "secret"}', code=1).err
+        assert refusal.endswith("allow this client to read that subject\n")
+        server.latest_status = 0
+        cli.plain.run(*map(str, produce), stdin=b'{"note": "text"}')
+        server.latest_status = 403
+        assert cli.plain.run("consume", topic, "-e", *registry).out == '{"note":"text"}\n'

@@ -152,6 +152,19 @@ def test_schema_that_must_encrypt_is_refused(cluster, console):
     assert console.everything("cards") == []
 
 
+def test_version_from_before_encryption_is_refused(cluster, console):
+    rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT"}
+    registry, body = HttpRegistry(cluster.start_registry()), {"schema": invoice_schema(ID)}
+    older = registry.register("pins-value", body)
+    registry.register("pins-value", body | {"ruleSet": {"domainRules": [rule]}})
+    console.post("topic/create", name="pins", partitions=1)
+    console.until(bool, "topic", name="pins")
+    value = {"value": '{"id": 5}', "valueAs": "registry", "valueSchema": str(older)}
+    with pytest.raises(Refused, match="latest version has rules that must encrypt"):
+        console.post("record/write", name="pins", keyAs="null", skipSchemaCheck=True, **value)
+    assert console.everything("pins") == []
+
+
 def test_dead_letter_returns_to_a_compacted_topic_only_if_it_is_named(cluster, console):
     cluster.create_topic("state", config={"cleanup.policy": "compact"})
     cluster.create_topic("state.dead", partitions=1)

@@ -25,8 +25,8 @@ class StandIn:
     """The fake registry. It serves `versions`, but the next `lagging_reads` reads find nothing.
 
     If a version has the key `serialized`, that text answers a request with `format=serialized`.
-    While `lookup_status` is set, each lookup by id fails with that HTTP status. While `status` is
-    set, every request does.
+    While `lookup_status` is set, each lookup by id fails with that HTTP status. `latest_status`
+    does the same for each lookup of a latest version, and `status` for every request.
     """
 
     def __init__(self) -> None:
@@ -36,6 +36,7 @@ class StandIn:
         self.lagging_reads = 0
         self.knows_guids = True
         self.lookup_status = 0
+        self.latest_status = 0
         self.status = 0
         self._count = 0
 
@@ -67,7 +68,8 @@ class StandIn:
         path, body = request.url.parts[1:], await request.json() if request.body_exists else None
         if path[0] not in ("subjects", "schemas") or (path[1] == "guids" and not self.knows_guids):
             return web.json_response({"error_code": 404, "message": "Not Found"}, status=404)
-        if status := self.status or (path[0] == "schemas" and self.lookup_status):
+        status = self.status or (path[0] == "schemas" and self.lookup_status)
+        if status := status or (path[-1] == "latest" and self.latest_status):
             return web.json_response({"error_code": status, "message": "refused"}, status=status)
         if body is not None and path[-1] == "versions":
             references = [SchemaReference(**each) for each in body["references"]]

@@ -5,14 +5,13 @@ from contextlib import asynccontextmanager, suppress
 from uuid import UUID
 
 import pytest
-from harness.promises import shows
 from simulation.sdk_world import SINGLE_COPY, intercept, simulated
 
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorResponse
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka.sim.cluster import topologies
-from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
+from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition, TransactionAborted
 from minikafka_client.cluster import broker_check
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -155,39 +154,40 @@ async def test_a_lookup_after_a_lost_connection_avoids_the_old_coordinator(world
         assert await output(world) == [b"0", b"1"]
 
 
-@shows("A new consumer with `assign`", "Subscribe as a member of the group.")
+async def refused(step):
+    with pytest.raises(TransactionAborted, match="before the committed offset") as raised:
+        await step
+    assert raised.value.retriable
+
+
 @pytest.mark.parametrize("protocol", [None, *PROTOCOLS])
 @simulated(3, SETTINGS)
-async def test_only_a_member_is_safe_after_a_restart(world, monkeypatch, protocol):
-    """This is a limit in docs/reference/guarantees.md, and its remedy."""
+async def test_a_restarted_consumer_repeats_nothing(world, protocol):
     async with failed_over(world) as (consumer, producer):
         await copy(consumer, producer)
         await consumer.close()
         async with consumer_of(world, *["in"] * bool(protocol), **protocol or {}) as restarted:
             if protocol is None:
                 restarted.assign([INPUT])
+                await refused(copy(restarted, producer))
             await copy(restarted, producer)
-        assert await output(world) == [b"0", b"1" if protocol else b"0"]
+        assert await output(world) == [b"0", b"1"]
 
 
-@shows("A consumer that loses the new coordinator", "Stop the isolated node.")
-@pytest.mark.parametrize("is_stopped", [False, True])
 @simulated(3, SETTINGS)
-async def test_losing_the_new_coordinator_leads_back_unless_the_node_is_stopped(world, is_stopped):
-    """This is a limit in docs/reference/guarantees.md, and its remedy."""
+async def test_losing_the_new_coordinator_repeats_nothing(world):
     async with failed_over(world) as (consumer, producer):
         await copy(consumer, producer)
         await asyncio.sleep(1)
-        if is_stopped:
-            world.nodes[0].crash(power=False)
         for node in ("b2", "b3"):
             world.network.cut("app", node, lose=True)
         await abort(consumer, producer)
         await asyncio.sleep(20)
         for node in ("b2", "b3"):
             world.network.heal("app", node)
+        await refused(copy(consumer, producer))
         await copy(consumer, producer)
-        assert await output(world) == [b"0", b"1" if is_stopped else b"0"]
+        assert await output(world) == [b"0", b"1"]
 
 
 @pytest.mark.parametrize("doubts", [True], indirect=True)

@@ -140,9 +140,11 @@ async def test_deleting_one_input_aborts_one_transaction(world):
     "A topic is recreated while a node is isolated",
     "Recreate a topic only while no node is isolated.",
 )
-@pytest.mark.parametrize(("is_isolated", "copies"), [(True, 2), (False, 1)])
+@pytest.mark.parametrize(
+    ("is_isolated", "version", "copies"), [(True, 1, 2), (False, 1, 1), (True, 2, 1)]
+)
 @simulated(3)
-async def test_an_isolated_node_repeats_a_recreated_input(world, is_isolated, copies):
+async def test_an_isolated_node_repeats_only_without_topic_ids(world, is_isolated, version, copies):
     *peers, third = (node.machine.name for node in world.nodes)
     connected = ",".join(node.address for node in world.nodes[:2])
     compact = {"cleanup.policy": "compact"}
@@ -156,6 +158,7 @@ async def test_an_isolated_node_repeats_a_recreated_input(world, is_isolated, co
                 await copy_all(consumer, producer)
 
     async with Admin(connected) as admin, asyncio.TaskGroup() as tasks:
+        await admin.update_features({"transaction.version": version}, downgrade=True)
         await create(CONSUMER_OFFSETS_TOPIC, compact)
         await create(TRANSACTION_STATE_TOPIC, compact)
         await create("in")

@@ -127,15 +127,43 @@ async def test_a_commit_ahead_needs_a_seek_only_after_a_recreation(world):
     assert await committed(world) == {INPUT: 8}
 
 
+async def send_offsets(producer, consumer, offset):
+    async with producer.transaction() as transaction:
+        await transaction.send_offsets(consumer, {INPUT: offset})
+
+
+@pytest.mark.parametrize("is_recreated", [False, True])
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+@simulated(1)
+async def test_a_transaction_refuses_an_old_records_offset(world, protocol, is_recreated):
+    await create(world, b"old", 5)
+    async with member(world, group_protocol=protocol) as consumer, producing(world) as producer:
+        await read(consumer, 5)
+        await send_offsets(producer, consumer, 2)
+        async with Admin(world.bootstrap) as admin:
+            await admin.delete_topic("in")
+        if is_recreated:
+            await create(world, b"new", 10)
+        await asyncio.sleep(NOTICED_S)
+        with pytest.raises(TransactionAborted, match="was deleted") as raised:
+            await send_offsets(producer, consumer, 5)
+        assert (raised.value.retriable, await committed(world)) == (True, {})
+        consumer.seek_to_committed()
+        if is_recreated:
+            assert await read(consumer, 5) == [b"new"] * 5
+            await send_offsets(producer, consumer, 5)
+            assert await committed(world) == {INPUT: 5}
+
+
 @shows(
     "The SDK does not recognize an explicit offset",
     "Commit without explicit offsets, or stop the consumers before you recreate a topic.",
 )
-@pytest.mark.parametrize("way", ["explicit", "later", "send_offsets", "implicit", "stopped"])
+@pytest.mark.parametrize("way", ["explicit", "later", "implicit", "stopped"])
 @simulated(1)
 async def test_an_old_offset_can_pass_for_a_new_one(world, way):
     await create(world, b"old", 5)
-    async with member(world) as consumer, producing(world) as producer:
+    async with member(world) as consumer:
         await read(consumer, 5)
         if way == "stopped":
             await consumer.commit({INPUT: 5})
@@ -149,10 +177,6 @@ async def test_an_old_offset_can_pass_for_a_new_one(world, way):
             await read(consumer, 1)
             await consumer.commit({INPUT: 1})
             await consumer.commit({INPUT: 5})
-        elif way == "send_offsets":
-            consumer.seek_to_committed()  # Otherwise the old records abort the transaction.
-            async with producer.transaction():
-                await producer.send_offsets(consumer, {INPUT: 5})
         elif way == "implicit":
             await consumer.commit()
     async with member(world) as successor:

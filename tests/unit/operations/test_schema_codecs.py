@@ -65,7 +65,6 @@ STRINGS = {"type": "map", "values": "string"}
         (logical("int", "date"), 2**31 - 1, 2**31 - 1),
         (logical("int", "time-millis"), 86_400_000, 86_400_000),
         (logical("long", "time-micros"), -1, -1),
-        (logical("string", "uuid"), "none", "none"),
         (
             logical("fixed", "duration", size=12) | {"name": "D"},
             bytes(4) + b"\xff" * 8,
@@ -88,13 +87,20 @@ STRINGS = {"type": "map", "values": "string"}
     ],
 )
 def test_avro_value_is_readable_and_is_written_back_unchanged(kind, value, shown):
-    written_as = "string" if value == "none" else kind  # fastavro refuses a malformed UUID.
-    fastavro.schemaless_writer(buffer := BytesIO(), record("R", f=written_as), {"f": value})
+    fastavro.schemaless_writer(buffer := BytesIO(), record("R", f=kind), {"f": value})
     codec = avro(kind)
     text = codec.decode(buffer.getvalue()).text
     assert json.loads(text) == {"f": shown}
     assert encode(codec, text) == buffer.getvalue()
     encode(codec, codec.example())
+
+
+def test_a_malformed_uuid_is_readable_but_not_writable():
+    codec = avro(logical("string", "uuid"))
+    text = codec.decode(b"\x08none").text
+    assert json.loads(text) == {"f": "none"}
+    with pytest.raises(ValueError, match="'none' is not a UUID"):
+        encode(codec, text)
 
 
 def test_avro_accepts_its_standard_json_encoding_and_decimals_as_numbers():

@@ -141,15 +141,10 @@ async def test_duration_that_no_timedelta_can_hold_stays_bytes(registry: SchemaR
         assert await read(deserializer, await write(serializer, value)) == value
 
 
-@pytest.mark.parametrize(
-    ("kind", "value"),
-    [({"type": "fixed", "name": "Id", "size": 16}, bytes(range(16))), ({"type": "string"}, "none")],
-)
-async def test_uuid_that_is_fixed_or_malformed_keeps_its_underlying_type(
-    registry: SchemaRegistry, kind: dict[str, Any], value: Any
-) -> None:
-    data = await write(AvroSerializer(registry, kind | {"logicalType": "uuid"}), value)
-    assert await read(AvroDeserializer(registry), data) == value
+async def test_uuid_that_is_fixed_stays_bytes(registry: SchemaRegistry) -> None:
+    kind = {"type": "fixed", "name": "Id", "size": 16, "logicalType": "uuid"}
+    data = await write(AvroSerializer(registry, kind), bytes(range(16)))
+    assert await read(AvroDeserializer(registry), data) == bytes(range(16))
 
 
 @pytest.mark.parametrize(

@@ -155,7 +155,11 @@ async def test_validation_can_be_turned_off(server: StandIn, registry: SchemaReg
     data = await write(JsonSchemaSerializer(registry, schema, validate=False), 1)
     deserializer = JsonSchemaDeserializer(registry, validate=False)
     assert await read(deserializer, data) == 1
-    assert server.requests == ["/subjects/t-value/versions", "/schemas/ids/1?subject=t-value"]
+    assert server.requests == [
+        "/subjects/t-value/versions/latest",
+        "/subjects/t-value/versions",
+        "/schemas/ids/1?subject=t-value",
+    ]
     with pytest.raises(ValueError, match="no magic byte"):
         await read(deserializer, b"1")
 

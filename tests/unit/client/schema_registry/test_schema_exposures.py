@@ -15,6 +15,7 @@ from harness.promises import shows
 from harness.schemas.registry_stand_in import framed, read, write
 
 from minikafka_client import ConfigError, serializers
+from minikafka_client.schema_registry import SchemaRegistry
 from minikafka_client.schema_registry.avro import AvroSerializer
 from minikafka_client.schema_registry.json_schema import JsonSchemaDeserializer
 
@@ -44,13 +45,13 @@ class Masking(serde.FieldRuleExecutor):
 
 @shows(
     "Fields that a schema wants encrypted",
-    "If the registry answers their lookup of the rules with 401 or 403, they log a warning and "
-    "write the field unencrypted",
-    "Allow your producers to read their subjects.",
+    "With `allow_unknown_rules=True`, the SDK's serializers write the field unencrypted if the "
+    "registry denies their lookup of the rules,",
+    "Allow your producers to read their subjects instead.",
     "Write to such topics with Confluent's serializers and `use.latest.version`.",
 )
 @pytest.mark.parametrize("status", [401, 403])
-async def test_only_confluents_serializer_runs_the_rules(server, registry, caplog, status):
+async def test_only_confluents_serializer_runs_the_rules(server, registry, status):
     server.add("t-value", USER)["ruleSet"] = {"domainRules": [RULE]}
     user = {"email": "jo@example.org"}
 
@@ -63,12 +64,27 @@ async def test_only_confluents_serializer_runs_the_rules(server, registry, caplo
             return serializer(dict(user), SerializationContext("t", MessageField.VALUE))
 
     assert (await asyncio.to_thread(write_with_confluent)).endswith(b"masked")
-    server.lookup_status = status
-    assert b"jo@example.org" in await write(AvroSerializer(registry, USER), user)
-    assert "the rules of schema 1 cannot be checked" in caplog.text
-    server.lookup_status = 0
+    server.lookup_status = server.latest_status = status
+    serializer = AvroSerializer(registry, USER, allow_unknown_rules=True)
+    assert b"jo@example.org" in await write(serializer, user)
+    server.lookup_status = server.latest_status = 0
     with pytest.raises(ConfigError, match="write with Confluent's serializers"):
-        await write(AvroSerializer(registry, USER), user)
+        await write(serializer, user)
+
+
+@shows(
+    "Fields that a schema wants encrypted",
+    "A running producer does not notice a rule that you add later,",
+    "so restart its program.",
+)
+async def test_a_running_producer_misses_a_new_rule(server, registry):
+    serializer = AvroSerializer(registry, '"string"')
+    running = await serializer.bind(serializers.SerializationContext("t", "value"))
+    server.add("t-value", USER)["ruleSet"] = {"domainRules": [RULE]}
+    assert running("jo@example.org").endswith(b"jo@example.org")
+    async with SchemaRegistry(server.url) as restarted:
+        with pytest.raises(ConfigError, match="write with Confluent's serializers"):
+            await write(AvroSerializer(restarted, '"string"'), "jo@example.org")
 
 
 class Sum(pydantic.BaseModel):

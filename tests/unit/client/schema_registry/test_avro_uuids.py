@@ -1,0 +1,39 @@
+"""The Avro serializer writes no `uuid` at which another client's reader would raise."""
+
+from io import BytesIO
+from uuid import UUID
+
+import fastavro
+import pytest
+from harness.schemas.registry_stand_in import read, write
+
+from minikafka_client.schema_registry.avro import AvroDeserializer, AvroSerializer
+
+KIND = {"type": "string", "logicalType": "uuid"}
+ID = UUID(int=0xABCDEF << 100)
+
+
+def order(kind):
+    return {"type": "record", "name": "Order", "fields": [{"name": "id", "type": kind}]}
+
+
+@pytest.mark.parametrize("text", ["order-17", "", str(ID)[:-1]])
+@pytest.mark.parametrize("kind", [KIND, ["null", KIND]], ids=["plain", "nullable"])
+async def test_other_text_needs_a_plain_string_or_no_validation(registry, kind, text):
+    value = {"id": text}
+    with pytest.raises(ValueError, match=rf"Order\.id: '{text}' is not a UUID"):
+        await write(AvroSerializer(registry, order(kind)), value)
+    for serializer in (
+        AvroSerializer(registry, order("string")),
+        AvroSerializer(registry, order(kind), validate=False),
+    ):
+        assert await read(AvroDeserializer(registry), await write(serializer, value)) == value
+
+
+@pytest.mark.parametrize("validate", [False, True])
+@pytest.mark.parametrize("given", [ID, str(ID), str(ID).upper(), ID.hex, ID.urn], ids=repr)
+@pytest.mark.parametrize("kind", [KIND, ["null", KIND]], ids=["plain", "nullable"])
+async def test_each_spelling_of_a_uuid_is_written_as_given(registry, kind, given, validate):
+    data = await write(AvroSerializer(registry, order(kind), validate=validate), {"id": given})
+    assert data.endswith(str(given).encode())
+    assert fastavro.schemaless_reader(BytesIO(data[5:]), order(kind)) == {"id": ID}
