@@ -126,11 +126,12 @@ async def test_records_that_wait_for_a_schema_keep_order_and_content(
         values = [(await anext(records)).value for _ in range(4)]
     assert values == [{"n": 0}, {"n": 2}, None, {"n": 3}]
     assert [error.offset for error in skipped] == [2, 3, 4]
-    assert server.paths[:2] == [
+    assert server.paths[:3] == [
+        "/subjects/held-value/versions/latest",
         "/subjects/held-value/versions",
         "/schemas/ids/1?subject=held-value",
     ]
-    assert set(server.paths[2:]) == {"/schemas/ids/9?subject=held-value"}
+    assert set(server.paths[3:]) == {"/schemas/ids/9?subject=held-value"}
 
 
 async def test_registry_outage_loses_no_record(

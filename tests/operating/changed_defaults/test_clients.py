@@ -217,6 +217,31 @@ def test_thread_that_sends_for_a_block(row, old, new, node) -> None:
     assert stored == ["old", "old-thread", "new", "new-thread"]
 
 
+@tries("A thread that uses its own")
+def test_block_in_several_contexts(row, old, new, node) -> None:
+    def sending(through: str, value: str) -> str:
+        return f"""
+            import asyncio
+            from concurrent.futures import ThreadPoolExecutor
+
+            async def main(producer):
+                asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+                block = producer.transaction()
+                handle = await asyncio.to_thread(block.__enter__)
+                await asyncio.to_thread({through}.send, "orders", b"{value}")
+                await asyncio.to_thread(block.__exit__, None, None, None)
+
+            with Producer(BOOTSTRAP, transactional_id="t") as producer:
+                asyncio.run(main(producer))
+        """
+
+    old.serve(node, FREQUENT_CHECKS)
+    old.python(sending("producer", "old"))
+    assert "TransactionStateError: " in new.python(sending("producer", "refused"), status=1)
+    new.python(sending("handle", "new"))
+    assert printed(new.run("minikafka consume orders -e")) == ["old", "new"]
+
+
 @tries("A share worker without")
 def test_worker_that_may_only_read(row, old, new, node) -> None:
     allow = "minikafka acls add --allow-principal User:ANONYMOUS --group workers --operation"

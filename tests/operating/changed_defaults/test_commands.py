@@ -74,6 +74,18 @@ def test_field_that_must_be_encrypted(row, old, new, node, tmp_path: Path) -> No
         assert new.run(f"minikafka consume {topic} -e | grep -ac secret") == "1"
 
 
+@tries("`produce` with an integer")
+def test_integer_for_a_float(row, old, new, node, tmp_path: Path) -> None:
+    old.serve(node)
+    with RunningRegistry(node.bootstrap, tmp_path / "registry.log") as registry:
+        registry.register("sums-value", {"schema": '"float"'})
+        options = f"sums --schema-registry {registry.url}"
+        old.run(f"echo 123456790 | minikafka produce {options}")
+        assert row.is_seen_in(new.run(f"echo 123456790 | minikafka produce {options}", status=1))
+        new.run(f"echo {row.advises('123456790.0')} | minikafka produce {options}")
+        assert new.run(f"minikafka consume {options} -e").split() == ["123456790.0"] * 2
+
+
 @tries("`dead-letters resend` to a topic")
 def test_resending_to_a_compacted_topic(row, old, new, node) -> None:
     old.serve(node)
