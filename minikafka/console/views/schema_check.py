@@ -1,6 +1,7 @@
 """Checks, before the console writes a record, that the target topic's consumers can read it."""
 
 from http import HTTPStatus
+from typing import Final
 
 from minikafka.console.arguments import Arguments, RequestError
 from minikafka.console.watching.session import Session
@@ -12,9 +13,10 @@ from minikafka.records.record import Record
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client import SchemaRegistryError
 from minikafka_client.schema_registry import RegisteredSchema
-from minikafka_client.schema_registry.client import DENIED
 from minikafka_client.schema_registry.lag import is_not_found
 from minikafka_client.schema_registry.wire_format import SchemaId
+
+_DENIED: Final = (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)
 
 
 class SchemaCheck:
@@ -43,7 +45,7 @@ class SchemaCheck:
                 await self._check(self._codecs, subject, record, part)
             except SchemaRegistryError as error:
                 text = sentence(f"the {part}s of {topic} cannot be checked for a schema: {error}")
-                if error.status in DENIED:
+                if error.status in _DENIED:
                     self._latest[subject], self.warning = None, text
                 else:
                     self.problem = text
