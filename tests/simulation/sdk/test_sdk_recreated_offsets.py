@@ -137,7 +137,8 @@ async def send_offsets(producer, consumer, offset):
 @simulated(1)
 async def test_a_transaction_refuses_an_old_records_offset(world, protocol, is_recreated):
     await create(world, b"old", 5)
-    async with member(world, group_protocol=protocol) as consumer, producing(world) as producer:
+    options = {"group_protocol": protocol, "drain_timeout_ms": 0}
+    async with member(world, **options) as consumer, producing(world) as producer:
         await read(consumer, 5)
         await send_offsets(producer, consumer, 2)
         async with Admin(world.bootstrap) as admin:
@@ -145,6 +146,7 @@ async def test_a_transaction_refuses_an_old_records_offset(world, protocol, is_r
         if is_recreated:
             await create(world, b"new", 10)
         await asyncio.sleep(NOTICED_S)
+        assert bool(consumer.assignment) == is_recreated
         with pytest.raises(TransactionAborted, match="was deleted") as raised:
             await send_offsets(producer, consumer, 5)
         assert (raised.value.retriable, await committed(world)) == (True, {})
