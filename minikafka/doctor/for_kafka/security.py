@@ -9,10 +9,11 @@ from minikafka.server.metadata import record_types
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.security.authorizer.caller import Caller
+from minikafka.server.security.authorizer.hosts import normal_address
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
 from minikafka.server.security.sasl.configuration import JaasFile, MechanismConfig
-from minikafka.server.security.tls import der, expiry, options, pem, pkcs12, revocation
+from minikafka.server.security.tls import expiry, options, pem, pkcs12, revocation
 from minikafka.server.security.tls.config import SslConfig, outgoing_listeners, ssl_config
 from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
 from minikafka.server.security.tls.stores import Stores, read_store_file, read_stores
@@ -24,7 +25,10 @@ _UNREADABLE = tuple(map(bytes.fromhex, ("06092a864886f70d01050d", "06032b6570", 
 
 
 def security_risks(settings: BrokerSettings, image: MetadataImage, wall_ms: int) -> Risks:
-    """Judge the listeners that a node opens or connects to. Raises `SecurityConfigError`."""
+    """Judge the ACLs, and the listeners that a node uses. Raises `SecurityConfigError`."""
+    for host in {each.host for each in image.acls.values() if settings.authorizer_class_name}:
+        if (normal := normal_address(host)) and normal != host.partition("%")[0]:
+            yield "acl-host", f"{host} (write {normal})"
     is_guarded = settings.authorizer_class_name and settings.is_broker and settings.is_controller
     to_itself = outgoing_listeners(settings) if is_guarded else set()
     for name in outgoing_listeners(settings).union(each.name for each in settings.listeners):
@@ -67,9 +71,7 @@ def _is_denied(principal: KafkaPrincipal, settings: BrokerSettings, image: Metad
 
 def _trust_risks(listener: str, stores: Stores, wall_ms: int) -> Risks:
     for each in revocation.split_lists(stores.revocations):
-        fields = der.read_element(each).children()[0].children()
-        # The revoked certificates are the third sequence, after the algorithm and the issuer.
-        if sum(field.tag == der.SEQUENCE and bool(field.content) for field in fields) > 2:
+        if any(revocation.revoked_certificates(each)):
             yield "revocation", listener
     ends = [(each, e.wall_ms) for each in stores.trusted for e in expiry.chain_expiries([each])]
     valid = {each.public_key for each, end_ms in ends if end_ms > wall_ms}

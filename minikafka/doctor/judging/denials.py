@@ -22,7 +22,7 @@ def judge_denials(denials: Iterable[Acl]) -> Iterator[Finding]:
             "ineffective-deny",
             f"These DENY ACLs do not take effect as they were meant to: {some(subjects)}.",
             # With `allow.everyone.if.no.acl.found`, even such an ACL can keep a resource closed.
-            f"{mistake} First add the corrected ACL, and then remove the old one with "
-            "`minikafka acls remove` and the options that created it.",
+            f"{mistake} First add the corrected ACL. Then give `minikafka acls remove` only the "
+            "old one's --deny-principal, --deny-host, --operation, resource and pattern type.",
             tuple(subjects),
         )

@@ -37,10 +37,13 @@ from minikafka.server.settings.safeguards import (
 from minikafka_client import (
     EARLIEST,
     MAX_TIMESTAMP,
+    Acl,
+    AclFilter,
     ConfigEntry,
     ConfigSource,
     GroupListing,
     LogDirDescription,
+    PermissionType,
     ResourceType,
     Timeout,
     TopicDescription,
@@ -121,6 +124,14 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
         weakly_flushed=[name for name, each in of_topics.items() if _sets_weak_flushing(each)],
         inheriting_min_isr_1=frozenset(name for name in of_topics if _inherits_1(of_topics[name])),
     )
+
+
+async def observe_denials(survey: Survey, state: ClusterState) -> list[Acl]:
+    """Return the DENY ACLs, if a broker has an authorizer. A failure is recorded in `survey`."""
+    if not any(each.get(AUTHORIZER) for each in state.broker_configs.values()):
+        return []
+    denying, describe = AclFilter(permission=PermissionType.DENY), survey.admin.describe_acls
+    return await survey.try_request("DENY ACLs", lambda ms: describe(denying, timeout_ms=ms)) or []
 
 
 async def _leaders_without_log(

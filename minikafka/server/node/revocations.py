@@ -27,36 +27,29 @@ def disconnect_revoked(listeners: Listeners, scope: Scope, settings: BrokerSetti
 
 
 def _check(connections: Sequence[Connection]) -> Steps[None]:
-    by_lists: dict[bytes, list[Connection]] = {}
+    holders: dict[tuple[bytes, str, int], list[Connection]] = {}
     for each in connections:
-        sasl, tls = each.security.sasl, each.security.tls
+        sasl, tls, transport = each.security.sasl, each.security.tls, each.transport
+        lists = tls.contexts.stores.revocations if tls else b""
         if sasl and is_removed_user(sasl.mechanisms, each.mechanism, each.principal.name):
             _disconnect(each, f"the PLAIN user {each.principal.name!r} was removed")
-        elif tls and (lists := tls.contexts.stores.revocations):
-            by_lists.setdefault(lists, []).append(each)
-        yield
-    for lists, checked in by_lists.items():
-        yield from _check_certificates(checked, lists)
-
-
-def _check_certificates(connections: Sequence[Connection], lists: bytes) -> Steps[None]:
-    holders: dict[tuple[str, int], list[Connection]] = {}
-    for each in connections:
-        if isinstance(each.transport, TlsTransport) and (der := each.transport.certificate):
+        elif lists and isinstance(transport, TlsTransport):
             try:
-                own = read_certificate(der)
-                holders.setdefault((own.issuer, own.serial_number), []).append(each)
+                if der := transport.unchecked_certificate(lists):
+                    own = read_certificate(der)
+                    holders.setdefault((lists, own.issuer, own.serial_number), []).append(each)
             except ValueError:  # OpenSSL accepts some encodings that are not DER.
                 _disconnect(each, "only a new handshake can check its certificate")
         yield
-    for der in split_lists(lists) if holders else ():
-        try:
-            for revoked in revoked_certificates(der):
-                for each in holders.pop(revoked, ()):
-                    _disconnect(each, "its certificate was revoked")
-                yield
-        except ValueError as error:
-            logger.warning("a revocation list applies only to new connections: %s", error)
+    for lists in dict.fromkeys(key[0] for key in holders):
+        for der in split_lists(lists):
+            try:
+                for revoked in revoked_certificates(der):
+                    for each in holders.pop((lists, *revoked), ()):
+                        _disconnect(each, "its certificate was revoked")
+                    yield
+            except ValueError as error:
+                logger.warning("a revocation list applies only to new connections: %s", error)
 
 
 def _disconnect(connection: Connection, reason: str) -> None:

@@ -16,6 +16,7 @@ from minikafka.protocol.errors import ErrorCode
 pytestmark = pytest.mark.own_broker
 
 TRUST_STORE = "listener.name.in.ssl.truststore.location"
+UNRELATED = config_change("", "log.retention.ms", "86400000")
 
 
 @pytest.mark.parametrize(("protocol", "key"), [("SSL", CRL), ("SASL_SSL", TRUST_STORE)])
@@ -46,11 +47,19 @@ async def test_only_revoked_certificates_are_disconnected(tmp_path, protocol, ke
     with node, ExitStack() as stack:
         kept = [await connect(each) for each in (ALICE, CAROL, None)]
         idle, asking = await connect(BOB), await connect(BOB)
+        complete = ROOT.pem.encode() + crl(ROOT, BOB)
+        lists.write_bytes(complete[:-100])  # The operator's copy has not finished.
+        reload = config_change(str(node.node_id), key, lists.as_posix())
+        assert (await asking.call(reload)).responses[0].error_code != ErrorCode.NONE
+        # Another change is committed, and the node may fail to read the file while it applies that.
+        assert (await asking.call(UNRELATED)).responses[0].error_code == ErrorCode.NONE
+        kept.append(await connect(ALICE))
+        assert [await each.is_served() for each in (*kept, idle, asking)] == [True] * 6
+
         # Carol's serial number is revoked too, but by an authority that is not her issuer.
         lists.write_bytes(ROOT.pem.encode() + crl(ROOT, CAROL, BOB, others=5000) + crl(MIDDLE))
-        answer = await asking.call(config_change(str(node.node_id), key, lists.as_posix()))
-        assert answer.responses[0].error_code == ErrorCode.NONE
+        assert (await asking.call(reload)).responses[0].error_code == ErrorCode.NONE
         await eventually(lambda: idle.is_closed and asking.is_closed)
-        assert [await each.is_served() for each in kept] == [True] * 3
+        assert [await each.is_served() for each in kept] == [True] * 4
         stack.close()
         await eventually(lambda: all(each.is_closed for each in kept))

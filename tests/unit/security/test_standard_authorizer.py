@@ -16,6 +16,7 @@ from minikafka.server.broker_services.audit_log import MAX_LINES_PER_WINDOW, WIN
 from minikafka.server.controller_core.controller import ClusterController
 from minikafka.server.controller_core.decision import ControllerRequestContext
 from minikafka.server.security.authorizer.caller import Caller
+from minikafka.server.security.authorizer.hosts import normal_address
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
 from minikafka.server.settings.broker import BrokerSettings
@@ -328,3 +329,12 @@ def test_only_a_deny_that_would_not_take_effect_is_refused(text, fields, is_refu
     assert world.create(denial, acl(f"ALLOW {text}", **fields)) == [code, ErrorCode.NONE]
     assert len(world.controller.image.acls) == 2 - is_refused
     assert World(emulates_kafka=True).create(denial) == [ErrorCode.NONE]
+
+
+def test_a_new_client_does_not_parse_thousands_of_hosts_again():
+    hosts = [f"10.0.{each // 250}.{each % 250}" for each in range(5000)]
+    world = World(*(acl("ALLOW alice WRITE shop", host=each) for each in hosts))
+    assert world.caller(host=hosts[0]).may(Permission.WRITE_TOPIC, "shop")
+    parsed = normal_address.cache_info().misses
+    assert world.caller(host=hosts[-1]).may(Permission.WRITE_TOPIC, "shop")
+    assert normal_address.cache_info().misses == parsed

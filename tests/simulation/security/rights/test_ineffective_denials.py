@@ -10,6 +10,8 @@ from simulation.sdk_world import simulated
 from simulation.tools.test_moving_replicas import run
 
 from minikafka.doctor import examine_cluster
+from minikafka.doctor.for_kafka.risks import findings_of
+from minikafka.doctor.for_kafka.security import security_risks
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.server.broker_services.audit_log import AuditLog
 from minikafka.server.security.authorizer.caller import Caller
@@ -80,3 +82,31 @@ async def test_a_stored_denial_is_reported_until_it_is_replaced(world, mistaken,
     await asyncio.sleep(1)
     assert not bob_may_write(world)
     assert not await findings(world)
+
+
+@simulated(1)
+async def test_a_refusal_says_that_the_allow_beside_it_was_created(world):
+    await restart_with(world, SETTINGS)
+    with pytest.raises(BrokerError, match="Any ALLOW in the same request is created"):
+        await run(world, f"acls add --allow-principal User:* {denial('--deny-host localhost')}")
+    await asyncio.sleep(1)
+    assert bob_may_write(world)
+
+
+@pytest.mark.parametrize("host", ["::ffff:127.0.0.1", "127.0.0.001", "::1", "fe80::1%eth0"])
+@simulated(1)
+async def test_a_host_that_kafka_would_ignore_is_reported_until_it_is_respelled(world, host):
+    def for_kafka():
+        image = world.nodes[0].broker.quorum.image
+        settings = BrokerSettings.parse(SETTINGS)
+        return list(findings_of(set(security_risks(settings, image, 0))))
+
+    await restart_with(world, SETTINGS)
+    for each in ("*", "192.0.2.0/24", "192.0.2.1", "fe80:0:0:0:0:0:0:2%eth0", host):
+        await run(world, f"acls add {denial(f'--deny-host {each}')}")
+    (finding,) = for_kafka()
+    assert finding.code == "kafka-acl-host"
+    ((old, new),) = re.findall(r"(\S+) \(write (\S+)\)", finding.problem)
+    await run(world, f"acls add {denial(f'--deny-host {new}')}")
+    await run(world, f"acls remove {denial(f'--deny-host {old}')} --yes")
+    assert not for_kafka()
