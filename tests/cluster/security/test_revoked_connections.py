@@ -2,8 +2,12 @@
 
 import asyncio
 from contextlib import ExitStack
+from datetime import UTC, datetime, timedelta
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.serialization import Encoding
 from harness.brokers.broker import Listener, RunningBroker, free_port, listener_settings
 from harness.security.certificates import Identity, client_context
 from harness.security.logins import PLAIN, USERS, Client, config_change
@@ -17,6 +21,15 @@ pytestmark = pytest.mark.own_broker
 
 TRUST_STORE = "listener.name.in.ssl.truststore.location"
 UNRELATED = config_change("", "log.retention.ms", "86400000")
+
+
+def lifting_list(holder: Identity) -> bytes:
+    now, serial = datetime.now(UTC), holder.certificate.serial_number
+    reason = x509.CRLReason(x509.ReasonFlags.remove_from_crl)
+    entry = x509.RevokedCertificateBuilder(serial, now).add_extension(reason, False).build()
+    period = now - timedelta(1), now + timedelta(1)
+    builder = x509.CertificateRevocationListBuilder(ROOT.name, *period, [], [entry])
+    return builder.sign(ROOT.key, hashes.SHA256()).public_bytes(Encoding.PEM)
 
 
 @pytest.mark.parametrize(("protocol", "key"), [("SSL", CRL), ("SASL_SSL", TRUST_STORE)])
@@ -61,5 +74,14 @@ async def test_only_revoked_certificates_are_disconnected(tmp_path, protocol, ke
         assert (await asking.call(reload)).responses[0].error_code == ErrorCode.NONE
         await eventually(lambda: idle.is_closed and asking.is_closed)
         assert [await each.is_served() for each in kept] == [True] * 4
+
+        # OpenSSL admits a certificate whose entry only lifts a hold. It has to reconnect only once.
+        lists.write_bytes(ROOT.pem.encode() + lifting_list(ALICE) + crl(MIDDLE))
+        assert (await kept[1].call(reload)).responses[0].error_code == ErrorCode.NONE
+        await eventually(lambda: kept[0].is_closed)
+        kept.append(admitted := await connect(ALICE))
+        assert (await kept[1].call(reload)).responses[0].error_code == ErrorCode.NONE
+        await connect(CAROL)  # This gives the node time to apply the change.
+        assert await admitted.is_served()
         stack.close()
         await eventually(lambda: all(each.is_closed for each in kept))

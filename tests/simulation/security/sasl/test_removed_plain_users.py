@@ -15,7 +15,11 @@ from harness.security.logins import (
     until_serving,
     with_broker,
 )
+from harness.waiting import eventually
+from simulation.replication.test_documented_losses import restart_with
+from simulation.sdk_world import simulated
 from simulation.security.sasl.test_deleted_users import connected, served
+from simulation.tools.test_moving_replicas import image
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
@@ -24,6 +28,7 @@ from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRe
 from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from minikafka.sim.node import PORT, BrokerNode
+from minikafka_client import Producer
 
 KEY = "listener.name.client.plain.sasl.jaas.config"
 WITHOUT_BOB = f'{PLAIN} user_alice="changed" user_carol="carol-secret";'
@@ -126,3 +131,36 @@ def test_a_controller_listener_keeps_its_connections():
         assert (await bob.call(ApiVersionsRequest(), 0)).error_code == ErrorCode.NONE
 
     with_broker(settings, check)
+
+
+@pytest.mark.parametrize("is_prepared", [True, False], ids=["new user first", "by mistake"])
+@simulated(3)
+async def test_all_brokers_remove_the_user_with_which_they_replicate(world, is_prepared):
+    key = KEY.replace("client", "login")
+
+    def entry(own, *users):
+        listed = " ".join(f'user_{each}="secret"' for each in users)
+        return f'{PLAIN} username="{own}" password="secret" {listed};'
+
+    async def change_all(value):
+        for node in world.nodes:
+            operator = await Client.connect(PORT, node.host)
+            await change(operator, key, value, str(node.settings.node_id))
+
+    def isr_size():
+        return len(image(world).topics["t"].partitions[0].isr)
+
+    login = {"inter.broker.listener.name": "LOGIN", "sasl.mechanism.inter.broker.protocol": "PLAIN"}
+    await restart_with(world, login | {key: entry("old", "old", "new")})
+    await world.create([1, 2, 3])
+    async with Producer(world.bootstrap) as producer:
+        await producer.send("t", b"before")
+        if is_prepared:
+            await change_all(entry("new", "old", "new"))
+        await change_all(entry("new" if is_prepared else "old", "new"))
+        await producer.send("t", b"during")
+        assert isr_size() == (3 if is_prepared else 1)
+        await change_all(entry("new", "new"))
+        await eventually(lambda: isr_size() == 3)
+        await producer.send("t", b"after")
+    assert await world.stored() == [b"before", b"during", b"after"]
