@@ -102,10 +102,9 @@ class KitOutbox(KitDriver, Outbox):
         headers: HeadersLike,
         partition: int | None,
         timestamp_ms: int | None,
-        observer: Callable[[Delivery], None] | None = None,
+        observer: Callable[[Delivery, object], None] | None = None,
     ) -> None:
-        if observer is None:
-            self.note_poster()
+        poster = self.note_poster() if observer is None else self._caller()
         method: Callable[..., Any] = sender.post if observer is None else sender.send
         send = partial(
             method,
@@ -116,7 +115,7 @@ class KitOutbox(KitDriver, Outbox):
             partition=partition,
             timestamp_ms=timestamp_ms,
         )
-        self.evaluate(send if observer is None else lambda: observer(send()))
+        self.evaluate(send if observer is None else lambda: observer(send(), poster))
 
 
 def _limit_clock_skew(time_ns: Callable[[], int]) -> Callable[[], int]:

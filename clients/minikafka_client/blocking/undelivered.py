@@ -46,10 +46,10 @@ class UndeliveredReporter:
     """Keeps records until their outcome is known, and calls `on_undelivered` in its own thread."""
 
     def __init__(self, callback: Callable[[UndeliveredRecord], object]) -> None:
-        self.on_unsaved: Callable[[ClientError], None] = lambda _: None
-        """Receives a record's error if the callback raises and no future has reported it."""
+        self.on_unsaved: Callable[[ClientError, object], None] = lambda *_: None
+        """Receives a record's error and poster if the callback raises and no future reports it."""
         self._callback = callback
-        self._pending: dict[ProduceResult, list[tuple[QueuedRecord, int, Delivery]]] = {}
+        self._pending: dict[ProduceResult, list[tuple[QueuedRecord, int, Delivery, object]]] = {}
         self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._first_thread: dict[None, object] = {}
         self._has_thread = self._has_ended = False
@@ -65,16 +65,18 @@ class UndeliveredReporter:
                 return
             self._has_thread = True
 
-    def watch(self, record: QueuedRecord, size_bytes: int, delivery: Delivery) -> None:
+    def watch(
+        self, record: QueuedRecord, size_bytes: int, delivery: Delivery, poster: object
+    ) -> None:
         """Report the record if its delivery fails. This method runs in the loop thread."""
         if not delivery.done:
             if (batch := delivery.batch) not in self._pending:
                 batch.wait().add_done_callback(lambda _: self._review(batch))
-            self._pending.setdefault(batch, []).append((record, size_bytes, delivery))
+            self._pending.setdefault(batch, []).append((record, size_bytes, delivery, poster))
         elif (error := delivery.batch.failure) is not None and not self._has_ended:
             self._failed_bytes += size_bytes
             undelivered = UndeliveredRecord(*record, error)
-            self._jobs.put(partial(self._report, undelivered, size_bytes, delivery))
+            self._jobs.put(partial(self._report, undelivered, size_bytes, delivery, poster))
 
     def catch_up(self, patience_ms: float) -> None:
         """Wait for the calls so far. Raise Timeout if one takes longer than `patience_ms`."""
@@ -129,11 +131,13 @@ class UndeliveredReporter:
             job()
         self._thread_id = None
 
-    def _report(self, record: UndeliveredRecord, size_bytes: int, delivery: Delivery) -> None:
+    def _report(
+        self, record: UndeliveredRecord, size_bytes: int, delivery: Delivery, poster: object
+    ) -> None:
         try:
             self._callback(record)
         except Exception, SystemExit:  # The other records must still be reported.
             logger.exception("on_undelivered raised an exception for a record of %s", record.topic)
             if delivery.index not in delivery.batch.examined:
-                self.on_unsaved(record.error)
+                self.on_unsaved(record.error, poster)
         self._reported_bytes += size_bytes

@@ -82,6 +82,7 @@ class RecordAccumulator:
         self._key_hashes = KeyHashes()
         self._cluster = cluster
         self._config = config
+        self._half_buffer_bytes = config.buffer_bytes // 2
         self._incomplete = incomplete
         self._sender = sender
         self._loop = asyncio.get_running_loop()
@@ -159,12 +160,14 @@ class RecordAccumulator:
                     "default socket.request.max.bytes"
                 )
             if deadline is None:
-                self._incomplete.check_not_full()
+                self._incomplete.check_not_full(size)
             if batch is not None:
                 batch.limit_bytes = 0
             batch = (
                 self._next_sticky(topic, size) if chosen is None else self._new_batch(topic, chosen)
             )
+        if size > self._half_buffer_bytes:
+            self._incomplete.note_size(batch, size)
         if deadline is not None and deadline < batch.deadline:
             batch.deadline = deadline
             self._incomplete.add(batch)
