@@ -105,9 +105,8 @@ class KitOutbox(KitDriver, Outbox):
         observer: Callable[[Delivery, object], None] | None = None,
     ) -> None:
         poster = self.note_poster() if observer is None else self._caller()
-        method: Callable[..., Any] = sender.post if observer is None else sender.send
         send = partial(
-            method,
+            sender.send,
             topic,
             value,
             key=key,
@@ -115,7 +114,13 @@ class KitOutbox(KitDriver, Outbox):
             partition=partition,
             timestamp_ms=timestamp_ms,
         )
-        self.evaluate(send if observer is None else lambda: observer(send(), poster))
+        self.evaluate(lambda: (observer or _note_posted)(send(), poster))
+
+
+def _note_posted(delivery: object, poster: object) -> None:
+    """Do what `post` adds to `send`, but for the test's task or thread instead of the loop's."""
+    if isinstance(delivery, Delivery):  # A subclass may have replaced `send`.
+        delivery.batch.note_posted(delivery.index, poster)
 
 
 def _limit_clock_skew(time_ns: Callable[[], int]) -> Callable[[], int]:

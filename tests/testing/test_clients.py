@@ -156,6 +156,23 @@ async def test_the_producer_raises_for_a_lost_record_in_both_modes(one):
             await p.flush()
 
 
+async def test_a_loss_fails_only_the_task_or_thread_that_has_flushed_it(one):
+    def in_thread():
+        p.post("t", bytes(2 << 20))
+        p.flush()
+
+    async def in_task():
+        p.post("t", bytes(2 << 20))
+        await p.flush()
+
+    async with connect(Producer, one.bootstrap) as p:
+        p.post("t", b"healthy")
+        for request in asyncio.to_thread(in_thread), in_task():
+            with pytest.raises(RecordsLost):
+                await asyncio.create_task(request)
+        await p.flush()
+
+
 async def test_the_producer_takes_only_the_sends_of_the_open_block(one):
     async def send(value):
         await may_send.wait()

@@ -9,6 +9,7 @@ from harness.sdk.blocking_clients import Stage
 
 from minikafka_client import BrokerError, RecordsLost
 from minikafka_client.blocking import Producer
+from minikafka_client.blocking.outbox import Outbox
 
 TOO_LARGE = bytes(2 << 20)
 
@@ -60,12 +61,86 @@ def test_a_thread_receives_its_error_after_another_has_taken_it(stage, producer)
 async def test_a_task_receives_its_error_after_another_of_its_thread_has_taken_it(stage, producer):
     async def request(value):
         producer.post(stage.topic, value)
-        await both_have_posted.wait()
         with pytest.raises(RecordsLost):
             producer.flush()
 
-    both_have_posted = asyncio.Barrier(2)
-    await asyncio.gather(request(TOO_LARGE), request(b"visit"))
+    producer.post(stage.topic, TOO_LARGE)
+    await asyncio.create_task(request(b"visit"))
+    await request(b"visit")
+
+
+@pytest.mark.parametrize("method", ["post", "submit"])
+async def test_a_tasks_later_flush_covers_its_children(stage, producer, method):
+    async def write():
+        getattr(producer, method)(stage.topic, TOO_LARGE)
+
+    producer.flush()
+    await asyncio.create_task(write())
+    with pytest.raises(RecordsLost):
+        await asyncio.to_thread(producer.flush)
+    with pytest.raises(RecordsLost):
+        producer.flush()
+
+
+@pytest.mark.parametrize("method", ["post", "submit"])
+@pytest.mark.parametrize("hook", [None, "on_failure", "on_undelivered"])
+def test_a_loss_fails_only_its_thread_if_that_flushes_first(stage, hook, method):
+    def request():
+        getattr(producer, method)(stage.topic, TOO_LARGE)
+        producer.flush()
+
+    # Only a flush sends the batch, so the record fails while its thread is flushing.
+    options = {"linger_ms": 60_000, "batch_bytes": 8 << 20}
+    options |= {hook: lambda *_: 1 / 0} if hook else {}
+    with Producer(stage.bootstrap, **options) as producer, ThreadPoolExecutor(1) as pool:
+        producer.post(stage.topic, b"visit")
+        assert isinstance(pool.submit(request).exception(), RecordsLost)
+        producer.flush()
+
+
+@pytest.mark.parametrize("method", ["post", "submit"])
+def test_a_flush_raises_for_a_pool_that_does_not_flush(stage, producer, method):
+    def write():
+        getattr(producer, method)(stage.topic, TOO_LARGE)
+
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(write).result()
+        with pytest.raises(RecordsLost, match=r"^1 record"):
+            producer.flush()
+
+
+@pytest.mark.parametrize("fate", ["discarded", "held", "examined"])
+def test_a_future_that_fails_before_submit_returns_is_judged_later(
+    stage, producer, monkeypatch, fate
+):
+    def put_and_stall(outbox, *arguments, put=Outbox.put):
+        put(outbox, *arguments)
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(producer.flush).result()
+
+    monkeypatch.setattr(Outbox, "put", put_and_stall)
+    futures = [producer.submit(stage.topic, TOO_LARGE)]
+    assert futures[0].done()
+    if fate == "examined":
+        futures[0].exception()
+    if fate != "held":
+        futures.clear()
+    with pytest.raises(RecordsLost) if fate == "discarded" else nullcontext():
+        producer.flush()
+    futures.clear()
+    producer.flush()
+    with pytest.raises(RecordsLost) if fate == "held" else nullcontext():
+        producer.close()
+
+
+def test_a_hook_that_never_ends_makes_close_raise_for_its_records(stage):
+    async def hang(*_):
+        await asyncio.Event().wait()
+
+    producer = Producer(stage.bootstrap, on_failure=hang, allow_auto_create_topics=False)
+    producer.post("missing", b"paid")
+    with pytest.raises(RecordsLost):
+        producer.close(50)
 
 
 @pytest.mark.parametrize("name", ["on_failure", "on_undelivered"])

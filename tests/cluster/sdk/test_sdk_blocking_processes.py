@@ -246,6 +246,41 @@ def test_a_greenlet_receives_its_error_after_another_has_taken_it(run_program):
     assert "MESSAGE_TOO_LARGE" in run_program(program)
 
 
+@pytest.mark.parametrize("method", ["post", "submit"])
+def test_a_loss_fails_only_its_greenlet_if_that_is_flushing(run_program, method):
+    # The last greenlet to reach the barrier is the first to flush.
+    program = f"""
+        producer = Producer(bootstrap, linger_ms=60_000, batch_bytes=8 << 20)
+        import gevent.monkey; gevent.monkey.patch_all(ssl=False)
+        def request(size):
+            producer.{method}(topic, bytes(size))
+            barrier.wait()
+            try:
+                producer.flush()
+            except ClientError as error:
+                return type(error).__name__
+        barrier = threading.Barrier(3)
+        requests = [gevent.spawn(request, size) for size in (1, 1, 2 << 20)]
+        outcomes = [each.get() for each in requests]
+        assert outcomes == [None, None, "RecordsLost"], outcomes
+        producer.close()
+    """
+    assert "MESSAGE_TOO_LARGE" in run_program(program)
+
+
+def test_an_async_hook_can_finish_when_the_exit_gives_up(run_program):
+    program = """
+        import asyncio
+        async def save(*_):
+            await asyncio.sleep(0.01)
+            print("saved", file=sys.stderr)
+        options = {"close_timeout_ms": 1000, "allow_auto_create_topics": False}
+        producer = Producer(bootstrap, on_failure=save, **options)
+        producer.post("missing", b"paid")
+    """
+    assert "saved" in run_program(program)
+
+
 @posix_only
 def test_a_forked_worker_raises_for_its_own_losses_only(run_program):
     program = """

@@ -11,7 +11,7 @@ producer.submit("numbers", TOO_LARGE).exception()  # The posted record has faile
 
 
 @celery.task(name="write")
-def write(number, is_too_large):
-    producer.post("numbers", TOO_LARGE if is_too_large else b"%d" % number)
+def write(method, number, is_too_large):
+    getattr(producer, method)("numbers", TOO_LARGE if is_too_large else b"%d" % number)
     producer.flush()
     return os.getpid()

@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -170,12 +171,18 @@ def test_the_step_is_needed(kafka, monkeypatch, host):
     assert len(stored(kafka)) < len(NUMBERS)
 
 
-def test_a_lost_record_fails_only_its_own_task_in_a_forked_celery_worker(kafka, monkeypatch):
+each_method = pytest.mark.parametrize("method", ["post", "submit"])
+
+
+@each_method
+def test_a_lost_record_fails_only_its_own_task_in_a_forked_celery_worker(
+    kafka, monkeypatch, method
+):
     monkeypatch.setenv("TAKES_STEP", "yes")
     shutil.copy(Path(__file__).with_name("failing_tasks.py"), ".")
     client = f"""{CELERY_CLIENT}
 for number in range(3):
-    result = client.send_task("write", [number, number == 1])
+    result = client.send_task("write", ["{method}", number, number == 1])
     print(repr(result.get({TIMEOUT_S}, propagate=False)))
 """
     with running("celery --app failing_tasks.celery worker --concurrency 1") as parent:
@@ -184,3 +191,42 @@ for number in range(3):
     assert int(first_pid) == int(last_pid) != parent.pid
     assert re.match(r"RecordsLost\(.1 record.*MESSAGE_TOO_LARGE", failure)
     assert stored(kafka) == [0, 2]
+
+
+@pytest.fixture
+def concurrent_handlers(environment, monkeypatch):
+    monkeypatch.setenv("TAKES_STEP", "yes")
+    shutil.copy(Path(__file__).with_name("concurrent_handlers.py"), ".")
+
+
+@each_method
+@pytest.mark.parametrize("pool", ["threads", "gevent"])
+def test_a_lost_record_spares_a_concurrent_celery_task(kafka, concurrent_handlers, pool, method):
+    client = f"""{CELERY_CLIENT}
+for result in [client.send_task("handle", [each]) for each in ("healthy", "{method}")]:
+    print(result.get({TIMEOUT_S}))
+"""
+    with running(f"celery --app concurrent_handlers.celery worker --concurrency 2 --pool {pool}"):
+        output = subprocess.check_output([sys.executable, "-c", client], text=True)
+    assert (output.split(), stored(kafka)) == (["stored", "lost"], [1])
+
+
+@each_method
+@pytest.mark.parametrize("options", ["--preload --threads 2", "-k gevent"])
+def test_a_lost_record_spares_a_concurrent_gunicorn_request(
+    kafka, concurrent_handlers, options, method
+):
+    def request(path):
+        url = f"http://127.0.0.1:{port}/{path}"
+        with wait_until(
+            partial(opener.open, url, timeout=TIMEOUT_S), tolerate=URLError
+        ) as response:
+            return response.read()
+
+    port, opener = free_port(), build_opener(ProxyHandler({}))
+    with (
+        running(f"gunicorn concurrent_handlers:wsgi --bind 127.0.0.1:{port} {options}"),
+        ThreadPoolExecutor(2) as pool,
+    ):
+        assert list(pool.map(request, ["healthy", method])) == [b"stored", b"lost"]
+    assert stored(kafka) == [1]

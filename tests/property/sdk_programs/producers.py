@@ -1,10 +1,12 @@
 """Programs in which three tasks share a `Producer`.
 
 An acknowledged record is stored once, unchanged, in its task's order and at the reported position.
-No record is lost without a report, and no delivery is pending after `flush` or `close`.
+No record is lost without a report, and no delivery is pending after `flush` or `close`. A task's
+flush succeeds only if its posted records and discarded handles since its last one are stored.
 """
 
 import asyncio
+from collections import defaultdict
 from contextlib import contextmanager, suppress
 
 from property.sdk_programs.inputs import TOPICS
@@ -71,6 +73,8 @@ class Writers:
         self._deliveries = {}
         self._acknowledged = set()
         self._posted = set()
+        self._unflushed = defaultdict(set)
+        self._flushed = set()
         self._awaited = set()
         self._failed_count = 0
 
@@ -119,13 +123,17 @@ class Writers:
                 if call == "send_many":
                     await self._send_many(name)
                 elif call == "flush":
-                    earlier = list(self._deliveries.values())
-                    await program.impatiently(self._producer.flush())
-                    program.check(all(each.done for each in earlier), "flush returned early")
+                    await self._flush(name)
                 elif call == "ready":
                     await program.impatiently(self._producer.ready())
                 else:
                     await self._send_one(name, call)
+
+    async def _flush(self, name):
+        earlier, own = list(self._deliveries.values()), self._unflushed.pop(name, set())
+        await self._program.impatiently(self._producer.flush())
+        self._program.check(all(each.done for each in earlier), "flush returned early")
+        self._flushed |= own
 
     async def _send_one(self, name, call):
         program = self._program
@@ -133,8 +141,10 @@ class Writers:
         buffer = bytearray(value) if program.has("reuse") else value
         key, headers = program.pick(None, buffer), [("copy", buffer)]
         if call == "post":
-            self._producer.post(topic, buffer, key=key, headers=headers)
+            post_or_discard = program.pick(self._producer.post, self._producer.send)
+            post_or_discard(topic, buffer, key=key, headers=headers)
             self._posted.add(value)
+            self._unflushed[name].add(value)
         else:
             self._deliveries[value] = self._producer.send(topic, buffer, key=key, headers=headers)
         if program.has("reuse"):
@@ -160,6 +170,7 @@ class Writers:
         lost = {*self._posted, *self._deliveries} - stored.keys()
         if self._program.has("unhooked"):
             lost -= self._awaited
+            check(not lost & self._flushed, "a flush missed its own task's loss")
         check(len(lost) <= self._failed_count, "a lost record was not reported")
         for value, delivery in self._deliveries.items():
             check(delivery.done, "a delivery is pending after close")

@@ -42,11 +42,10 @@ async def test_each_kind_of_record_is_counted_once_however_it_moves(world, optio
     producer = await started(world, is_warm=is_warm, **options)
     for value in b"small", TOO_LARGE:
         producer.post("t", value)
-        for _ in range(2):
-            producer.send("t", value)
-        examined = producer.send("t", value)
+        producer.send("t", value)
+        *unexamined, examined = (producer.send("t", value) for _ in range(4))
     awaited = asyncio.gather(producer.send("t", TOO_LARGE), return_exceptions=True)
-    with pytest.raises(RecordsLost, match=r"^1 record") as raised:
+    with pytest.raises(RecordsLost, match=r"^2 record") as raised:
         await producer.flush()
     assert isinstance(raised.value.__cause__, BrokerError)
     assert not raised.value.retriable
@@ -55,10 +54,10 @@ async def test_each_kind_of_record_is_counted_once_however_it_moves(world, optio
     await awaited
     with pytest.raises(BrokerError):
         await producer.send_many("t", [TOO_LARGE] * 3)
-    with pytest.raises(RecordsLost, match=r"^2 record"):
+    with pytest.raises(RecordsLost, match=rf"^{len(unexamined)} record"):
         await producer.close()
     await producer.close()
-    assert await world.stored() == [b"small"] * 4
+    assert await world.stored() == [b"small"] * 6
 
 
 @simulated(3)
