@@ -154,11 +154,7 @@ class RecordAccumulator:
             queue = topic.queues.get(chosen)
             batch = queue.unsent[-1] if queue is not None and queue.unsent else None
         if batch is None or batch.size_bytes + size > batch.limit_bytes:
-            if size > _REQUEST_MAX_BYTES and size > self._config.buffer_bytes:
-                raise ConfigError(
-                    f"{topic.name}: a record of {size} bytes exceeds buffer_bytes and a broker's "
-                    "default socket.request.max.bytes"
-                )
+            self._check_size(topic, size)
             if deadline is None:
                 self._incomplete.check_not_full(size)
             if batch is not None:
@@ -175,6 +171,13 @@ class RecordAccumulator:
             batch.pinned = True
         self._incomplete.size_bytes += size
         return batch.append(timestamp_ms, payload)
+
+    def _check_size(self, topic: TopicQueues, size_bytes: int) -> None:
+        if size_bytes > _REQUEST_MAX_BYTES and size_bytes > self._config.buffer_bytes:
+            raise ConfigError(
+                f"{topic.name}: a record of {size_bytes} bytes exceeds buffer_bytes and a broker's "
+                "default socket.request.max.bytes"
+            )
 
     def expect_keys(self, keys: Iterable[bytes | None]) -> None:
         """Hash the keys of many records that are about to be appended."""
