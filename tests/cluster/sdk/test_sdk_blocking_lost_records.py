@@ -7,9 +7,10 @@ from contextlib import nullcontext
 import pytest
 from harness.sdk.blocking_clients import Stage
 
-from minikafka_client import BrokerError, RecordsLost
+from minikafka_client import BrokerError, DeliveryTimeout, RecordsLost
 from minikafka_client.blocking import Producer
 from minikafka_client.blocking.outbox import Outbox
+from minikafka_client.producer.pipeline import Pipeline
 
 TOO_LARGE = bytes(2 << 20)
 
@@ -131,6 +132,19 @@ def test_a_future_that_fails_before_submit_returns_is_judged_later(
     producer.flush()
     with pytest.raises(RecordsLost) if fate == "held" else nullcontext():
         producer.close()
+
+
+def test_a_flush_raises_for_a_discarded_future_that_fails_as_it_ends(stage, monkeypatch):
+    async def fail_at_once(pipeline, _):
+        pipeline.incomplete.fail_all(DeliveryTimeout("injected"))
+
+    monkeypatch.setattr(Pipeline, "flush", fail_at_once)
+    with Producer(stage.bootstrap, linger_ms=60_000) as producer:
+        producer.submit(stage.topic, b"visit")
+        with ThreadPoolExecutor(1) as pool, pytest.raises(RecordsLost, match="injected"):
+            pool.submit(producer.flush).result()
+        with pytest.raises(RecordsLost):
+            producer.flush()
 
 
 def test_a_hook_that_never_ends_makes_close_raise_for_its_records(stage):

@@ -11,7 +11,16 @@ from opentelemetry.sdk.trace import TracerProvider
 from simulation.sdk.test_sdk_lost_records import TOO_LARGE, started
 from simulation.sdk_world import simulated
 
-from minikafka_client import BufferFull, Consumer, Producer, RecordsLost, Service, Timeout
+from minikafka_client import (
+    Admin,
+    BufferFull,
+    Consumer,
+    NewTopic,
+    Producer,
+    RecordsLost,
+    Service,
+    Timeout,
+)
 from minikafka_client.observability.opentelemetry import OpenTelemetryTracer
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -47,10 +56,13 @@ async def test_a_loss_fails_only_its_poster_if_that_is_flushing(world, hook, is_
         assert counts == [0, 1, 0, 1, 0]
 
 
+@each_method
 @simulated(1)
-async def test_each_poster_receives_the_error_of_its_own_record(world):
+async def test_each_poster_receives_the_error_of_its_own_record(world, method):
+    """The producer refuses the second record while it moves into a batch."""
+
     async def error_of(value, partition):
-        producer.post("t", value, partition=partition)
+        getattr(producer, method)("t", value, partition=partition)
         with pytest.raises(RecordsLost) as raised:
             await producer.flush()
         return type(raised.value.__cause__).__name__
@@ -230,6 +242,18 @@ async def test_a_large_record_counts_as_such_until_its_outcome(world, way):
         producer.post("t", b"opens the batch")
         producer.post("t", bytes(60_000))
         await (larger if way == "outlives a larger one" else producer.partitions("t"))
+        assert fill(producer, 40_000) == 80_000
+
+
+@simulated(1)
+async def test_a_large_record_still_counts_as_such_after_its_batch_is_split(world):
+    async with Admin(world.bootstrap) as admin:
+        await admin.create_topic(NewTopic("t", 1, configs={"max.message.bytes": "65000"}))
+    options = {"buffer_bytes": 100_000, "batch_bytes": 70_000, "max_in_flight": 1}
+    async with Producer(world.bootstrap, **options) as producer:
+        small, large = (producer.send("t", bytes(size)) for size in (8000, 60_000))
+        await small
+        assert not large.done
         assert fill(producer, 40_000) == 80_000
 
 
