@@ -30,6 +30,7 @@ pytestmark = pytest.mark.own_broker
 
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 STORE = "SCHEMA_REGISTRY_KAFKASTORE_"
+OPEN = "SCHEMA_REGISTRY_AUTHENTICATION_METHOD"
 
 
 async def test_mistaken_keys_are_predicted_and_their_corrections_apply(tmp_path):
@@ -98,6 +99,27 @@ def test_doctor_predicts_the_refusal_of_a_container(variables, problem, tmp_path
     assert not predicted("-b", address)
     (tmp_path / "health").touch()  # The node has started, perhaps with a file of its own.
     assert not predicted()
+
+
+@pytest.mark.parametrize(
+    ("variables", "problem"),
+    [
+        ({f"{STORE}SASL_JAAS_CONFIG": "login"}, "--password-file"),
+        ({f"{STORE}SSL_KEYSTORE_LOCATION": "/store"}, "--password-file"),
+        ({"SCHEMA_REGISTRY_SCHEMA_COMPATIBILITY_LEVEL": "transitive_full"}, "FULL_TRANSITIVE"),
+        ({f"{STORE}SASL_JAAS_CONFIG": "login", OPEN: "NONE"}, None),
+        ({f"{STORE}SSL_TRUSTSTORE_LOCATION": "/store"}, None),
+    ],
+)
+def test_doctor_predicts_the_refusal_of_the_registry(variables, problem, tmp_path, monkeypatch):
+    monkeypatch.setattr(node_examination, "HEALTH_FILE", str(tmp_path / "health"))
+    monkeypatch.setattr(node_examination, "container_metrics_address", lambda: None)
+    address = f"127.0.0.1:{free_port()}"
+    shared = dict.fromkeys(("MINIKAFKA_BOOTSTRAP_SERVER", f"{STORE}BOOTSTRAP_SERVERS"), address)
+    for name, text in (shared | variables | {"MINIKAFKA_IMAGE": "1"}).items():
+        monkeypatch.setenv(name, text)
+    notes = json.loads(captured(lambda: main(["doctor", "--json"]), b"").out)["notes"]
+    assert [problem in each["problem"] for each in notes] == [True] * bool(problem)
 
 
 @contextmanager

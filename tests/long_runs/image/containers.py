@@ -44,8 +44,8 @@ class Container:
         self.variables = dict(variables)
         self.volumes: dict[str, Path] = {}
         self._image = image
-        self._variables = dict(each.split("=", 1) for each in image["Env"])
-        self._variables |= {"HOME": "/home/appuser", "HOSTNAME": name, **variables}
+        self._defaults = dict(each.split("=", 1) for each in image["Env"])
+        self._defaults |= {"HOME": "/home/appuser", "HOSTNAME": name}
         self._log = root.with_name("log")
         self._process: subprocess.Popen[bytes] | None = None
         self.started_s = 0.0
@@ -80,7 +80,7 @@ class Container:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env=self._variables,
+                env=self._defaults | self.variables,
             )
         return self
 
@@ -105,7 +105,7 @@ class Container:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            env=self._variables,
+            env=self._defaults | self.variables,
             timeout=_CLIENT_TIMEOUT_S,
             check=False,
         )

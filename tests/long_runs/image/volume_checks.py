@@ -161,7 +161,7 @@ def test_volume_of_another_user_is_left_untouched(network):
     ],
 )
 def test_pod_starts_only_once_its_claim_is_not_hidden(network, command):
-    node = network.create("kafka", PLAIN | IN_POD | {"KAFKA_LOG_DIRS": DATA})
+    node = network.create("kafka", PLAIN | IN_POD)
     claim = network.add_volume(node, "/var/lib/kafka")
     assert node.start(["sh", "-c", command]).wait() != 0
     assert f"Mount the claim at {DATA} instead" in node.log()

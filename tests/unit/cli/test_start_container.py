@@ -84,7 +84,9 @@ def test_variables_select_the_program(variables, words, command):
         ({}, "", "compatibility", "BACKWARD"),
         ({SCHEMA: "none"}, "", "compatibility", "NONE"),
         ({SCHEMA: "none", AVRO: "full"}, "", "compatibility", "FULL"),
+        ({"SCHEMA_REGISTRY_AVRO_COMPATIBILY_LEVEL": "full"}, "", "compatibility", "FULL"),
         ({SCHEMA: "none"}, "--compatibility forward", "compatibility", "FORWARD"),
+        ({SCHEMA: "transitive_full"}, "--compatibility backward", "compatibility", "BACKWARD"),
         ({"SCHEMA_REGISTRY_LISTENERS": "http://:85"}, "--port 86", "port", 86),
         (dict.fromkeys(REGISTRY, ""), "-b c:1", "bootstrap_server", "c:1"),
         ({}, "-F /client -b c:1", "bootstrap_server", "c:1"),
@@ -95,6 +97,11 @@ def test_registrys_options_win_over_its_variables(variables, words, option, valu
     found = launch(REGISTRY | variables, f"registry {words}")
     assert getattr(parser().parse_args(found.command[2:]), option) == value
     assert bool(found.client_settings) != ("-F" in words)  # Their file would replace the user's.
+
+
+def test_health_check_finds_the_address_from_the_registrys_options_first():
+    found = launch(REGISTRY, "registry --po 86 --host ::1")
+    assert found.command[2:4] == ["--host=::1", "--port=86"]
 
 
 def test_broker_with_a_mounted_file_names_the_program_that_it_is_not():

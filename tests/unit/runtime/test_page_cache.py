@@ -113,7 +113,7 @@ async def test_read_reports_the_error_that_prefetch_ignores(file: LocalFile) -> 
 
 
 def test_file_without_a_descriptor_needs_no_prefetch_while_it_is_cached(file: LocalFile) -> None:
-    if not page_cache.is_path_cached("/"):
+    if not page_cache.is_path_cached(file.path):
         pytest.skip("this system does not say whether a path is cached")
     file.close_descriptor()
     assert file.is_cached(5, len(DATA))

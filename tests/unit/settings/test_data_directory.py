@@ -151,6 +151,12 @@ def test_data_in_a_subdirectory_is_found_and_other_data_stays_in_place(point):
         ({"KAFKA_LOG_DIRS": COMBINED}, {DATA: NAMED, "/tmp": TMPFS}, {}, f"one at {COMBINED}"),
         ({"KAFKA_LOG_DIRS": DATA}, {"/var/lib/kafka": NAMED}, {}, f"log.dirs to {IN_PARENT}."),
         ({"KAFKA_LOG_DIRS": "/a,/b"}, {DATA: NAMED, "/a": NAMED}, {}, "the data in /b "),
+        (
+            {"KAFKA_LOG_DIRS": "/a", "KAFKA_METADATA_LOG_DIR": "/b"},
+            {DATA: NAMED},
+            {},
+            f"Set log.dirs and metadata.log.dir to {DATA}.",
+        ),
         ({}, {"/kafka": NAMED}, {IN_KAFKA: READ_ONLY}, "Change the volume's owner"),
         ({}, {"/kafka": NAMED}, {f"{DATA}/meta.properties": "just formatted"}, IN_KAFKA),
     ],
@@ -230,14 +236,23 @@ def test_mount_table_with_escapes_hidden_mounts_and_garbage():
 def test_new_node_in_a_pod_refuses_to_hide_a_claim(runtime, claim):
     anonymous, volume = RUNTIMES[runtime], CLAIMS[claim]
     for point in ("/var/lib/kafka", "/var/lib"):
-        with pytest.raises(VariableError, match=f"claim at {point}, .* Mount the claim at {DATA} "):
-            chosen(IN_POD | {"KAFKA_LOG_DIRS": DATA}, {point: volume}, anonymous=anonymous)
+        # Without log.dirs, the hidden directory may have records from a runtime that hid nothing.
+        for more in ({}, {"KAFKA_LOG_DIRS": DATA}):
+            with pytest.raises(VariableError, match=f"at {point}, .* at {DATA} .*subPath: data"):
+                chosen(IN_POD | more, {point: volume}, anonymous=anonymous)
         # The claim is at the right place, instead of the image's volume or on top of it.
         for lines in (volume, anonymous.format(DATA) + volume):
             assert not chosen(IN_POD, {point: volume, DATA: lines}).warnings
         beside = IN_POD | {"KAFKA_LOG_DIRS": "/var/lib/kafka/data-0"}
         assert not chosen(beside, {point: volume}, anonymous=anonymous).warnings
-    assert not chosen(IN_POD, {"/var/lib/kafka": volume}, anonymous=anonymous).warnings
+    has_run = {f"{IN_PARENT}/{name}": "" for name in ("meta.properties", HAS_RUN)}
+    for more, files, covering in (
+        ({"KAFKA_LOG_DIRS": IN_PARENT}, {}, anonymous),
+        ({}, has_run, anonymous),
+        ({}, {}, ""),
+    ):
+        found = chosen(IN_POD | more, {"/var/lib/kafka": volume}, files, covering)
+        assert (found.data_directory.path, found.warnings) == (IN_PARENT, [])
     assert chosen(IMAGE, {"/var/lib": volume}, anonymous=anonymous).data_directory.path == DATA
 
 
@@ -248,7 +263,7 @@ def test_new_node_in_a_pod_refuses_to_hide_a_claim(runtime, claim):
         ({"KAFKA_LOG_DIRS": f"/var/lib/kafka/a,{DATA}"}, {}),
         ({"KAFKA_LOG_DIRS": "/var/lib/kafka/a", "KAFKA_METADATA_LOG_DIR": DATA}, {}),
         ({"KAFKA_LOG_DIRS": "/link"}, {"/link ->": DATA}),
-        ({"KAFKA_CFG_NODE_ID": "1"}, {IN_PARENT: READ_ONLY}),
+        ({"KAFKA_CFG_NODE_ID": "1"}, {}),
         ({}, {f"{DATA}/meta.properties": "the start command has just formatted it"}),
     ],
 )

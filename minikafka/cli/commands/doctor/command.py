@@ -10,6 +10,7 @@ import textwrap
 from argparse import Namespace
 from typing import Any
 
+from minikafka.cli.commands.start_container.registry import registry_refusal
 from minikafka.cli.connecting.arguments import DefaultBootstrap
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.connecting.running import run_async
@@ -56,7 +57,7 @@ def run(options: Namespace) -> int:
         if options.file is None:
             report = await examine_container(options.timeout)
             if isinstance(bootstrap, DefaultBootstrap):  # Otherwise it may be a client's container.
-                report += examine_container_start()
+                report += examine_container_start(registry_refusal(os.environ))
             report += await examine_addresses(bootstrap, arguments, **limits)
         else:
             start = NodeStart(options.file, options.overrides, options.cluster_id, _user(options))

@@ -4,13 +4,13 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from minikafka.cli.commands.start_container.console import console_launch
-from minikafka.cli.commands.start_container.registry import registry_launch
+from minikafka.cli.commands.start_container.registry import REGISTRY_SIGN, registry_launch
 from minikafka.cli.commands.start_container.variables import Launch, Variables
 from minikafka.cli.exits import UsageError
 
 #: The variables that reveal each program. `SCHEMA_REGISTRY_URL` does not, because clients use it.
 _SIGNS: Final = {
-    "registry": r"SCHEMA_REGISTRY_(KAFKASTORE_|KAFKA_BROKERS$|LISTENERS$|HOST_NAME$)",
+    "registry": REGISTRY_SIGN,
     "console": r"KAFKA_CLUSTERS_\d|DYNAMIC_CONFIG_ENABLED$|SPRING_CONFIG_(ADDITIONAL|LOCATION)",
     "AKHQ": r"AKHQ_CONFIGURATION$",
     "Control Center": r"CONTROL_CENTER_BOOTSTRAP_SERVERS$",

@@ -11,9 +11,10 @@ A new node refuses to start if its data would be lost although the user has moun
 could keep it. A node that has run only warns, because it must serve its data until that is copied.
 
 In a pod, the runtime mounts the anonymous volume over a claim at a parent directory, and deletes it
-with the container. A new node refuses to store its data there. The mount table does not say which
-volumes are claims, so every volume counts as one, except for those that the kubelet keeps in memory
-or deletes with the pod.
+with the container. A new node refuses to store its data there. It does not move to `kafka-logs`
+unasked either, because the covered directory has records if the claim was used with a runtime that
+mounts no anonymous volume. The mount table does not say which volumes are claims, so every volume
+counts as one, except for those that the kubelet keeps in memory or deletes with the pod.
 
 Bitnami's directory is not a link in the image, because Docker would copy the link into a new
 volume, which would then stay empty.
@@ -61,15 +62,15 @@ class DataDirectory(NamedTuple):
 def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> DataDirectory | None:
     """In a container, give `log.dirs` its default and report the volumes that stay unused.
 
-    Return None outside a container. Raises `VariableError` if a new node in a pod would store its
-    data on the image's volume although a claim lies beneath it.
+    Return None outside a container. Raises `VariableError` if the image's volume hides a claim from
+    a new node in a pod.
     """
     if not draft.in_image:
         return None
     files, mounts = draft.files, parse_mounts(draft.files.mount_table())
     usual = BITNAMI_DATA if is_bitnami else DATA
     chosen = _holding_data(files, usual) or _for_new_node(files, mounts, usual)
-    if not draft.values.keys() & {"log.dirs", "log.dir"}:
+    if is_default := not draft.values.keys() & {"log.dirs", "log.dir"}:
         draft.values["log.dirs"] = chosen.path
     key = "log.dirs" if "log.dirs" in draft.values else "log.dir"
     # Confluent's start script writes the choice into a file, and starts the node with that file.
@@ -77,18 +78,20 @@ def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> DataDirectory | 
         chosen = DataDirectory(draft.values[key], f"{key} is set")
     elif is_bitnami and chosen.path != BITNAMI_DATA and mount_of(BITNAMI_DATA, mounts) is None:
         chosen = chosen._replace(needs_bitnami_link=True)
-    used = [files.real_path(each) for each in (*draft.words(key), *draft.words("metadata.log.dir"))]
+    keys = {files.real_path(e): k for k in (key, "metadata.log.dir") for e in draft.words(k)}
+    used = list(keys)
     is_new = not any(files.exists(f"{path}/{name}") for path in used for name in _SIGNS_OF_USE)
     if draft.in_pod:
         if is_new:
-            _require_no_hidden_claim(key, used, mounts)
+            is_beside = is_default and chosen.path == _SUBDIRECTORIES["/var/lib/kafka"]
+            _require_no_hidden_claim(key, [DATA] if is_beside else used, mounts)
         draft.warnings += _ephemeral_warnings(used, mounts)
-    exposed = [path for path in used if not _has_own_volume(path, mounts)]
+    exposed = {path: keys[path] for path in used if not _has_own_volume(path, mounts)}
     for volume, directory in _offered(mounts).items():
         if not any(_is_stored_on(path, volume.point, mounts) for path in used):
             draft.warnings.append(_unused_warning(files, volume.point, directory, chosen))
             if is_new and exposed and volume.outlives_pod and not volume.is_read_only:
-                draft.refusals.append(_unused_refusal(files, volume.point, directory, exposed[0]))
+                draft.refusals.append(_unused_refusal(files, volume.point, directory, exposed))
     return chosen._replace(is_mounted=all(mount_of(path, mounts) for path in used))
 
 
@@ -161,9 +164,11 @@ def _unused_warning(files: Files, point: str, directory: str, chosen: DataDirect
     return f"the volume at {point} is not used, because the data is in {chosen.path}. {advice}"
 
 
-def _unused_refusal(files: Files, point: str, directory: str, path: str) -> str:
+def _unused_refusal(files: Files, point: str, directory: str, exposed: dict[str, str]) -> str:
+    """`exposed` maps each directory that would be lost to the setting that names it."""
+    path = next(iter(exposed))
     if files.is_writable(directory):
-        advice = f"Set log.dirs to {directory}"
+        advice = f"Set {' and '.join(dict.fromkeys(exposed.values()))} to {directory}"
     else:
         advice = "Change the volume's owner, because this user cannot write to it"
     return (
@@ -187,14 +192,15 @@ def _require_no_hidden_claim(key: str, used: Sequence[str], mounts: Sequence[Mou
                 key,
                 f"{path} is not on the claim at {beneath.point}, because the image's own volume "
                 f"covers {DATA}. Kubernetes would delete the data whenever the container restarts. "
-                f"Mount the claim at {DATA} instead",
+                f"Mount the claim at {DATA} instead, with `subPath: data` if it already has a "
+                "directory of that name",
             )
 
 
 def _ephemeral_warnings(used: Sequence[str], mounts: Sequence[Mount]) -> list[str]:
     """Return a warning for each of a pod's directories in `used` that is not on a claim."""
     warnings = []
-    for path in dict.fromkeys(used):
+    for path in used:
         mount = mount_of(path, mounts)
         if mount is None or mount.is_anonymous:
             event = "the container restarts"
