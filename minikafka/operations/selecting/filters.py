@@ -50,6 +50,8 @@ _CONNECTIVE: Final = re.compile(r"\s*+(?:(and\b|&&)|or\b|\|\|)\s*+", re.IGNORECA
 _NUMBER: Final = re.compile(r"-?(?:0|[1-9][0-9]*+)(?:\.[0-9]++)?(?:[eE][-+]?[0-9]{1,9})?")
 _AFTER_DAY: Final = re.compile(r"(?<=-\d\d-\d\d)[T ](?=\d)")
 _CONDITIONS_MAX: Final = 20
+_ATTRIBUTES: Final = ("timestamp", "offset", "partition", "topic")
+"""A filter takes these for fields of the value, although the user may mean the record's own."""
 _USUAL_SECONDS: Final = (10**9, 4 * 10**9)
 """The years 2001 to 2096. Outside them, the unit that `_epoch_seconds` infers is doubtful."""
 _SECONDS_MAX: Final = 10**11
@@ -84,6 +86,12 @@ class Condition:
         self._instant = _instant(operand, has_day=self._has_day)
         if self._instant is not None:
             self._number, self._clue = self._instant, ""
+
+    @property
+    def ambiguous_path(self) -> Path | None:
+        """The compared field, if it is named like an attribute of every record."""
+        is_compared = self._comparison not in ("exists", "missing")
+        return self._path if is_compared and self._path.text in _ATTRIBUTES else None
 
     def holds(self, fields: Fields, parses_all: bool) -> bool:
         path, comparison = self._path, self._comparison
@@ -162,6 +170,10 @@ class Filter:
     def has_doubtful_unit(self) -> bool:
         """Whether a time was compared with a number whose size does not reveal its unit."""
         return any(each.has_doubtful_unit for group in self._alternatives for each in group)
+
+    @property
+    def ambiguous_paths(self) -> set[Path]:
+        return {p for group in self._alternatives for each in group if (p := each.ambiguous_path)}
 
     def accepts(self, fields: Fields, parses_all: bool) -> bool:
         for conditions in self._alternatives:

@@ -23,7 +23,8 @@ class Selection:
         self._filter = Filter(condition) if condition.strip() else None
         self._parses_all = parses_all
         self._too_large_count = self.unreadable_count = 0
-        self.has_read_fields = False
+        self.has_read_fields = self._has_sought = False
+        self._unseen = self._filter.ambiguous_paths if self._filter else set()
         self.is_narrowed = self._search is not None or self._filter is not None
 
     def includes(self, record: Record) -> bool:
@@ -36,7 +37,15 @@ class Selection:
         self.unreadable_count += fields.is_unreadable
         if not (self.has_read_fields or fields.is_unreadable):
             self.has_read_fields = fields.has_read_fields
+        if self._unseen and record.value is not None:
+            self._unseen = {each for each in self._unseen if not fields.at(each)}
+            self._has_sought = True
         return is_accepted
+
+    @property
+    def mistaken_names(self) -> list[str]:
+        """The record attributes, such as `offset`, that the filter compares and no value had."""
+        return sorted(each.text for each in self._unseen) if self._has_sought else []
 
     def omissions(self) -> list[str]:
         """Return sentences that explain why matching records may have been missed."""
@@ -50,6 +59,11 @@ class Selection:
                 "The filter compared a time with numbers whose unit it had to guess, so the result "
                 "may be wrong. Compare that field with a number instead."
             )
+        found += (
+            f"No examined value had a field named {name}, and a filter does not see the record's "
+            f"own {name}."
+            for name in self.mistaken_names
+        )
         if self._too_large_count:
             found.append(
                 "The filter could not be applied to the fields of some records, because they are "

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -132,6 +133,52 @@ def test_produce_warns_once_of_retention(cli, monkeypatch, configs, warning):
     lines = b'{"key": "k", "value": "v", "timestamp": %d}\n' % OLD_MS * 9
     errors = cli.run("produce", name, "--json", "--copy", stdin=lines).err
     assert (warning in errors, errors.count("\n")) == (True, bool(warning))
+
+
+KEYS = b"".join(b"%d:v\n" % number for number in range(30))
+
+
+def places(cli, topic):
+    return sorted(set(cli.run("consume", topic, "-e", "-f", r"%k@%p\n").out.split()))
+
+
+def export_for(cli, source_count, target_count, lines=KEYS):
+    """Fill a new topic, create a target, and return both names and the export."""
+    cli.run("topics", "create", source := f"copy{new_id()}", "-p", source_count)
+    cli.run("topics", "create", target := f"copy{new_id()}", "-p", target_count)
+    cli.run("produce", source, "-K:", stdin=lines)
+    return source, target, cli.run("consume", source, "-e", "--json").out.encode()
+
+
+@pytest.mark.parametrize(("source_count", "target_count"), [(2, 4), (3, 2), (4, 2), (3, 3), (3, 1)])
+def test_a_copy_splits_no_key(cli, source_count, target_count):
+    _, target, lines = export_for(cli, source_count, target_count)
+    copy = ("produce", target, "--json", "--copy")
+    if source_count % target_count:
+        refusal = cli.run(*copy, stdin=lines, code=1).err
+        assert ("remove the partition numbers" in refusal, places(cli, target)) == (True, [])
+        lines = re.sub(rb'"partition": [0-9]*, ', b"", lines)
+    cli.run(*copy, stdin=lines)
+    copied = places(cli, target)
+    cli.run("produce", target, "-K:", stdin=KEYS)
+    assert (len(copied), places(cli, target)) == (30, copied)
+
+
+def test_a_copy_may_keep_or_choose_its_partitions(cli):
+    source, target, lines = export_for(cli, 2, 3)
+    cli.run("produce", target, "--json", "--copy", "--keep-partitions", stdin=lines)
+    assert places(cli, target) == places(cli, source)
+    cli.run("produce", target, "--json", "--copy", "-p", 2, stdin=lines)
+    assert sum(each.endswith("@2") for each in places(cli, target)) == 30
+
+
+def test_a_copy_without_keys_or_a_known_source_is_not_refused(cli):
+    _, target, lines = export_for(cli, 2, 3, b"no key\n")
+    for unknown in (f"{target}-gone", "not a name"):
+        lines += json.dumps({"topic": unknown, "partition": 1, "key": "k"}).encode() + b"\n"
+    cli.run("produce", target, "--json", "--copy", stdin=lines)
+    assert "k@1" in places(cli, target)
+    assert f"{target}-gone" not in cli.run("topics", "list").out
 
 
 def test_dry_run_deletes_no_topic(cli, name):

@@ -3,10 +3,11 @@ names.
 """
 
 import json
+from pathlib import Path
 
 import pytest
 from harness.brokers.broker import RunningBroker
-from harness.tools.commands import Commands
+from harness.tools.commands import Commands, Done
 
 # The output of kcat 1.7.1 for a record with the headers a=1, n (null) and a=2, and non-UTF-8 bytes.
 KCAT = (
@@ -51,14 +52,60 @@ def test_copy_option_redirects_records_and_its_absence_is_refused(cli: Commands)
     assert sorted(shown.split()) == ["typed-from"] * 4 + ["typed-to"] * 2
 
 
-def test_bom_and_carriage_returns_are_sent_with_one_warning(cli: Commands) -> None:
+def test_unmarked_lines_and_other_delimiters_stay_exact_with_a_warning(cli: Commands) -> None:
     cli.run("topics", "create", "typed-editor", "-p", 1)
-    mark, line_ends = cli.run(
-        "produce", "typed-editor", stdin=b"\xef\xbb\xbfa\r\nb\r\n"
-    ).err.splitlines()
+    mark = cli.run("produce", "typed-editor", "-D", ";", stdin=b"\xef\xbb\xbfa\r;").err
+    (line_ends,) = cli.run("produce", "typed-editor", stdin=b"b\r\n").err.splitlines()
     assert ("byte-order mark" in mark, "(CR)" in line_ends) == (True, True)
     assert cli.run("produce", "typed-editor", "-D", r"\r\n", stdin=b"c\r\nd\re\r\n").err == ""
     assert cli.run("consume", "typed-editor", "-e").out == "\ufeffa\r\nb\r\nc\nd\re\n"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+def test_marked_lines_give_the_records_of_a_clean_file(cli: Commands, encoding: str) -> None:
+    cli.run("topics", "create", name := f"typed-{encoding}", "-p", 1)
+    row = "é,上"  # In UTF-16, the last character contains the byte of a line feed.
+    for words, line in (
+        (("-K,",), row),
+        (("-K,", "-D", r"\r\n"), row),
+        (("-f", r"%k,%s\n"), row),
+        (("--json",), '{"key": "é", "value": "上"}'),
+    ):
+        marked = f"\ufeff{line}\r\n{line}\r\n".encode(encoding)
+        assert cli.run("produce", name, *words, stdin=marked).err == ""
+    assert cli.run("consume", name, "-e", "-K,").out == f"{row}\n" * 8
+
+
+def test_binary_lines_that_start_like_utf16_need_json_or_a_file(
+    cli: Commands, tmp_path: Path
+) -> None:
+    cli.run("topics", "create", name := "typed-binary", "-p", 1)
+    refusal = cli.run("produce", name, stdin=b"\xff\xfe\x00\x00\n", code=1).err
+    assert ("line 1: the input starts like UTF-16" in refusal, "--json" in refusal) == (True, True)
+    cli.run("produce", name, "--json", stdin=b'{"value": {"base64": "//4AAA=="}}\n')
+    (path := tmp_path / "value").write_bytes(b"\xff\xfe\x00\x00")
+    cli.run("produce", name, path)
+    assert cli.run("consume", name, "-e").out == "\udcff\udcfe\0\0\n" * 2
+
+
+@pytest.mark.parametrize("field", ["timestamp", "offset", "partition", "topic"])
+def test_filter_on_an_attribute_that_no_value_has_fails(cli: Commands, field: str) -> None:
+    def consume(condition: str, code: int = 0) -> Done:
+        return cli.run("consume", name, "-e", "--filter", condition, code=code)
+
+    cli.run("topics", "create", name := f"typed-{field}", "-p", 1)
+    assert consume(f"{field} > 1").err == ""
+    cli.run("produce", name, stdin=b'{"a": 1}\n')
+    errors = consume(f"{field} > 1", code=1).err
+    assert all(each in errors for each in (f"a field named {field}", "with -o", "with -p"))
+    assert consume(f"value.{field} > 1").err == consume(f"{field} exists").err == ""
+    cli.run("produce", name, stdin=b'{"a": 2, "%s": 0}\n' % field.encode())
+    assert consume(f"a = 1 and {field} > 1") == (0, "", "")
+
+
+@pytest.mark.parametrize("words", ["-e", "-o e@1 -o 0", "-o e@1 -g g", "-o e@1 -o stored"])
+def test_scan_all_is_refused_where_it_cannot_apply(cli: Commands, words: str) -> None:
+    assert "--scan-all needs" in cli.run("consume", "t", "--scan-all", *words.split(), code=2).err
 
 
 def test_control_characters_in_names_are_escaped(cli: Commands) -> None:

@@ -12,10 +12,11 @@ from contextlib import contextmanager
 
 import pytest
 from harness.brokers.broker import PROJECT, new_id
-from harness.promises import shows
+from harness.promises import needs, shows
 from harness.tools.commands import Commands
 from harness.waiting import wait_until
 
+from minikafka.runtime.pipes import unread_bytes
 from minikafka_client import blocking
 
 GROUP = "minikafka consume {0} -g {0} -o beginning"
@@ -56,6 +57,10 @@ def write_batch(cli, name, values=VALUES):
 
 def output_of(values):
     return b"".join(each + b"\n" for each in values)
+
+
+def offsets(cli, name):
+    return [each["offset"] for each in cli.json("groups", "describe", name)[0]["offsets"]]
 
 
 def committed(cli, name):
@@ -132,9 +137,50 @@ def test_time_limit_that_cuts_a_record_is_a_failure(cli, name, way):
     assert (status, b"the output ends within it" in errors) == (1, True)
 
 
+@needs("Linux")
+@pytest.mark.parametrize(
+    ("way", "is_signalled"),
+    [(GROUP, True), (GROUP, False), (f"{GROUP} -e", False), (STORED, True)],
+)
+def test_the_records_that_a_reader_leaves_in_the_pipe_are_not_committed(
+    cli, name, way, is_signalled
+):
+    write_batch(cli, name, [b"a", b"b", b"c"])
+    with started(cli, way.format(name)) as process:
+        assert process.stdout.read(3) == b"a\nb"
+        if is_signalled:
+            process.terminate()
+        process.stdout.close()
+        assert process.wait() in (141, 143)
+        assert process.stderr.read() == b""
+    assert cli.run("consume", name, "-g", name, "-e").out == "b\nc\n"
+
+
+@needs("Linux")
+def test_a_periodic_commit_stays_before_the_pipe(cli, name):
+    write_batch(cli, name, [b"a", b"b", b"c"])
+    with started(cli, f"{GROUP.format(name)} -X auto.commit.interval.ms=50") as process:
+        process.stdout.read(2)
+        wait_until(lambda: offsets(cli, name) == [1])
+        process.stdout.read(2)
+        wait_until(lambda: offsets(cli, name) == [2])
+
+
+@needs("Linux")
+@pytest.mark.slow
+@pytest.mark.parametrize("end", ["", "-e"])
+def test_a_rebalance_repeats_nothing_that_a_live_pipe_holds(cli, name, end):
+    write_batch(cli, name, [b"a", b"b"])
+    line = f"{GROUP.format(name)} -X partition.assignment.strategy=range"
+    with started(cli, f"{line} {end}") as first:
+        wait_until(lambda: unread_bytes(first.stdout.fileno()) == 4)
+        assert cli.run(*line.split()[1:], "-e").out == ""
+        assert offsets(cli, name) == [2]
+
+
 @shows("Stopping a pipeline", "Use `-c`, or stop only `consume`.")
 @pytest.mark.parametrize("way", ["stop both", "stop only consume", "-c"])
-def test_stopping_both_sides_of_a_pipe_skips_its_records(cli, name, way):
+def test_a_reader_that_outlives_the_command_can_skip_the_pipe(cli, name, way):
     write_batch(cli, name, [b"a", b"b"])
     with started(cli, GROUP.format(name) + " -c 1" * (way == "-c")) as process:
         handled = process.stdout.read(2)

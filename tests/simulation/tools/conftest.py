@@ -26,7 +26,8 @@ class Reader:
             raise OSError(self.error, os.strerror(self.error))
         write()
 
-    def take(self, fd, data):
+    def take(self, fd, data, on_written):
+        on_written(len(data))
         self.numbers += map(int, bytes(data).splitlines())
 
 

@@ -49,12 +49,21 @@ class Matcher:
         return self._selection.includes(Record(*record[2:]))
 
     @property
-    def has_decoded_nothing(self) -> bool:
-        """Whether the filter needed the fields of some records, and could decode none of them."""
-        return self._selection.unreadable_count > 0 and not self._selection.has_read_fields
+    def has_failed(self) -> bool:
+        """Whether the filter needed the fields of some records and could decode none of them, or
+        compared something like `offset` that no value had.
+        """
+        selection = self._selection
+        has_decoded_nothing = selection.unreadable_count > 0 and not selection.has_read_fields
+        return has_decoded_nothing or bool(selection.mistaken_names)
 
     def report(self) -> None:
         lines = self._selection.omissions()
+        if names := self._selection.mistaken_names:
+            lines.append(
+                "select times and offsets with -o, partitions with -p, and topics by name; for a "
+                f"field that the values may lack, write value.{names[0]}"
+            )
         if count := self._selection.unreadable_count:
             lines.append(
                 f"the filter could not decode {counted(count, 'record')}; fields need JSON, "

@@ -47,6 +47,14 @@ class Range(NamedTuple):
     def has_start(self) -> bool:
         return (self.word, self.offset, self.from_ms) != (None, None, None)
 
+    @property
+    def selects_by_time(self) -> bool:
+        """Whether the read has an end time, and does not resume at an offset.
+
+        A read that resumes must stop at the first later record, or its next run would skip that.
+        """
+        return self.until_ms is not None and self.offset is None and self.word != STORED
+
 
 def parse_range(words: Iterable[str]) -> Range:
     """Combine all values of the `-o` option of `minikafka consume` into one start position and an

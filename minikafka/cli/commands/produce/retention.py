@@ -4,25 +4,9 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-import minikafka_client
-from minikafka.cli.connecting.client_configs import Arguments, admin_arguments
 from minikafka.server.settings.kinds import LONG, parse_list
-from minikafka_client import ClientError
 
 _DEFAULT_RETENTION_MS: Final = str(7 * 86_400_000)
-_TIMEOUT_MS: Final = 5_000
-
-
-async def topic_configs(bootstrap: str, arguments: Arguments, topic: str) -> dict[str, str | None]:
-    """Return a topic's configs, or none if that fails. A producer may lack DESCRIBE_CONFIGS."""
-    try:
-        # The SDK imports its admin client on first use, and most runs do not need it.
-        async with minikafka_client.Admin(bootstrap, **admin_arguments(arguments)) as admin:
-            kind = minikafka_client.ResourceType.TOPIC
-            found = await admin.describe_configs(kind, topic, timeout_ms=_TIMEOUT_MS)
-    except ClientError:
-        return {}
-    return {key: entry.value for key, entry in found.items()}
 
 
 class Retention:
