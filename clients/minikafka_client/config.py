@@ -8,6 +8,9 @@ from minikafka_client.observability.tracing import Tracer
 from minikafka_client.security.settings import Security, SecurityOptions
 
 _MAX_IDLE: Final = "connections_max_idle_ms"
+_API_TIMEOUT_MS: Final = 60_000
+_TRANSACTION_WAIT_S: Final = 75
+"""By default, a broker aborts a crashed producer's transaction after 60 to 70 seconds."""
 
 
 class ConnectionOptions(SecurityOptions, total=False):
@@ -71,7 +74,7 @@ class ClientConfig(NamedTuple):
     bootstrap: tuple[tuple[str, int], ...]
     client_id: str = "minikafka-client"
     request_timeout_ms: float = 30_000
-    api_timeout_ms: float = 60_000
+    api_timeout_ms: float = _API_TIMEOUT_MS
     connect_timeout_ms: float = 10_000
     close_timeout_ms: float = 5_000
     retry_backoff_ms: float = 100
@@ -110,6 +113,11 @@ class ClientConfig(NamedTuple):
     @property
     def api_timeout_s(self) -> float:
         return self.api_timeout_ms / 1000
+
+    @property
+    def transaction_wait_s(self) -> float:
+        """For how long an open transaction may block a read to the end."""
+        return _TRANSACTION_WAIT_S if self.api_timeout_ms == _API_TIMEOUT_MS else self.api_timeout_s
 
     @property
     def connect_timeout_s(self) -> float:

@@ -50,6 +50,6 @@ async def reads_uncommitted(consumer: ShareConsumer[bytes, bytes]) -> bool:
     return configs.get(ISOLATION) == "read_uncommitted"
 
 
-def api_timeout_s(consumer: ShareConsumer[bytes, bytes]) -> float:
+def transaction_wait_s(consumer: ShareConsumer[bytes, bytes]) -> float:
     """Return for how long an open transaction may block a read to the end."""
-    return consumer._open.cluster.config.api_timeout_s
+    return consumer._open.cluster.config.transaction_wait_s

@@ -48,8 +48,8 @@ class BlockedPartitions:
                 continue
             text = (
                 "{}-{} is blocked at offset {}: ".format(*job.record[:3])
-                + "the records after that one have reached the limit of max_pending records or "
-                "their memory limit, and " + (job.obstacle or "its handler is still running")
+                + "the records after that one have reached their memory limit or max_pending, and "
+                + (job.obstacle or "its handler is still running")
             )
             if job not in self._logged:
                 self._logged.add(job)

@@ -17,6 +17,10 @@ strictly in order.
 """
 
 _MAX_BYTES: Final = 8 << 20
+_MAX_UNFINISHED: Final = 1000
+"""The default limit. If finished records counted too, one key's bad records would pause the
+partition, and the lack of successes would then look like an outage.
+"""
 _JOB_OVERHEAD_BYTES: Final = 1000
 _AT_RISK: Final = 5
 
@@ -60,7 +64,11 @@ class PartitionWindow:
     """
 
     def __init__(
-        self, topic_partition: TopicPartition, order: Order, max_records: int, totals: PendingTotals
+        self,
+        topic_partition: TopicPartition,
+        order: Order,
+        max_records: int | None,
+        totals: PendingTotals,
     ) -> None:
         self.topic_partition = topic_partition
         self.jobs: deque[Job] = deque()
@@ -94,8 +102,9 @@ class PartitionWindow:
 
         The larger of the two fractions counts. At 1 or more, the partition should be paused.
         """
-        totals = self._totals
-        fill = max(len(self.jobs) / self._max_records, self._size_bytes / _MAX_BYTES)
+        totals, limit = self._totals, self._max_records
+        by_count = len(self.jobs) / limit if limit else self.unfinished_count / _MAX_UNFINISHED
+        fill = max(by_count, self._size_bytes / _MAX_BYTES)
         if not totals.is_tight:
             return fill
         return max(fill, 2 * self._memory_bytes * totals.partition_count / totals.limit_bytes)

@@ -42,11 +42,13 @@ class ShareConsumer[K = bytes, V = bytes](AsyncContext, AsyncIteration):
         start: Where the group starts in a partition that it has not read yet: `"earliest"`,
             `"latest"`, or a duration such as `"by_duration:PT1H"`. This sets the group's
             `share.auto.offset.reset` config for all members. By default the group's stored value
-            applies. If it has none, the consumer stores `"earliest"`.
+            applies. If it has none, the consumer stores `"earliest"`. With `"stored"`, it neither
+            checks nor stores the group's configs, even if they are unsafe.
         acknowledgement: With `"implicit"`, an `async for` loop accepts a record when it moves on to
             the next. With `"explicit"`, call `accept`, `release` or `reject` for every record.
-        max_records: The maximum number of records to acquire with one fetch. Records beyond 64 MiB
-            stay compressed until you read them, so `next_batch` may return fewer.
+        max_records: The maximum number of records to acquire with one fetch. A loop begins with
+            one, and each record that it yields adds one. Records beyond 64 MiB stay compressed
+            until you read them, so `next_batch` may return fewer.
         max_hold_ms: How long the lock of an unacknowledged record keeps being renewed. The limit
             starts again when your code receives the record. 0 disables renewal.
         acquire_mode: `"record_limit"` makes `max_records` a strict limit. `"batch_optimized"` lets
@@ -78,7 +80,7 @@ class ShareConsumer[K = bytes, V = bytes](AsyncContext, AsyncIteration):
         bootstrap: str | Iterable[str],
         *topics: str | Iterable[str],
         group: str = "",
-        start: Literal["earliest", "latest"] | str | None = None,
+        start: Literal["earliest", "latest", "stored"] | str | None = None,
         acknowledgement: Literal["implicit", "explicit"] = "implicit",
         max_records: int = 500,
         max_hold_ms: float = 300_000,
@@ -135,7 +137,9 @@ class ShareConsumer[K = bytes, V = bytes](AsyncContext, AsyncIteration):
             Timeout: The consumer could not start within `connect_timeout_ms`.
             AuthenticationError: The TLS handshake or SASL authentication failed.
             BrokerError: The broker is older than Kafka 4.1 (`UNSUPPORTED_VERSION`), or it refused
-                to read or set the group's config for the `start` option.
+                to store the `start` option or to replace an unsafe default of the group.
+            ConfigError: Storing `"earliest"` could run jobs that the group has skipped, so you must
+                choose `start`.
         """
         if self._runtime is None or self._runtime.cluster.closed:
             self._runtime = ShareRuntime(Cluster(self._config, self._metrics), self._settings)

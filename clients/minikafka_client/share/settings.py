@@ -14,6 +14,7 @@ automatically when it moves on to the next record.
 """
 ACQUIRE_MODES: Final = {"batch_optimized": 0, "record_limit": 1}
 """The protocol value of each acquire mode (KIP-1206)."""
+_STARTS: Final = (None, "earliest", "latest", "stored")
 
 
 class DeliveryPolicy(Protocol):
@@ -58,8 +59,10 @@ class ShareSettings:
         if not (group and isinstance(group, str)):
             raise ConfigError("a share consumer needs a group")
         start = self.start
-        if start not in (None, "earliest", "latest") and not str(start).startswith("by_duration:"):
-            raise ConfigError(f"start is {start!r}: use 'earliest', 'latest' or 'by_duration:PT1H'")
+        if start not in _STARTS and not str(start).startswith("by_duration:"):
+            raise ConfigError(
+                f"start is {start!r}: use 'earliest', 'latest', 'by_duration:PT1H' or 'stored'"
+            )
         at_least("max_records", self.max_records, 1)
         at_least("max_hold_ms", self.max_hold_ms, 0)
         at_least("fetch_max_wait_ms", self.fetch_max_wait_ms, 0)

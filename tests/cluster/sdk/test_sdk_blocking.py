@@ -179,6 +179,9 @@ def test_unreadable_records_raise_or_reach_the_hook(stage):
         records = iter(consumer)
         with pytest.raises(sdk.DeserializationError):
             list(records)
+        with pytest.raises(sdk.ConfigError, match="on_deserialization_error, or seek to offset 6"):
+            next(records)
+        consumer.seek(stage.partition, 6)
         assert next(records).offset == 6
     with stage.member(on_deserialization_error=skipped.append, **options) as consumer:
         assert [each.offset for each in islice(consumer, 9)] == [0, 1, 2, 3, 4, 6, 7, 8, 9]

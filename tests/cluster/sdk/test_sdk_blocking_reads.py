@@ -238,6 +238,7 @@ def test_poll_returns_and_commits_each_record_once_whatever_happens(shared_broke
                 records = consumer.poll(max_records=size)
             except DeserializationError as error:
                 records = [error.record]
+                consumer.seek((error.topic, error.partition), error.offset + 1)
             except KeyboardInterrupt:
                 records = []
             assert len(records) <= size

@@ -12,7 +12,7 @@ from property.sdk_programs.groups import Group, Reader
 from property.sdk_programs.inputs import TOPICS, deserialize
 from property.sdk_programs.program import ApplicationError
 
-from minikafka_client import ClientError, Closed, Consumer, DeserializationError, Timeout
+from minikafka_client import ClientError, Closed, Consumer, Timeout
 
 FEATURES = groups.FEATURES | {
     "assign": "The consumer chooses its partitions itself.",
@@ -78,7 +78,7 @@ class Member:
             options["on_revoked"] = lambda _: self._commit()
         if program.has("unreadable"):
             options["value_deserializer"] = deserialize
-            options["on_deserialization_error"] = program.pick(None, self._set_aside)
+            options["on_deserialization_error"] = self._set_aside
         topics = () if program.has("assign") else TOPICS
         self._consumer = Consumer(program.bootstrap, *topics, **options)
 
@@ -135,12 +135,8 @@ class Member:
         return len(self._have_returned) + 1 < len(self._have_read) == len(self._workers)
 
     async def _read(self, reader, name):
-        try:
-            if records := await reader.read(name):
-                self._have_read.add(name)
-        except DeserializationError as error:
-            self._inputs.finish(error.record.value)
-            return []
+        if records := await reader.read(name):
+            self._have_read.add(name)
         return records
 
     async def _handle(self, name, records):

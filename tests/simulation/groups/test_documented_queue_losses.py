@@ -88,7 +88,7 @@ async def restrict_the_group(world, *, has_configs):
 
 
 @shows(
-    "An SDK worker that cannot store",
+    "An SDK worker that may not describe",
     "Store `share.auto.offset.reset=earliest` and `share.isolation.level=read_committed` in the "
     "group.",
 )
@@ -110,7 +110,7 @@ async def test_a_worker_without_permission_for_configs_gets_the_brokers_defaults
     assert await work(world) == [b"aborted"] * (emulates and not has_configs)
 
 
-@shows("An SDK worker that cannot store", "Store `share.auto.offset.reset=earliest`")
+@shows("An SDK worker that may not describe", "Store `share.auto.offset.reset=earliest`")
 @pytest.mark.parametrize("configs", ["none", "by the operator", "by the worker"])
 @with_acls
 async def test_the_first_jobs_of_a_recreated_topic_need_the_groups_configs(world, configs):

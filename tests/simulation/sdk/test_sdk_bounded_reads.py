@@ -440,9 +440,8 @@ async def test_only_options_that_allow_no_record_cause_a_warning(world, logged):
     assert "start='earliest'" in await warning("t", start="latest", until={A: 1})
     assert "start='earliest'" in await warning("t", start="latest", group="g")
     assert not await warning("t", start="latest", group="g")
-    assert not await warning(
-        "t", until=datetime.fromtimestamp(WallClock().now_ms() / 1000 + 3, UTC)
-    )
+    soon = datetime.fromtimestamp(WallClock().now_ms() / 1000 + 3, UTC)
+    assert not await warning("t", start="latest", until=soon)
     assert "assign()" in await warning(start="earliest", until={A: 1})
     assert "names none" in await warning("t", start="earliest", until={("other", 0): 1})
 

@@ -14,7 +14,6 @@ from minikafka_client import (
     Admin,
     ClientError,
     Consumer,
-    DeserializationError,
     HandlerError,
     NewTopic,
     Producer,
@@ -186,19 +185,6 @@ async def test_an_unfinished_record_is_committed_by_reading_on(world, handle, wa
     else:
         await handle_in_a_loop(world, handle, is_explicit=way == "explicit offsets")
     assert await consume(world) == ([] if way == "auto commit" else [1, 2])
-
-
-@shows("Reading on after a `DeserializationError`", "Save `error.record`.")
-@simulated(1)
-async def test_only_the_error_has_an_unreadable_record(world):
-    await world.create([1])
-    await write(world, "unreadable", 1)
-    async with member(world) as consumer:
-        with pytest.raises(DeserializationError) as raised:
-            await consumer.poll()
-        assert [record.value async for record in consumer.records(2000)] == [1]
-    assert await consume(world, value_deserializer=bytes) == []
-    assert (raised.value.record.offset, raised.value.record.value) == (0, b"unreadable")
 
 
 @shows("Code for another Python client", "Check those differences, and write `^orders.*`.")

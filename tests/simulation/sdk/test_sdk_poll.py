@@ -128,6 +128,7 @@ async def test_a_list_ends_before_an_unreadable_record(world, has_hook):
             except DeserializationError as error:
                 assert not has_hook
                 skip(error)
+                consumer.seek((error.topic, error.partition), error.offset + 1)
             await consumer.commit()
             assert sum((await committed(consumer)).values()) == len(seen)
     assert sorted(seen, key=lambda number: number // 9) == ALL

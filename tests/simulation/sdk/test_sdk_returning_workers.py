@@ -54,8 +54,10 @@ async def test_a_worker_is_still_known_after_an_unreadable_record(world, method,
         await quitter
         with suppress(StopAsyncIteration):
             while True:
-                with suppress(DeserializationError):
+                try:
                     handled.append(await read(iterator))
+                except DeserializationError as error:
+                    consumer.seek(INPUT, error.offset + 1)
     assert sorted(handled) == [0, 1, 3]
 
 

@@ -37,9 +37,10 @@ async def test_unreadable_records_are_raised_in_order(world: World, in_batches: 
             seen += await asyncio.wait_for(read(consumer, in_batches), 30)
         except DeserializationError as error:
             seen.append((error.offset, error.record.value))
+            consumer.seek((error.topic, error.partition), error.offset + 1)
     assert seen == [1, 2, (2, b"x"), (3, b"y"), 5]
-    metrics = consumer.metrics()
-    assert (metrics["records-consumed-total"], metrics["assigned-partitions"]) == (5, 1)
+    metrics = consumer.metrics()  # Each seek fetches the later records again.
+    assert (metrics["records-consumed-total"], metrics["assigned-partitions"]) == (5 + 2 + 1, 1)
 
 
 @scenario()

@@ -1,4 +1,4 @@
-"""A worker stores safe configs where its group has none, and starts even if it cannot."""
+"""A worker stores safe configs where its group has none, and refuses to keep unsafe ones."""
 
 import asyncio
 import re
@@ -6,11 +6,13 @@ import re
 import pytest
 from harness.protocol.share_worker import SETTINGS
 from simulation.groups.test_documented_queue_losses import ACLS, count, work, write_aborted
+from simulation.replication.test_documented_losses import restart_with
 from simulation.sdk_world import intercept, simulated
 from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import controller, run
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.describe_configs import DescribeConfigsResponse
 from minikafka.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from minikafka_client import (
     Admin,
@@ -20,6 +22,8 @@ from minikafka_client import (
     ResourceType,
     ShareConsumer,
     ShareService,
+    Timeout,
+    TopicPartition,
 )
 from minikafka_client.admin.types import ConfigSource
 
@@ -90,35 +94,128 @@ async def test_a_choice_is_kept_even_if_it_is_the_brokers_default(world, chosen,
     assert await stored(world) == usual | chosen
 
 
+def fail_with(monkeypatch, kind, code, count=1000):
+    """Make the next `count` responses about configs fail. Return the failures that are left."""
+
+    async def fail(response):
+        (result,) = response.results if kind is DescribeConfigsResponse else response.responses
+        result.error_code = code
+
+    return intercept(monkeypatch, kind, *[fail] * count)
+
+
+def command_in(text):
+    return re.search("`minikafka (configs .*?)`", str(text))[1]
+
+
 @pytest.mark.parametrize("code", [ErrorCode.POLICY_VIOLATION, ErrorCode.REQUEST_TIMED_OUT])
 @pytest.mark.parametrize("connect_timeout_ms", [2000, 60_000])
 @simulated(1, SETTINGS)
-async def test_a_service_starts_within_five_seconds_if_configs_cannot_be_stored(
+async def test_a_service_starts_within_five_seconds_if_the_defaults_are_safe(
     world, monkeypatch, caplog, code, connect_timeout_ms
 ):
-    async def fail(response):
-        response.responses[0].error_code = code
-
     await fill(world)
-    intercept(monkeypatch, IncrementalAlterConfigsResponse, *[fail] * 1000)
+    await run(world, f"configs alter group g --set {RESET}=earliest")
+    left = fail_with(monkeypatch, IncrementalAlterConfigsResponse, code)
     now, jobs = asyncio.get_running_loop().time, []
     options = {"dead_letter_topic": None, "connect_timeout_ms": connect_timeout_ms}
     began = now()
     async with ShareService(jobs.append, world.bootstrap, "t", group="g", **options):
         assert now() - began < 5.5
         await until(lambda: jobs)
-    assert caplog.text.count("could not check or store its configs") == 1
+    assert len(left) < 1000
+    assert "may skip" not in caplog.text
+
+
+@pytest.mark.parametrize("kind", [DescribeConfigsResponse, IncrementalAlterConfigsResponse])
+@pytest.mark.parametrize("code", [ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.REQUEST_TIMED_OUT])
+@simulated(1, SETTINGS)
+async def test_a_transient_error_is_retried_until_the_deadline(world, monkeypatch, kind, code):
+    await fill(world)
+    left, now = fail_with(monkeypatch, kind, code), asyncio.get_running_loop().time
+    began = now()
+    with pytest.raises(Timeout, match=f"`minikafka configs alter group g --set {RESET}=earliest"):
+        await work(world)
+    assert 9.9 < now() - began < 11
+    asyncio.get_running_loop().call_later(7, left.clear)
+    assert await work(world) == [b"early"]
+
+
+@pytest.mark.parametrize(("emulates", "chosen"), [("false", []), ("true", [f"{RESET}=earliest"])])
+@simulated(1, SETTINGS | ACLS)
+async def test_the_command_in_the_refusal_lets_the_worker_start(world, emulates, chosen):
+    await restart_with(world, {"minikafka.emulate.kafka": emulates})
+    await fill(world)
+    for config in chosen:  # Then only the isolation level is unsafe.
+        await run(world, f"configs alter group g --set {config}")
+    await run(world, f"{ALLOW} --operation DescribeConfigs")
+    with pytest.raises(AuthorizationError, match="start='stored'") as raised:
+        await work(world)
+    await run(world, f"{ALLOW} --operation AlterConfigs")
+    assert await run(world, command_in(raised.value)) == []
+    assert await stored(world) == {RESET: "earliest", ISOLATION: "read_committed"}
+    assert await work(world) == [b"early"]
 
 
 @simulated(1, SETTINGS | ACLS)
 async def test_the_command_in_the_warning_stores_the_configs(world, caplog):
     await world.create([1])
-    await run(world, f"{ALLOW} --operation DescribeConfigs")
-    async with ShareConsumer(world.bootstrap, "t", group="g"):
-        assert await stored(world) == {}
+    await run(world, ALLOW)
+    await work(world)
     await run(world, f"{ALLOW} --operation AlterConfigs")
-    assert await run(world, re.search("`minikafka (configs .*?)`", caplog.text)[1]) == []
+    assert await run(world, command_in(caplog.text)) == []
     assert await stored(world) == {RESET: "earliest", ISOLATION: "read_committed"}
+
+
+@simulated(1, SETTINGS)
+async def test_a_stored_start_neither_reads_nor_stores_configs(world, monkeypatch):
+    await fill(world)
+    left = fail_with(monkeypatch, DescribeConfigsResponse, ErrorCode.REQUEST_TIMED_OUT)
+    assert (await work(world, start="stored"), len(left)) == ([], 1000)
+    left.clear()
+    assert await stored(world) == {}
+
+
+async def join_without_fetching(world):
+    """Leave the group without a start offset, as Kafka does in a partition that stays quiet."""
+    async with ShareConsumer(world.bootstrap, "t", group="g", start="stored") as worker:
+        await until(lambda: worker.assignment)
+
+
+@pytest.mark.parametrize("way", ["command", "latest", "earliest"])
+@simulated(1, SETTINGS)
+async def test_a_group_that_began_at_the_end_replays_nothing_unasked(world, way):
+    await fill(world)
+    await join_without_fetching(world)
+    with pytest.raises(ConfigError, match=r"no start offset in t-0: .* start='latest'") as raised:
+        await work(world)
+    assert await stored(world) == {}
+    if way == "command":
+        await run(world, command_in(raised.value))
+    jobs = await work(world, start=None if way == "command" else way)
+    assert jobs == [b"early"] * (way == "earliest")
+
+
+@pytest.mark.parametrize("has_expired", [False, True])
+@simulated(1, SETTINGS)
+async def test_an_empty_partition_without_a_start_offset_refuses_nobody(world, has_expired):
+    await (fill(world) if has_expired else world.create([1]))
+    async with Admin(world.bootstrap) as admin:
+        await admin.delete_records({TopicPartition("t", 0): 3 * has_expired})
+    await join_without_fetching(world)
+    await work(world)
+    assert (await stored(world))[RESET] == "earliest"
+
+
+@simulated(1, SETTINGS)
+async def test_a_worker_is_not_refused_because_another_has_just_joined(world, monkeypatch):
+    async def start_another(_):
+        await run(world, f"configs alter group g --set {RESET}=earliest")
+        await join_without_fetching(world)
+
+    await fill(world)
+    intercept(monkeypatch, DescribeConfigsResponse, start_another)
+    assert await work(world) == [b"early"]
 
 
 @simulated(1, SETTINGS | ACLS)

@@ -25,7 +25,7 @@ async def test_graceful_stops_lose_no_job_silently(world, caplog, drain):
     handled, before = set(), None
     while len(handled) != before:
         before = len(handled)
-        async with worker_of(world) as worker:
+        async with worker_of(world, acquire_mode="batch_optimized") as worker:
             async for job in worker.records(4000):
                 handled.add(job[1:3])
                 if len(handled) == before + 3:
@@ -41,7 +41,7 @@ async def test_warning_names_only_unread_records_that_were_redelivered(world, ca
     await world.create(records=5)
     await world.admin.alter_configs(ResourceType.GROUP, world.name, LIMIT_2)
     for expected in set(), {(0, 2), (0, 3), (0, 4)}:
-        async with worker_of(world) as worker:
+        async with worker_of(world, acquire_mode="batch_optimized") as worker:
             worker.accept(await anext(worker.records()))
             await getattr(worker, ending)()
         assert named_in(caplog.text) == expected
