@@ -46,6 +46,8 @@ class ErrorQueue:
             error,
             exc_info=_traceback_to_log(error),
         )
+        if isinstance(error, GeneratorExit):  # It would close the task that makes a thread's reads.
+            error = ClientError(f"{what} has raised GeneratorExit")
         self._stop(error)
 
     def cancelled(self, task_name: str) -> None:

@@ -1,9 +1,10 @@
-"""A deserializer's GeneratorExit is an error of its record, and hangs no blocking read."""
+"""A deserializer's GeneratorExit becomes an error, and hangs no blocking read."""
 
 import pytest
 from harness.sdk.blocking_clients import Stage
 
-from minikafka_client import ConfigError, DeserializationError
+from minikafka_client import ClientError, ConfigError, DeserializationError
+from minikafka_client.serialization.interfaces import Deserializer
 
 READS = {
     "records": lambda consumer: [next(iter(consumer))],
@@ -30,3 +31,20 @@ def test_the_record_stays_until_a_seek_skips_it(shared_broker, read):
             read(consumer)
         consumer.seek(stage.partition, 1)
         assert [record.value for record in read(consumer)] == [1]
+
+
+def test_an_exit_from_the_preparation_stops_the_consumer(shared_broker):
+    class Exits(Deserializer):
+        async def prepare(self, payloads, context):
+            raise GeneratorExit
+
+        def deserialize(self, data, context):
+            return data
+
+    stage = Stage(shared_broker.bootstrap)
+    stage.fill(1)
+    with (
+        stage.member(value_deserializer=Exits()) as consumer,
+        pytest.raises(ClientError, match="has raised GeneratorExit"),
+    ):
+        consumer.poll()

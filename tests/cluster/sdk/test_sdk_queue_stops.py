@@ -16,7 +16,7 @@ def print(*words, printed=[]):
     builtins.print(*words)
     printed.append(words)
     time.sleep(0.02)
-    if len(printed) == 3:
+    if len(printed) == 4:
         signal.raise_signal(signal.SIGTERM)
 """
 
@@ -26,8 +26,8 @@ def test_loop_of_the_guide_finishes_its_acquired_jobs_after_sigterm(shared_broke
     (program,) = (each.text for each in blocks("client/queues.md") if each.file_name == "adder.py")
     program = program.replace("localhost:9092", stage.bootstrap)
     program = program.replace("amounts", stage.topic).replace("adders", stage.topic)
-    for _ in range(2):
-        stage.fill(30)
+    stage.fill(30)
+    for acquired in range(7), range(7, 14):  # The first fetches acquire one, two and four jobs.
         done = subprocess.run(
             [sys.executable, "-c", SLOW_AND_STOPPED + program],
             capture_output=True,
@@ -35,12 +35,14 @@ def test_loop_of_the_guide_finishes_its_acquired_jobs_after_sigterm(shared_broke
             timeout=60,
             check=True,
         )
-        assert done.stdout.splitlines() == [f"adding {number}" for number in range(30)]
+        assert done.stdout.splitlines() == [f"adding {number}" for number in acquired]
 
 
 def test_blocking_consumer_names_the_unread_jobs_unless_it_drains(shared_broker, caplog):
     def work(*, drain):
-        with ShareConsumer(stage.bootstrap, stage.topic, group=stage.topic, start="earliest") as c:
+        # In this mode, even a loop's first fetch acquires the whole batch.
+        options = {"group": stage.topic, "start": "earliest", "acquire_mode": "batch_optimized"}
+        with ShareConsumer(stage.bootstrap, stage.topic, **options) as c:
             return [c.stop(drain=drain) or job.offset for job in c]
 
     stage = Stage(shared_broker.bootstrap)

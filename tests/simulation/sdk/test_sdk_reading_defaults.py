@@ -67,7 +67,7 @@ async def open_transaction(world):
         ({"until": {FIRST: 1}}, None, False),
         ({}, -1, False),
         ({}, None, True),
-        ({}, 20, True),
+        ({"start": "latest"}, 20, True),
         ({"group": "g", "start": "latest"}, None, True),
         ({"group": "g", "auto_offset_reset": "latest"}, None, True),
     ],

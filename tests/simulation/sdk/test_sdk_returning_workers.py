@@ -7,7 +7,7 @@ import pytest
 from simulation.sdk.test_sdk_commit_races import INPUT, member, write
 from simulation.sdk_world import simulated
 
-from minikafka_client import Consumer, DeserializationError, Producer
+from minikafka_client import ConfigError, Consumer, DeserializationError, Producer
 
 VALUES = [b"%d" % number for number in range(12)]
 
@@ -55,9 +55,10 @@ async def test_a_worker_is_still_known_after_an_unreadable_record(world, method,
         with suppress(StopAsyncIteration):
             while True:
                 try:
-                    handled.append(await read(iterator))
-                except DeserializationError as error:
-                    consumer.seek(INPUT, error.offset + 1)
+                    with suppress(DeserializationError):
+                        handled.append(await read(iterator))
+                except ConfigError:  # An earlier seek would also skip the quitter's record.
+                    consumer.seek(("t", 0), 3)
     assert sorted(handled) == [0, 1, 3]
 
 

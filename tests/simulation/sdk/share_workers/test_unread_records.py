@@ -22,6 +22,7 @@ def named_in(text):
 @on_one_node
 async def test_graceful_stops_lose_no_job_silently(world, caplog, drain):
     await world.create(partitions=6, records=10)
+    await world.admin.alter_configs(ResourceType.GROUP, world.name, LIMIT_2)
     handled, before = set(), None
     while len(handled) != before:
         before = len(handled)
