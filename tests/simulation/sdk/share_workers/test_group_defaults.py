@@ -196,6 +196,14 @@ async def test_a_group_that_began_at_the_end_replays_nothing_unasked(world, way)
     assert jobs == [b"early"] * (way == "earliest")
 
 
+@simulated(1, SETTINGS | {"offsets.topic.replication.factor": "3"})
+async def test_the_start_is_not_chosen_blindly_while_the_group_has_no_coordinator(world):
+    await world.create([1])
+    with pytest.raises(Timeout, match=r"COORDINATOR_NOT_AVAILABLE.*configs alter group g"):
+        await work(world)
+    assert await stored(world) == {}
+
+
 @pytest.mark.parametrize("has_expired", [False, True])
 @simulated(1, SETTINGS)
 async def test_an_empty_partition_without_a_start_offset_refuses_nobody(world, has_expired):
