@@ -396,7 +396,7 @@ async def test_member_that_awaits_its_topic_has_joined(world, reader, line):
     assert await stop_after(world, line, 15) is None
 
 
-@pytest.mark.parametrize("line", ["-g g", "--share g"])
+@pytest.mark.parametrize("line", ["-g g", "--share g -o beginning"])
 @simulated(1, {"offsets.topic.replication.factor": "3"})
 async def test_time_limit_fails_if_the_group_has_no_coordinator(world, reader, line):
     await fill(world, numbers=[0])
