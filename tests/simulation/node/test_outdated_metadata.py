@@ -4,6 +4,7 @@ import asyncio
 import errno
 import re
 import shlex
+from itertools import count
 
 import pytest
 from simulation.node.test_descriptor_shortage import start
@@ -70,6 +71,7 @@ def test_each_start_is_refused_until_the_current_metadata_is_back(settings, endi
         for _ in range(2):
             await start(node)
             assert REFUSAL in str(node.failure)
+            assert f"at offset {int(node.copy_files()[FILE])}," in str(node.failure)
             assert "recovery.md#a-corrupt-metadata-log" in str(node.failure)
             assert all_files(node) == before
         put_metadata(node, current)
@@ -208,6 +210,56 @@ def test_a_damaged_log_is_left_to_recovery():
         assert await write(node) == 1
 
     run(scenario, {})
+
+
+def test_a_corrupt_length_is_reported_as_corruption():
+    async def scenario(node):
+        await start(node)
+        await write(node)
+        await stop(node)
+        (path,) = segments(node)
+        content = bytearray(node.copy_files()[path])
+        content[9] ^= 0x40  # The first batch now seems to extend past the end of the file.
+        node.disk.mount().replace(path, bytes(content))
+        await start(node)
+        assert "corrupt at byte 0" in str(node.failure)
+
+    run(scenario, {})
+
+
+def test_an_older_copy_with_an_incomplete_batch_is_refused():
+    async def scenario(node):
+        await outdate(node)
+        (path,), disk = segments(node), node.disk.mount()
+        disk.replace(path, disk.read_bytes(path)[:-5])
+        await start(node)
+        assert REFUSAL in str(node.failure)
+
+    run(scenario, {})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "settings",
+    [{}, LAYOUTS["two and separate"] | DYNAMIC | SNAPSHOTS | {"minikafka.emulate.kafka": "true"}],
+    ids=["plain", "unflushed"],
+)
+def test_a_power_failure_at_any_operation_of_a_restart_is_no_evidence(settings):
+    async def scenario(node):
+        await start(node)
+        await write(node)
+        node.disk.loss = "mixed"
+        for operation in count(1):
+            node.crash(power=False)
+            node.disk.crash_at(operation, power=True, moment="after")
+            await start(node)
+            if node.is_serving:
+                assert operation > 20
+                return
+            await start(node)
+            assert node.is_serving, node.failure
+
+    run(scenario, settings)
 
 
 @pytest.mark.parametrize("topology", ["3", "1+3"])

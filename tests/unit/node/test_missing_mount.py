@@ -6,6 +6,8 @@ import pytest
 from harness.brokers.broker import free_port
 from unit.node.test_creation_default import ID, SETTING
 
+from minikafka.cli.commands.up.supervisor import Supervisor
+from minikafka.cli.main import main
 from minikafka.doctor.node_examination import NodeStart, examine_node
 from minikafka.server.node.command import _load
 from minikafka.server.node.command_line import parse_command_line
@@ -43,6 +45,8 @@ def tables(tmp_path, monkeypatch):
         ("UUID=1 /disks auto nofail", ["/disks/a"], None),
         ("UUID=1 / ext4\nUUID=2 none swap\nUUID=3 swap swap", [], None),
         ("none /disks tmpfs defaults", [], None),
+        ("UUID=1 /disks swap sw\nUUID=2 /disks/a ignore", [], None),
+        ("UUID=1 /disks/a ext4 noauto", [], "/disks/a"),
         ("#UUID=1 /disks/a ext4\n # /disks ext4", [], None),
         ("UUID=1 /disks/a/my ext4\nUUID=2 /disks/a/my\\040data/logs ext4", [], None),
         ("/disks/a\n\n\0", [], None),
@@ -113,3 +117,20 @@ async def test_the_doctor_names_the_mount_point(tables, tmp_path, mounted, setti
     report = await examine_node(NodeStart(str(file), cluster_id=ID), None, {})
     named = [each.subjects for each in report.findings if each.code == "mount-missing"]
     assert named == ([] if mounted or setting else [("/disks",)])
+
+
+@pytest.mark.parametrize("remedy", ["mount", "--dev", f"--override {SETTING}=true"])
+def test_up_creates_no_cluster_below_it(tables, tmp_path, monkeypatch, capsys, remedy):
+    monkeypatch.setattr(Supervisor, "run", lambda self, parent: 0)
+    fstab = f"UUID=1 {(disk := tmp_path / 'disk')} ext4"
+    up = ["up", "--brokers", "1", "--port", "0", "--data", f"{disk}/cluster"]
+    tables(fstab)
+    assert main(up) == 1
+    assert f"lists the mount point {disk}," in capsys.readouterr().err
+    assert not disk.exists()
+    if remedy == "mount":
+        tables(fstab, disk)
+    assert main(up + remedy.removeprefix("mount").split()) == 0
+    assert (disk / "cluster/broker-1/meta.properties").exists()
+    tables(fstab)
+    assert main(up) == 0

@@ -21,7 +21,7 @@ from minikafka.server.node.formatting.lost_metadata import partition_names
 from minikafka.server.raft_runtime.storage import METADATA_REMEDY, is_sole_voter
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
     from minikafka.runtime.disk import Disk
     from minikafka.server.metadata.image import MetadataImage
@@ -55,22 +55,25 @@ def outdated_metadata(
     """
     if not is_sole_voter(settings) or len(stored.voters) > 1 or stored.is_damaged:
         return None
-    newer = [each for each in settings.log_dirs if _is_newer(settings, disk, each, stored)]
+    newer = dict(_newer_directories(settings, disk, stored.end_offset))
     if not newer:
         return None
     override = shlex.join(["rm", *(f"{path}/{BROKER_EPOCH_FILE}" for path in newer)])
     return (
-        f"the metadata log in {settings.metadata_directory} ends before this node's last start, so "
-        f"it is older than the data in {', '.join(newer)}. With it, the node would apply an "
-        "outdated retention, and drop new records as duplicates",
+        f"the metadata log in {settings.metadata_directory} ends before this node's last start at "
+        f"offset {max(newer.values())}, so it is older than the data in {', '.join(newer)}. With "
+        "it, the node would apply an outdated retention, and drop new records as duplicates",
         f"{METADATA_REMEDY} Only if you accept those losses, run `{override}` and start the node.",
     )
 
 
-def _is_newer(settings: BrokerSettings, disk: Disk, path: str, stored: StoredMetadata) -> bool:
-    with suppress(OSError, ValueError):  # Opening the directory finds a disk that has failed.
-        if int(disk.read_bytes(f"{path}/{BROKER_EPOCH_FILE}")) >= stored.end_offset:
+def _newer_directories(settings: BrokerSettings, disk: Disk, end: int) -> Iterator[tuple[str, int]]:
+    """Yield each log directory that has data and an epoch of at least `end`, with that epoch."""
+    for path in settings.log_dirs:
+        with suppress(OSError, ValueError):  # Opening the directory finds a disk that has failed.
+            epoch = int(disk.read_bytes(f"{path}/{BROKER_EPOCH_FILE}"))
             # After a power failure, a journal may hold the only trace of a partition.
-            has_journal = any(map(is_journal, disk.listdir(path)))
-            return has_journal or bool(partition_names(disk, path, settings))
-    return False
+            if epoch >= end and (
+                any(map(is_journal, disk.listdir(path))) or partition_names(disk, path, settings)
+            ):
+                yield path, epoch

@@ -12,6 +12,7 @@ from minikafka.server.settings.environment.mounts import (
 )
 
 FSTAB: Final = "/etc/fstab"
+_NO_DISKS: Final = ("tmpfs", "ramfs", "swap", "ignore")
 
 
 def missing_mount_point(directory: str) -> str | None:
@@ -41,10 +42,10 @@ def describe_missing_mount(point: str) -> tuple[str, str]:
 
 
 def _mount_points(table: str) -> list[str]:
-    """Return the mount points in an fstab(5), except for `/` and the file systems in memory."""
+    """Return the mount points of the disks in an fstab(5), except for `/`."""
     points = []
     for line in table.split("\n"):
         match line.split():
-            case [device, point, kind, *_] if device[0] != "#" and kind not in ("tmpfs", "ramfs"):
+            case [device, point, kind, *_] if device[0] != "#" and kind not in _NO_DISKS:
                 points.append(point.replace(r"\040", " ").replace(r"\011", "\t").rstrip("/"))
     return [each for each in points if each.startswith("/")]
