@@ -13,8 +13,10 @@ from harness.sdk.sdk_topics import committed_values, new_topic
 
 from minikafka.protocol.apis import ApiKey
 from minikafka_client import (
+    Admin,
     ConfigError,
     Consumer,
+    NewTopic,
     Producer,
     ProducerFenced,
     Timeout,
@@ -289,3 +291,39 @@ async def test_offsets_of_a_former_member_are_refused(stage: Stage, producer: Pr
             await late
         await stage.write(producer, b"a", consumer=successor)
     assert await stage.committed() == [b"a"]
+
+
+async def copy_next(stage: Stage, producer: Producer, consumer: Consumer) -> None:
+    (record,) = await consumer.poll(max_records=1, timeout_ms=30_000)
+    await stage.write(producer, record.value, consumer=consumer)
+
+
+async def test_a_start_before_the_groups_offset_aborts(stage: Stage, producer: Producer) -> None:
+    source = await stage.source(b"a", b"b", b"c", b"d")
+    bootstrap = stage.broker.bootstrap
+    async with Consumer(bootstrap, group=stage.topic, start="earliest") as consumer:
+        consumer.assign([source])
+        await consumer.position(source)
+        async with Admin(bootstrap) as admin:
+            await admin.alter_group_offsets(stage.topic, {source: 2})
+        with pytest.raises(TransactionAborted, match="before the committed offset"):
+            await copy_next(stage, producer, consumer)
+        await copy_next(stage, producer, consumer)
+        await copy_next(stage, producer, consumer)
+    assert await stage.committed() == [b"c", b"d"]
+
+
+async def test_a_recreated_topics_old_offset_aborts_nothing(
+    stage: Stage, producer: Producer
+) -> None:
+    source = await stage.source(b"a")
+    bootstrap = stage.broker.bootstrap
+    async with stage.consumer(source) as consumer, Admin(bootstrap) as admin:
+        await copy_next(stage, producer, consumer)
+        await admin.delete_topic(source.topic)
+        await admin.create_topic(NewTopic(source.topic, 1))
+        async with Producer(bootstrap) as writer:
+            await writer.send_many(source.topic, [b"b", b"c"])
+        await copy_next(stage, producer, consumer)
+        await copy_next(stage, producer, consumer)
+    assert await stage.committed() == [b"a", b"b", b"c"]

@@ -11,8 +11,9 @@ from simulation.sdk.test_sdk_transaction_owners import producing
 from simulation.sdk_world import simulated
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.offset_commit import OffsetCommitResponse
 from minikafka.protocol.messages.offset_fetch import OffsetFetchResponse
-from minikafka_client import Admin, TransactionAborted
+from minikafka_client import Admin, NotConnected, Timeout, TransactionAborted
 from minikafka_client.cluster import Cluster
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -133,3 +134,25 @@ async def test_an_old_offset_that_has_expired_is_confirmed_too(world):
             await copy(consumer, producer)
         await copy(consumer, producer)
     assert await world.stored() == [b"3"]
+
+
+@simulated(1)
+async def test_a_commit_without_a_response_costs_one_abort(world, monkeypatch):
+    """The consumer cannot tell that commit from one which an isolated node has never stored."""
+
+    async def lose_commit_responses(cluster, *args, **options):
+        if isinstance(response := await ask(cluster, *args, **options), OffsetCommitResponse):
+            raise NotConnected("the response is lost")
+        return response
+
+    await write(world, *VALUES)
+    ask = Cluster.ask
+    monkeypatch.setattr(Cluster, "ask", lose_commit_responses)
+    async with producing(world) as producer, member(world) as consumer:
+        await consumer.poll(max_records=1)
+        with pytest.raises(Timeout):
+            await consumer.commit(timeout_ms=1000)
+        with pytest.raises(TransactionAborted, match="before the committed offset"):
+            await copy(consumer, producer)
+        await copy(consumer, producer)
+    assert await world.stored() == [b"1"]

@@ -13,8 +13,9 @@ KIND = {"type": "string", "logicalType": "uuid"}
 ID = UUID(int=0xABCDEF << 100)
 
 
-def order(kind):
-    return {"type": "record", "name": "Order", "fields": [{"name": "id", "type": kind}]}
+def order(kind, **attributes):
+    field = {"name": "id", "type": kind, **attributes}
+    return {"type": "record", "name": "Order", "fields": [field]}
 
 
 @pytest.mark.parametrize("text", ["order-17", "", str(ID)[:-1]])
@@ -37,3 +38,18 @@ async def test_each_spelling_of_a_uuid_is_written_as_given(registry, kind, given
     data = await write(AvroSerializer(registry, order(kind), validate=validate), {"id": given})
     assert data.endswith(str(given).encode())
     assert fastavro.schemaless_reader(BytesIO(data[5:]), order(kind)) == {"id": ID}
+
+
+@pytest.mark.parametrize("kind", [KIND, [KIND, "null"]], ids=["plain", "nullable"])
+async def test_a_default_must_be_a_uuid_too(registry, kind):
+    with pytest.raises(ValueError, match=r"Order\.id: '' is not a UUID"):
+        await write(AvroSerializer(registry, order(kind, default="")), {})
+    data = await write(AvroSerializer(registry, order(kind, default=str(ID))), {})
+    assert data.endswith(str(ID).encode())
+
+
+async def test_a_programs_own_use_of_fastavro_still_refuses_other_text(registry):
+    schema, value = order(KIND), {"id": "order-17"}
+    await write(AvroSerializer(registry, schema, validate=False), value)
+    with pytest.raises(ValueError, match="badly formed"):
+        fastavro.schemaless_writer(BytesIO(), schema, value)
