@@ -88,7 +88,7 @@ class QuorumState:
         flushed_offset: The offset up to which the log is on disk.
         is_controller: False on a node that is only a broker, even if it is still in the voter set.
         can_write: False while a full disk keeps the node from voting and storing records.
-        lost_position: The (epoch, end offset) that the log had reached before it was damaged.
+        lost_position: The (epoch, end offset) that the log had reached before it lost records.
         addresses: Where the other nodes can be reached.
     """
 
