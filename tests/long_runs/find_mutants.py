@@ -20,6 +20,7 @@ from mutants import (
     combined_mutants,
     expiry_mutants,
     journal_mutants,
+    outdated_node_mutants,
     queue_mutants,
     replica_mutants,
     transaction_mutants,
@@ -39,6 +40,7 @@ FAMILIES = {
     | careless_mutants.MUTANTS
     | expiry_mutants.MUTANTS
     | journal_mutants.MUTANTS
+    | outdated_node_mutants.MUTANTS
     | replica_mutants.MUTANTS,
 }
 MUTANTS = {

@@ -116,7 +116,10 @@ class SimCluster:
         self.partitions.settings = parameters.settings
         self.unclean_shutdowns.at_risk = self.partitions.put_at_risk
         self.unclean_shutdowns.is_flushed = self.partitions.is_flushed
-        MetadataChangeChecker(self.metadata, self.partitions, self.unclean_shutdowns, self.findings)
+        self.changes = MetadataChangeChecker(
+            self.metadata, self.partitions, self.unclean_shutdowns, self.findings
+        )
+        self.changes.on_needless_wait = loop.interrupt
         self.bootstrap = ",".join(
             node.address for plan, node in zip(plans, made, strict=True) if plan.is_broker
         )

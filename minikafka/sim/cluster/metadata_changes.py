@@ -3,8 +3,11 @@
 A replica that joins an ISR must have all committed records. When a broker registers after an
 unclean shutdown, it must leave the eligible leader replicas (ELR). Leaders must come from the ISR
 or the ELR, unless the topic allows unclean elections, or all members of both had an unclean
-shutdown.
+shutdown. Only a broker whose files are outdated, or whose last start was interrupted, may lose its
+role as the last known leader.
 """
+
+from collections.abc import Callable
 
 from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.types import TopicPartition
@@ -18,12 +21,16 @@ from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 
 ONLINE = "no offline replica joins an ISR"
 LEAVES_THE_ELR = "a broker leaves the ELR after an unclean shutdown"
+STAYS_LAST_LEADER = "a broker that has kept its files stays the last known leader"
 _FROM_THE_ISR = "leaders come from the ISR"
 
 
 class MetadataChangeChecker:
     """A checker of leader elections and ISR changes, which compares the state of partitions and
     brokers before and after each committed metadata batch.
+
+    `on_needless_wait` is called if a partition waits for an operator's election because an
+    interrupted start has looked like a restore. The run cannot recover from that by itself.
     """
 
     def __init__(
@@ -38,6 +45,9 @@ class MetadataChangeChecker:
         self._findings = findings
         self._partitions: dict[TopicPartition, PartitionImage] = {}
         self._fenced: dict[int, tuple[int, bool, bool]] = {}
+        self._has_served: set[tuple[int, int]] = set()  # (broker id, broker epoch)
+        self._passed_over: set[TopicPartition] = set()
+        self.on_needless_wait: Callable[[], None] = lambda: None
         metadata.after.append(self._replayed)
 
     def _replayed(self, image: MetadataImage, delta: MetadataDelta) -> None:
@@ -52,6 +62,7 @@ class MetadataChangeChecker:
                 self._partitions[topic_partition] = after
                 if before is not None and before is not after:
                     self._changed(image, topic_partition, before, after)
+                    self._check_last_leader(image, topic_partition, before, after)
         for broker_id in sorted(delta.changed_brokers):
             self._broker_changed(image, broker_id)
 
@@ -62,6 +73,8 @@ class MetadataChangeChecker:
         now = (broker.epoch, broker.fenced, broker.in_controlled_shutdown)
         before = self._fenced.get(broker_id)
         self._fenced[broker_id] = now
+        if not broker.fenced:
+            self._has_served.add((broker_id, broker.epoch))
         if before is None or before[1] != now[1]:
             self._findings.log_event(f"broker {broker_id} is {'fenced' if now[1] else 'unfenced'}")
         if before is None:
@@ -120,6 +133,26 @@ class MetadataChangeChecker:
             reach("eligible leader replica elected")
         if after.leader not in (*before.isr, *before.elr) and not reported:
             self._elected_from_outside(image, name, before, after)
+
+    def _check_last_leader(
+        self,
+        image: MetadataImage,
+        name: TopicPartition,
+        before: PartitionImage,
+        after: PartitionImage,
+    ) -> None:
+        if after.isr or after.last_known_elr:
+            self._passed_over.discard(name)
+            return
+        last = next(iter(before.last_known_elr), before.leader)
+        if last in image.brokers and (epoch := self._fenced[last][0]) != image.brokers[last].epoch:
+            if (last, epoch) not in self._has_served:
+                self._passed_over.add(name)
+            elif last not in self._partition_checker.emptied:
+                self._findings.violate(STAYS_LAST_LEADER, f"broker {last} has lost {name}")
+        if name in self._passed_over and not after.elr:
+            self._findings.log_event(f"{name[0]}-{name[1]} waits for an unclean election")
+            self.on_needless_wait()
 
     def _joined(self, image: MetadataImage, name: TopicPartition, members: set[int]) -> None:
         key = (image.topics[name[0]].topic_id, name[1])

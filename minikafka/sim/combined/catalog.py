@@ -24,6 +24,7 @@ from minikafka.sim.combined import (
     needed_replicas,
     neighbours,
     operations,
+    outdated_nodes,
     readers,
     redeployments,
     restored_cluster,
@@ -250,6 +251,8 @@ PARTS: Final = {
     "long sessions": PartSpec(0.4, settings={"broker.session.timeout.ms": 3_500}, needs=(PEERS,)),
     "failed restart": PartSpec(0.12, failed_restart.FailedRestart, needs=(PEERS,)),
     neighbours.PART: PartSpec(0.1),
+    outdated_nodes.RESTORED: PartSpec(0.2, needs=(PEERS,)),
+    outdated_nodes.EMPTIED: PartSpec(0.4, needs=(QUORUM,)),
     "dynamic voters": PartSpec(0.6),
     "no pre-votes": PartSpec(0.1, lambda _: from_kafka.NoPreVotes(), needs=(QUORUM,)),
     "escaped cluster id": PartSpec(0.1, from_kafka.EscapedClusterId),
@@ -448,6 +451,9 @@ EXCLUSIONS: Final = {
     ],
     "dynamic voters that have moved together find each other only through pre-votes": [
         Exclusion(("move nodes", "swap addresses"), given=("no pre-votes", "dynamic voters"))
+    ],
+    "empty disks do not count as dynamic voters": [
+        Exclusion((outdated_nodes.EMPTIED,), given=("dynamic voters",))
     ],
     "a transactional id that has expired gets a new producer id": [
         Exclusion(("raw transactions",), given=("producers expire",))

@@ -47,7 +47,7 @@ _RETRY_COUNT: Final = 3
 
 
 class Safeguards(Part):
-    """The last part of a run. It does nothing unless the run has the part `PART`."""
+    """A late part of a run. It does nothing unless the run has the part `PART`."""
 
     def __init__(self, world: World) -> None:
         self._world = world

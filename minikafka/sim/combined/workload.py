@@ -33,6 +33,7 @@ from minikafka.sim.combined import (
     leader_changes,
     lost_jobs,
     operations,
+    outdated_nodes,
     probes,
     redeployments,
     returned_files,
@@ -55,6 +56,7 @@ BRANCHES: Final = (
     *probes.BRANCHES,
     *careless.BRANCHES,
     *operations.BRANCHES,
+    *outdated_nodes.BRANCHES,
     *failed_restart.BRANCHES,
     *file_actions.BRANCHES,
     *journal_faults.BRANCHES,
@@ -228,6 +230,7 @@ def _make_parts(names: set[str], cluster: SimCluster) -> list[Part]:
         Neighbours(world),
         leader_changes.LeaderChanges(world),
         safeguards.Safeguards(world),
+        outdated_nodes.OutdatedNodes(world),
     )
     return [world, *drawn, redeployments.ListenerChoice(world), probes.Probes(world), *checks]
 

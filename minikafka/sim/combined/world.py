@@ -106,7 +106,7 @@ class World(Part):
                 format_data_directory(cluster.nodes[node_id], node_id, path)
         cluster.fault_injector.reboots_after_failure = False
         cluster.unclean_shutdowns.at_risk = self._end_if_records_are_at_risk
-        cluster.partitions.on_loss = self._end_early
+        cluster.partitions.on_loss = cluster.changes.on_needless_wait = self._end_early
         cluster.metadata.after.append(lambda image, _: self._end_if_last_leader_is_empty(image))
         # The ledger is meaningless after a violation, and waiting for the time limits is slow.
         cluster.findings.on_violation = self.loop.interrupt

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import os
 from pathlib import Path
 from uuid import UUID
 
@@ -14,7 +15,14 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.directories.partition_directories import create_partition_directory
 from minikafka.server.log.errors import LogDirectoryError, UnusableNameError
-from minikafka.server.log.formats.checkpoints import MetaProperties, decode_offsets
+from minikafka.server.log.formats.checkpoints import (
+    CLEAN_SHUTDOWN,
+    FLUSHED_SHUTDOWN,
+    MetaProperties,
+    decode_offsets,
+    encode_clean_shutdown,
+    encode_flushed_shutdown,
+)
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.disk import SimDisk
 
@@ -483,3 +491,29 @@ async def test_flush_that_fails_during_the_shutdown_counts(
     again = LogDirectory.open(directory.disk, "/d", node_id=1)
     assert not again.was_clean
     assert again.checkpoints.offsets_of(("t", 0)).recovery_point <= 3
+
+
+@pytest.mark.parametrize("is_corrupt", [False, True])
+async def test_new_epoch_keeps_the_ends_and_times_of_markers(
+    tmp_path: Path, is_corrupt: bool
+) -> None:
+    formatted(tmp_path)
+    clean, flushed = tmp_path / CLEAN_SHUTDOWN, tmp_path / FLUSHED_SHUTDOWN
+    clean.write_bytes(encode_clean_shutdown(7))
+    flushed.write_bytes(b"?" if is_corrupt else encode_flushed_shutdown(7, {("seg", 0): 30}))
+    for path in clean, flushed:
+        os.utime(path, (1000, 1000))
+    directory = opened(tmp_path)
+    directory.renew_markers(9)
+    await directory.close(clean=False)
+    assert clean.read_bytes() == encode_clean_shutdown(9)
+    renewed = b"?" if is_corrupt else encode_flushed_shutdown(9, {("seg", 0): 30})
+    assert flushed.read_bytes() == renewed
+    assert clean.stat().st_mtime == flushed.stat().st_mtime == 1000
+
+    directory = opened(tmp_path)
+    directory.scan(0)
+    directory.renew_markers(11)
+    await directory.close(clean=False)
+    assert not clean.exists()
+    assert not flushed.exists()
