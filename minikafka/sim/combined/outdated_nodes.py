@@ -17,6 +17,7 @@ from minikafka.sim.cluster.parameters import pick
 from minikafka.sim.cluster.watcher import quorum_of
 from minikafka.sim.combined.file_actions import Files, copy_directories, restore, stopped
 from minikafka.sim.combined.ledger import ID_HEADER
+from minikafka.sim.combined.storage_faults import PLENTY_BYTES, leave_free
 from minikafka.sim.combined.world import World
 from minikafka.sim.node import LOG_DIR
 from minikafka.sim.runner import Part
@@ -83,7 +84,10 @@ class OutdatedNodes(Part):
         }
         if self._random() < 0.5:
             await self._crash(emptied, formatted)
-            await asyncio.sleep(pick(self._random, (0.0, 4.0, 4.0)))  # The leader may resign.
+            # With a full disk, the survivor still responds, but cannot be the first to be elected.
+            leave_free(self._nodes[survivor], pick(self._random, (0, 0, PLENTY_BYTES)))
+            await asyncio.sleep(4)
+            world.loop.call_later(3, leave_free, self._nodes[survivor], PLENTY_BYTES)
             await self._start(emptied)
         else:
             await self._crash(voters, formatted)

@@ -6,7 +6,8 @@ import pytest
 from simulation.quorum.test_lost_disks import replace_disk
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
-from simulation.tools.test_unclean_elections import write
+from simulation.tools.test_moving_replicas import run
+from simulation.tools.test_unclean_elections import partition, write
 
 from minikafka.channel.channel import Channel
 from minikafka.server.raft_core.quorum_state import QuorumState
@@ -78,6 +79,9 @@ async def test_full_disks_only_delay_the_recovery(world, is_survivor_full):
     for node in full:
         leave_free(node, PLENTY_BYTES)
     assert await topics_once_serving(emptied) == ["t"]
+    if partition(world).leader < 0:  # A leader with a full disk has stepped aside.
+        assert await run(world, "partitions elect t --unclean") == []
+    await until(lambda: len(partition(world).isr) == 3)
     assert await world.stored() == [b"kept"]
 
 

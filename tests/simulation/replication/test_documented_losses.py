@@ -296,12 +296,7 @@ def election_of_the_guide():
 async def test_a_restored_node_that_starts_last_wins_without_the_election(world, has_election):
     *intact, restored = world.nodes
     await begin(world)
-    restored.stop()
-    await restored.down.wait()
-    backup = restored.copy_files()
-    restored.start()
-    await until(lambda: restored.is_serving)
-    await until_in_sync(world)
+    backup = restored.copy_files()  # The copy of a running node looks like a crash.
     await write(world, NEW)
     await asyncio.sleep(1)
     for node in world.nodes:
