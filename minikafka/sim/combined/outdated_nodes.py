@@ -94,6 +94,7 @@ class OutdatedNodes(Part):
             late_count = len(emptied) - len(voters) // 2
             await self._start([survivor, *emptied[late_count:]])
             await self._start(emptied[:late_count])
+        await asyncio.sleep(1)  # A node that is only a controller serves before it has caught up.
         for node_id, node in self._nodes.items():
             quorum = quorum_of(node.broker) if node.broker else None
             has_topic = quorum is not None and _WHERE.topic in quorum.image.topics

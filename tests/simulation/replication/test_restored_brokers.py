@@ -97,7 +97,8 @@ async def test_outdated_leader_is_passed_over_until_the_election(
     (remedy,) = (await advice(world)).values()
     assert "restored or emptied" in remedy
     assert command_in(remedy) == "partitions elect t:0 --unclean"
-    assert (election := logged_command(caplog)) == "partitions elect --unclean"
+    election = logged_command(caplog)
+    assert election == "partitions elect --unclean"
 
     refusals = await run(world, election)
     assert bool(refusals) == (replicas[0] == 1)
