@@ -452,6 +452,10 @@ EXCLUSIONS: Final = {
     "dynamic voters that have moved together find each other only through pre-votes": [
         Exclusion(("move nodes", "swap addresses"), given=("no pre-votes", "dynamic voters"))
     ],
+    "a quorum that has shrunk cannot wait for a restored voter": [
+        Exclusion((outdated_nodes.RESTORED,), given=(fault,))
+        for fault in ("change voters", "drop controller role")
+    ],
     "empty disks do not count as dynamic voters": [
         Exclusion((outdated_nodes.EMPTIED,), given=("dynamic voters",))
     ],

@@ -94,13 +94,20 @@ class OutdatedNodes(Part):
             late_count = len(emptied) - len(voters) // 2
             await self._start([survivor, *emptied[late_count:]])
             await self._start(emptied[:late_count])
-        await asyncio.sleep(1)  # A node that is only a controller serves before it has caught up.
-        for node_id, node in self._nodes.items():
-            quorum = quorum_of(node.broker) if node.broker else None
-            has_topic = quorum is not None and _WHERE.topic in quorum.image.topics
-            world.findings.require(has_topic, ONE_CLUSTER, f"node {node_id}: {node.failure}")
+        await world.cluster.until(RECOVERY_TIMEOUT_S, self._describe_outsiders)
         world.findings.reach("empty voters rejoined")
         await self._require_records(sorted(replicas, key=emptied.__contains__))
+
+    def _describe_outsiders(self) -> str:
+        """Check the metadata of the nodes that have joined a quorum, and name the others."""
+        outsiders = []
+        for node_id, node in self._nodes.items():
+            quorum = quorum_of(node.broker) if node.broker else None
+            if quorum is None or not quorum.has_joined.is_set():
+                outsiders.append(node_id)
+            elif _WHERE.topic not in quorum.image.topics:
+                self._world.findings.violate(ONE_CLUSTER, f"node {node_id} lacks the topic")
+        return f"nodes {outsiders} have not joined the quorum" if outsiders else ""
 
     async def _create(self, replicas: list[int]) -> None:
         async with Admin(self._world.cluster.bootstrap) as admin:
