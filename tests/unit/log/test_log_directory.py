@@ -14,6 +14,7 @@ from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.directories.partition_directories import create_partition_directory
+from minikafka.server.log.directories.shutdown_markers import renew_markers
 from minikafka.server.log.errors import LogDirectoryError, UnusableNameError
 from minikafka.server.log.formats.checkpoints import (
     CLEAN_SHUTDOWN,
@@ -504,7 +505,7 @@ async def test_new_epoch_keeps_the_ends_and_times_of_markers(
     for path in clean, flushed:
         os.utime(path, (1000, 1000))
     directory = opened(tmp_path)
-    directory.renew_markers(9)
+    renew_markers(directory, 9)
     await directory.close(clean=False)
     assert clean.read_bytes() == encode_clean_shutdown(9)
     renewed = b"?" if is_corrupt else encode_flushed_shutdown(9, {("seg", 0): 30})
@@ -513,7 +514,7 @@ async def test_new_epoch_keeps_the_ends_and_times_of_markers(
 
     directory = opened(tmp_path)
     directory.scan(0)
-    directory.renew_markers(11)
+    renew_markers(directory, 11)
     await directory.close(clean=False)
     assert not clean.exists()
     assert not flushed.exists()
