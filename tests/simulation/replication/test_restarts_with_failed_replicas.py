@@ -270,7 +270,10 @@ def test_flush_that_fails_after_its_replica_has_failed_makes_the_shutdown_unclea
 
 @pytest.mark.parametrize("has_crashed", [False, True])
 def test_outdated_file_has_no_effect(monkeypatch, has_crashed):
-    """Kafka and earlier releases leave the file in place, and a backup can bring it back."""
+    """Kafka and earlier releases leave the file in place, and a backup can bring it back.
+
+    After a crash, its old epoch makes the broker look restored.
+    """
 
     async def scenario(world, victim, *others):
         node = world.nodes[victim]
@@ -283,6 +286,7 @@ def test_outdated_file_has_no_effect(monkeypatch, has_crashed):
         if has_crashed:
             node.crash(power=False)
             halve(world, victim)
+            world.cluster.partitions.emptied[victim] = world.cluster.metadata.broker_epoch(victim)
         else:
             await world.stop(victim)
         node.disk.mount().replace_atomically_now(FILE, outdated)
