@@ -5,6 +5,8 @@ that is when the node grows fastest. The thread samples every 5 s, and up to 20 
 below the threshold. It also reads the limit again every 10 s, because a container can be resized.
 The budgets keep their size until a restart.
 
+The control group's own figure would be useless, because the page cache fills any limit.
+
 See docs/design/requests.md#the-memory-limit.
 """
 
