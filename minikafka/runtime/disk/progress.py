@@ -4,6 +4,8 @@ A system call does not report its progress, so two other signs are used. One is 
 to the same directory can be flushed. That write may itself be queued behind the backlog, so on
 Linux it also counts if the block device is constantly busy and keeps completing writes.
 
+A sync(2) that waits for another file system is thus no stall, although it delays later checkpoints.
+
 See docs/design/disks.md#stalled-disks.
 """
 

@@ -10,6 +10,9 @@ The node tries all of the leader's addresses, and counts no failure, because a c
 would interrupt its heartbeats. Its metadata stays old while a name lookup hangs, or while all those
 addresses are wrong, because it does not search the bootstrap servers for this purpose.
 
+The node still checks the leader's history. If the leader's log is trimmed, it loads a snapshot in
+memory. It writes snapshots again only when it has stored the batches.
+
 See docs/design/disks.md#a-full-metadata-log.
 """
 
