@@ -3,6 +3,9 @@
 Each change is first announced in `__consumer_offsets`, then applied through the `Persister`, and
 finally confirmed. See `coordinators/group/share/partition_states.py`. Changes to the same group run
 one at a time (docs/design/coordinators.md#initializing-share-state).
+
+If a deletion fails, its announcement remains until a retry, or until the group consumes the topic
+again, which keeps the remaining states.
 """
 
 from __future__ import annotations

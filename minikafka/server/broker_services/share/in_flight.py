@@ -11,7 +11,9 @@ Kafka keeps one entry per record once the states in a batch differ, which would 
 every record. tests/property/test_share_partition_model.py checks the ranges against that simpler
 design.
 
-See docs/design/coordinators.md#in-flight-records.
+A million records of 100 B cost 2.3 CPU-seconds (`bench.coordinators --only queue` on a 2 GHz Xeon).
+Markers and gaps among records are delivered, as in Kafka, because archiving them would split the
+ranges at every transaction.
 """
 
 from __future__ import annotations
