@@ -1,4 +1,8 @@
-"""What a case needs from the object that gives the service its records and observes it."""
+"""What a case needs from the object that gives the service its records and observes it.
+
+A consumer that forwards records to a producer could not replace the producer's feed, because its
+commits end outages early, and its retries cause duplicates.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
