@@ -1,6 +1,6 @@
 """Tests that a broker closes its files and sockets itself, without the garbage collector.
 
-See docs/design/platforms.md#releasing-resources.
+See docs/design/platforms.md#invariants.
 """
 
 import sys
