@@ -2,6 +2,9 @@
 
 Controller listeners are spared, so that the quorum survives a mistake and can commit its
 correction. A list can have hundreds of thousands of entries, so the work runs in time slices.
+
+A login that spans the change cannot escape: PLAIN looks its user up again at the end, and a
+handshake that checked a certificate with older lists is dropped.
 """
 
 import logging

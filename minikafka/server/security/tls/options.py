@@ -3,6 +3,9 @@
 Such an option is an error if a listener or connection depends on it, because ignoring it could let
 in clients that Kafka refuses. Otherwise, `security.unused` only warns about it.
 
+Java's built-in algorithms, such as `PKIX`, are accepted, because OpenSSL lets in the same peers.
+JVM options are recognized by prefixes such as `jdk.tls.`, so unknown ones are rejected too.
+
 See docs/design/security.md#unsupported-options.
 """
 
