@@ -25,7 +25,8 @@ class Connections(TypedDict, total=False):
 
     Attributes:
         peers: The other end of the connections: a node id, "clients", or a list of these.
-        client: Select only the client connections that use this client id.
+        client: Select only the client connections that use this client id. With TLS, the fault
+            misses a connection's first request, from which the test kit learns the id.
         direction: "in" for the data that the node receives, "out" for the data that it sends, or
             "both".
     """
@@ -166,6 +167,8 @@ class Faults:
         """Simulate a network partition: stop all traffic on a node's connections without closing
         them.
 
+        A client can still complete a TCP handshake with the node.
+
         Args:
             node: The node id, or None for all nodes.
             **which: Selects the connections. `peers` is a node id, "clients" or a list of these,
@@ -240,7 +243,7 @@ class Faults:
         """Make writes to a node's partition logs fail with ENOSPC.
 
         Producers receive KAFKA_STORAGE_ERROR, and consumers can still read. The metadata log is not
-        affected.
+        affected. The node keeps its leaderships, unlike one whose disk is really full.
 
         Args:
             node: The node id, or None for all nodes.
@@ -256,6 +259,9 @@ class Faults:
 
     def disk_slow(self, node: int | None = None, *, latency: Duration) -> Fault:
         """Make every append to a node's partition logs block the broker for a while.
+
+        The node sends its clients away only if `config` sets `minikafka.disk.stall.timeout.ms`, and
+        the latency exceeds both that time and the broker session timeout.
 
         Args:
             node: The node id, or None for all nodes.
