@@ -11,14 +11,15 @@ reads `.pyc` files without searching would save only 7 % of a start's instructio
 
 Four groups of modules each saved 10 to 13 % of those instructions on CPython 3.11: the handlers,
 the group coordinator, the message classes and the package `crc32c`. Code that a single node without
-ACLs does not need at startup counts as one more group. To measure a group, import it in
-`server/node/main.py`, and start a node on an empty directory under `valgrind --tool=cachegrind
---cache-sim=no`. Lazy imports also save 93 % of the CPU time of `minikafka --help`, and 37 % of
-importing pytest with the plugin.
+ACLs does not need at startup counts as one more group, because no part of it saves a tenth by
+itself. To measure a group, import it in `server/node/main.py`, and start a node on an empty
+directory under `valgrind --tool=cachegrind --cache-sim=no`. Lazy imports also save 93 % of the CPU
+time of `minikafka --help`, and 37 % of importing pytest with the plugin.
 
-Simulated brokers and the test kit's make no copy. A replaced extension module is loaded through
-`/dev/fd`, which is tested only on Linux, and still needs its package's shared libraries. A forked
-child that closes these descriptors cannot perform late imports.
+Simulated brokers and the test kit's make no copy. The first batch that needs a codec waits briefly
+for its import. A replaced extension module is loaded through `/dev/fd`, which is tested only on
+Linux, and still needs its package's shared libraries. A forked child that closes these descriptors
+cannot perform late imports.
 
 See docs/design/platforms.md#upgrading-a-running-process.
 """

@@ -3,8 +3,9 @@
 Controller listeners are spared, so that a node's user can be created again after a mistake. So is
 the connection that has asked for the deletion, so that an administrator can replace its own user.
 
-Each such record counts, even if the user exists again when the broker catches up. A snapshot has no
-such records, so there, a user counts as deleted if it has kept none of its credentials.
+Each metadata record that removes a last credential counts, even if the user exists again when the
+broker catches up. A snapshot has no such records, so there, a user counts as deleted if it has kept
+none of its credentials.
 """
 
 from minikafka.server.metadata.delta import MetadataDelta

@@ -2,7 +2,8 @@
 
 The fetch acquires records only when it can respond with them immediately. While less than
 `min_bytes` is available it only measures the data, and it acquires nothing for a client that has
-disconnected.
+disconnected. Unlike an ordinary fetch, it measures all its partitions with records again at each
+retry, because other members' acquisitions change their sizes.
 """
 
 from __future__ import annotations

@@ -5,9 +5,9 @@ Instead, each change starts a *pass*, in which the purgatory retries the waiting
 another, until one of them finds that nothing is left. A fetch that takes nothing for a reason of
 its own, such as its `min.bytes`, does not end the pass.
 
-Each change therefore retries all fetches that are short of their `min.bytes`. Otherwise, a job
-costs 1.2 ms of CPU time with 2 members, and 1.3 to 1.4 ms with 200 (`bench --only workers` on a
-2 GHz Xeon).
+Each change therefore retries all fetches that are short of their `min.bytes`. Without such fetches,
+a job costs 1.2 ms of CPU time with 2 members, and 1.3 to 1.4 ms with 200 (`bench --only workers` on
+a 2 GHz Xeon).
 """
 
 from __future__ import annotations

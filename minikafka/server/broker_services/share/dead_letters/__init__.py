@@ -6,6 +6,6 @@ ask for copies.
 
 A temporary failure is retried without limit. Kafka 4.4 gives up after five attempts, which lets the
 group continue, but loses failed records during an outage, when they are hardest to reconstruct. A
-permanent failure is retried only for a while, because a typo in a group config would otherwise stop
-a group that continues in Kafka.
+permanent failure is retried only while the rest of the log fits into the window of in-flight
+records. A typo in a group config would otherwise stop a group that continues in Kafka.
 """
