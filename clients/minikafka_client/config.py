@@ -8,9 +8,6 @@ from minikafka_client.observability.tracing import Tracer
 from minikafka_client.security.settings import Security, SecurityOptions
 
 _MAX_IDLE: Final = "connections_max_idle_ms"
-_API_TIMEOUT_MS: Final = 60_000
-_TRANSACTION_WAIT_S: Final = 75
-"""By default, a broker aborts a crashed producer's transaction after 60 to 70 seconds."""
 
 
 class ConnectionOptions(SecurityOptions, total=False):
@@ -74,7 +71,7 @@ class ClientConfig(NamedTuple):
     bootstrap: tuple[tuple[str, int], ...]
     client_id: str = "minikafka-client"
     request_timeout_ms: float = 30_000
-    api_timeout_ms: float = _API_TIMEOUT_MS
+    api_timeout_ms: float = 60_000
     connect_timeout_ms: float = 10_000
     close_timeout_ms: float = 5_000
     retry_backoff_ms: float = 100
@@ -88,6 +85,10 @@ class ClientConfig(NamedTuple):
     connections_max_idle_ms: float | None = 540_000
     socket_keepalive_enable: bool = True
     to_controllers: bool = False
+    transaction_wait_s: float = 75
+    """For how long an open transaction may block a read to the end, unless `api_timeout_ms` is
+    given. By default, a broker aborts a crashed producer's transaction after 60 to 70 seconds.
+    """
 
     @classmethod
     def of(cls, bootstrap: str | Iterable[str], options: Mapping[str, Any]) -> ClientConfig:
@@ -104,6 +105,8 @@ class ClientConfig(NamedTuple):
             )
         security = Security.of(cast("SecurityOptions", options))
         others = {k: v for k, v in options.items() if k not in SecurityOptions.__annotations__}
+        if "api_timeout_ms" in options:
+            others["transaction_wait_s"] = options["api_timeout_ms"] / 1000
         return cls(parse_bootstrap(bootstrap), security=security, **others)
 
     @property
@@ -113,11 +116,6 @@ class ClientConfig(NamedTuple):
     @property
     def api_timeout_s(self) -> float:
         return self.api_timeout_ms / 1000
-
-    @property
-    def transaction_wait_s(self) -> float:
-        """For how long an open transaction may block a read to the end."""
-        return _TRANSACTION_WAIT_S if self.api_timeout_ms == _API_TIMEOUT_MS else self.api_timeout_s
 
     @property
     def connect_timeout_s(self) -> float:

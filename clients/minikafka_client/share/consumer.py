@@ -43,7 +43,7 @@ class ShareConsumer[K = bytes, V = bytes](AsyncContext, AsyncIteration):
             `"latest"`, or a duration such as `"by_duration:PT1H"`. This sets the group's
             `share.auto.offset.reset` config for all members. By default the group's stored value
             applies. If it has none, the consumer stores `"earliest"`. With `"stored"`, it neither
-            checks nor stores the group's configs, even if they are unsafe.
+            checks nor stores the group's start and isolation level, even if they are unsafe.
         acknowledgement: With `"implicit"`, an `async for` loop accepts a record when it moves on to
             the next. With `"explicit"`, call `accept`, `release` or `reject` for every record.
         max_records: The maximum number of records to acquire with one fetch. A loop begins with

@@ -90,7 +90,7 @@ async def test_a_read_to_the_end_outlasts_a_crashed_transaction(world):
         assert loop.time() - began > 62
 
 
-@pytest.mark.parametrize(("options", "limit_s"), [({}, 75), ({"api_timeout_ms": 50_000}, 50)])
+@pytest.mark.parametrize(("options", "limit_s"), [({}, 75), ({"api_timeout_ms": 60_000}, 60)])
 @simulated(3)
 async def test_a_read_gives_up_after_75_seconds_or_its_own_limit(world, options, limit_s):
     now = asyncio.get_running_loop().time

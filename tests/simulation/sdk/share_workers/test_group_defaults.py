@@ -13,6 +13,9 @@ from simulation.tools.test_moving_replicas import controller, run
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_configs import DescribeConfigsResponse
+from minikafka.protocol.messages.describe_share_group_offsets import (
+    DescribeShareGroupOffsetsResponse,
+)
 from minikafka.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from minikafka_client import (
     Admin,
@@ -197,11 +200,62 @@ async def test_a_group_that_began_at_the_end_replays_nothing_unasked(world, way)
 
 
 @simulated(1, SETTINGS | {"offsets.topic.replication.factor": "3"})
-async def test_the_start_is_not_chosen_blindly_while_the_group_has_no_coordinator(world):
+async def test_a_worker_starts_on_a_cluster_that_has_too_few_brokers_for_groups(world):
     await world.create([1])
+    async with ShareConsumer(world.bootstrap, "t", group="g"):
+        assert (await stored(world))[RESET] == "earliest"
+
+
+@simulated(1, SETTINGS)
+async def test_the_start_is_not_chosen_blindly_while_the_group_has_no_coordinator(
+    world, monkeypatch
+):
+    async def fail(response):
+        response.groups[0].error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE
+
+    await fill(world)
+    await join_without_fetching(world)
+    intercept(monkeypatch, DescribeShareGroupOffsetsResponse, *[fail] * 1000)
     with pytest.raises(Timeout, match=r"COORDINATOR_NOT_AVAILABLE.*configs alter group g"):
         await work(world)
     assert await stored(world) == {}
+
+
+@simulated(1, SETTINGS)
+async def test_a_start_that_is_chosen_during_the_check_is_kept(world, monkeypatch):
+    async def choose(_):
+        await run(world, f"configs alter group g --set {RESET}=latest")
+
+    await fill(world)
+    await join_without_fetching(world)
+    intercept(monkeypatch, DescribeShareGroupOffsetsResponse, choose)
+    assert await work(world) == []
+    assert await stored(world) == {RESET: "latest", ISOLATION: "read_committed"}
+
+
+@simulated(1, SETTINGS)
+async def test_a_worker_is_not_refused_because_its_broker_sees_the_configs_late(world, monkeypatch):
+    async def hide(response):
+        for config in response.results[0].configs:
+            if config.name == RESET:
+                config.value, config.config_source = "latest", ConfigSource.DEFAULT_CONFIG
+
+    await fill(world)
+    await run(world, f"configs alter group g --set {RESET}=earliest")
+    await join_without_fetching(world)
+    intercept(monkeypatch, DescribeConfigsResponse, *[hide] * 10)
+    assert await work(world) == [b"early"]
+
+
+@simulated(3, SETTINGS)
+async def test_many_workers_start_at_once_on_a_new_queue(world):
+    async def work_after(delay_s):
+        await asyncio.sleep(delay_s)
+        return await work(world)
+
+    await fill(world, [1, 2, 3], [2, 3, 1], [3, 1, 2])
+    done = await asyncio.gather(*(work_after(n / 50) for n in range(8)))
+    assert [job for jobs in done for job in jobs] == [b"early"] * 3
 
 
 @pytest.mark.parametrize("has_expired", [False, True])
