@@ -1,7 +1,7 @@
 """A test's clients are the SDK's blocking clients, and the same objects work in async code."""
 
 import asyncio
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, nullcontext, suppress
 
 import pytest
 from testing.foreign_clients import PATIENCE_S
@@ -10,6 +10,7 @@ from testing.projects import Project
 from minikafka.testing import WaitTimeout, connect
 from minikafka_client import (
     Admin,
+    BrokerError,
     Consumer,
     Producer,
     RecordsLost,
@@ -171,6 +172,21 @@ async def test_a_loss_fails_only_the_task_or_thread_that_has_flushed_it(one):
             with pytest.raises(RecordsLost):
                 await asyncio.create_task(request)
         await p.flush()
+
+
+@pytest.mark.parametrize("fate", ["discarded", "held", "awaited"])
+async def test_an_async_test_must_examine_its_handles_as_with_the_sdk(one, fate):
+    async with connect(Producer, one.bootstrap, linger_ms=60_000, batch_bytes=8 << 20) as p:
+        handles = [p.send("t", bytes(2 << 20))]
+        if fate == "discarded":
+            handles.clear()
+        with pytest.raises(RecordsLost) if fate == "discarded" else nullcontext():
+            await p.flush()
+        if fate == "awaited":
+            with pytest.raises(BrokerError):
+                await handles[0]
+        with pytest.raises(RecordsLost) if fate == "held" else nullcontext():
+            await p.close()
 
 
 async def test_the_producer_takes_only_the_sends_of_the_open_block(one):

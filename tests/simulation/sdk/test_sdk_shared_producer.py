@@ -162,6 +162,69 @@ async def test_an_abandoned_flush_does_not_take_the_error_of_its_retry(world):
         await producer.flush()
 
 
+@pytest.mark.parametrize("step", ["post", "timeout"])
+@simulated(1)
+async def test_an_abandoned_flush_does_not_take_the_error_of_a_poster_that_has_gone_on(world, step):
+    async with await started(world) as producer:
+        producer.post("t", TOO_LARGE)
+        abandoned = asyncio.create_task(lost_count(producer.flush()))
+        await asyncio.sleep(0)
+        if step == "post":
+            producer.post("t", b"a")
+        else:
+            with pytest.raises(Timeout):
+                await producer.flush(0)
+        await abandoned
+        assert await lost_count(producer.flush()) == 1
+        await producer.flush()
+
+
+@simulated(1)
+async def test_an_abandoned_flush_does_not_take_the_error_of_a_retry_that_times_out(world):
+    async with await started(world, allow_auto_create_topics=False) as producer:
+        producer.post("t", TOO_LARGE)
+        abandoned = asyncio.create_task(lost_count(producer.flush()))
+        await asyncio.sleep(0)
+        slow = producer.send("late", b"a")
+        with pytest.raises(Timeout):
+            await producer.flush(5000)
+        assert abandoned.done()
+        async with Admin(world.bootstrap) as admin:
+            await admin.create_topic(NewTopic("late"))
+        await slow
+        assert await lost_count(producer.flush()) == 1
+
+
+@pytest.mark.parametrize("ending", ["flush", "close"])
+@simulated(1)
+async def test_a_shielded_flush_does_not_keep_the_error_of_a_cancelled_poster(world, ending):
+    async def request():
+        producer.post("t", TOO_LARGE)
+        await asyncio.shield(lost_count(producer.flush()))
+
+    async with await started(world, is_warm=False) as producer:
+        cancelled = asyncio.create_task(request())
+        for _ in "request", "flush":  # Each of these tasks needs a turn to begin.
+            await asyncio.sleep(0)
+        cancelled.cancel()
+        assert await lost_count(getattr(producer, ending)()) == 1
+
+
+@simulated(1)
+async def test_a_loss_that_was_left_to_a_flush_is_raised_after_its_cancellation(world):
+    async def request():
+        producer.post("t", TOO_LARGE)
+        await asyncio.sleep(0)  # The other flush does not wait for the second record.
+        producer.post("missing", b"a")
+        await producer.flush()
+
+    producer = await started(world, allow_auto_create_topics=False)
+    cancelled = asyncio.create_task(request())
+    assert await asyncio.create_task(handle(producer, b"a")) == 0
+    cancelled.cancel()
+    assert await lost_count(producer.close(0)) == 2
+
+
 @simulated(1)
 async def test_a_producer_that_is_never_flushed_keeps_at_most_1000_posters(world):
     producer, tasks = await started(world, max_request_bytes=2000), weakref.WeakSet()
