@@ -22,6 +22,10 @@ files is damaged (docs/design/replication.md#checkpoint-checksums).
 There is no separate file for each partition, because Kafka would not update it, and each periodic
 checkpoint would need one fsync per log.
 
+A stored cleaner offset can still be too high. It is reset if it lies beyond the sealed segments, or
+if compaction finds a tombstone below it that no pass has seen. Discarding such offsets would make
+every restart compact every log again, because the file does not say which version wrote it.
+
 See docs/design/log.md#checkpoints.
 """
 
