@@ -11,7 +11,10 @@ connection for new partitions would need two fetch sessions to stay consistent. 
 closed its connection to interrupt a fetch, its new session might list ten thousand partitions in
 order to add one.
 
-See docs/design/replication.md#new-partitions.
+A replica whose directory has failed never fetches its partition, so its short waits last until the
+expectation expires.
+
+See docs/design/replication.md#follower-fetches.
 """
 
 from __future__ import annotations

@@ -3,6 +3,11 @@
 Only the replica fails, and not its log directory. All replicas of a partition hold the same
 records, so a bug that these trigger would otherwise stop every broker that has one directory.
 
+The replica is assigned to the directory `FAILED` meanwhile. Below `metadata.version` 3.7-IV2 there
+are no assignments, so it keeps its roles, or its directory goes offline if it had proposed an ISR
+change. A failed move or repair only discards its copy. Once the copy has replaced the log, the
+directories go offline, because it is unknown which of the two logs the broker is using.
+
 See docs/design/replication.md#failed-replicas.
 """
 
