@@ -3,6 +3,9 @@
 This node's own requests are sent directly. A client's request is forwarded in an Envelope request
 (KIP-590), together with the client's principal and address. An older controller receives it in an
 older version, if that version has the same meaning (docs/design/quorum.md#older-peers).
+
+Kafka's brokers instead advertise only the versions that their controller supports, but a client can
+keep that list for longer than the controller stays active.
 """
 
 from __future__ import annotations

@@ -4,6 +4,7 @@ The broker keeps one connection, its *lifeline*, to every other voter, and repor
 address and port. A voter that sees the same source knows that no proxy ends the connection in
 between. A serving broker only ever resets a lifeline, and so does a firewall. An orderly close
 therefore comes from the broker's kernel, or from a broker that has disconnected its clients.
+`SO_LINGER` is set only just before a reset, because a kill would otherwise send a reset too.
 
 `controller_runtime/lifelines.py` is the voter's side. See docs/design/quorum.md#lifelines.
 """

@@ -16,7 +16,12 @@ security protocol and mechanism would receive the PLAIN password or the OAuth to
 endpoints that a node has announced, registered or stored determine which listener has which
 address. No handshake names the listener. A node therefore cannot know that a port has gone to
 another listener of the same kind until the new endpoints reach it, nor whether its settings are
-outdated while the peer is unreachable. See docs/design/quorum.md#controller-addresses.
+outdated while the peer is unreachable.
+
+Treating each bootstrap server as a missing voter in turn would let one foreign or outdated node
+count as a majority in the history check.
+
+See docs/design/quorum.md#controller-addresses.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Builds the AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter messages (KIP-853)."""
+"""Builds the AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter messages (KIP-853).
+
+A controller that joins automatically asks for an answer before the commit. A leader before Kafka
+4.2 cannot give one, and would block the fetch that the commit may need, so it gets no such request.
+"""
 
 from __future__ import annotations
 

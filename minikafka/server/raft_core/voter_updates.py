@@ -4,6 +4,10 @@ A wrong address in the voter set goes unnoticed until the next election needs it
 stores a new address for the listener that it uses itself, it therefore reaches the voter there
 (KAFKA-20661). It checks its own new address in the same way. A probe changes nothing, so it does
 not hold up other voter changes.
+
+The probe is a BeginQuorumEpoch request, because another node or a broker listener could answer
+Kafka's ApiVersions too. It cannot detect an address that works only on the leader's own machine,
+such as `localhost`. The others then find the leader through their bootstrap servers.
 """
 
 from __future__ import annotations
