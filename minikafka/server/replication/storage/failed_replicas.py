@@ -8,6 +8,9 @@ are no assignments, so it keeps its roles, or its directory goes offline if it h
 change. A failed move or repair only discards its copy. Once the copy has replaced the log, the
 directories go offline, because it is unknown which of the two logs the broker is using.
 
+If a reassignment removes a failed replica and its topic allows unclean elections, the log is set
+aside, because it had no chance to save the records that the leader lacks.
+
 See docs/design/replication.md#failed-replicas.
 """
 

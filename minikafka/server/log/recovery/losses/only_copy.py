@@ -11,6 +11,9 @@ A `.gap` file could not replace those batches, because it could not end a transa
 leave consumers short of the end offset. The abort markers keep the producer's epoch, because a
 higher one would fence the producer.
 
+A lost end that is already marked as damaged stays so, because later records may continue its
+transactions.
+
 See docs/design/replication.md#partitions-with-one-replica.
 """
 
