@@ -2,6 +2,7 @@
 
 The two syntaxes are mostly the same. This module translates `\\p{…}`, `\\Q…\\E`, `\\z`, `\\h`,
 named groups, inline flags, nested and intersected character classes, and line terminators.
+The flags `U` and `d`, and properties of scripts or blocks such as `\\p{IsLatin}`, are errors.
 """
 
 import re
