@@ -2,7 +2,8 @@
 
 It needs root on Debian or Ubuntu and micromamba, and installs the other tools with apt-get. The
 checks run in a network namespace that has only a loopback interface, so that they can contact
-nothing else.
+nothing else. They start the public compose files and Testcontainers' commands in bubblewrap, with
+bind mounts as volumes, and test upgrades from an image that ignored the mounts.
 """
 
 import os
