@@ -2,7 +2,7 @@
 
 The format allows them, but aiokafka and kafka-python fail at one with `read_committed`. minikafka
 does not write them. Those that Kafka or an earlier release wrote are served as empty data batches,
-because their log may never be compacted again (docs/design/replication.md#offline-repair).
+because their log may never be compacted again.
 """
 
 from bisect import bisect_left

@@ -6,7 +6,8 @@ Each of them has an empty file that is named after the first missing offset:
 
     00000000000000000123.gap
 
-Any other gap after a segment means that a file has been shortened, emptied or removed.
+Any other gap after a segment means that a file has been shortened, emptied or removed. Reads,
+compaction, recovery and the background check all apply this rule.
 
 See docs/design/replication.md#detecting-damage.
 """
