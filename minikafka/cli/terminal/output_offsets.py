@@ -1,63 +1,49 @@
 """Remembers the offsets of the records that a `RecordWriter` has not delivered yet."""
 
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Container, Sequence
-from dataclasses import dataclass
+from operator import itemgetter
 
 from minikafka_client import FetchedBatch, TopicPartition
-
-
-@dataclass(slots=True)
-class _Part:
-    """The records of one batch, which have the numbers from `first` until `end` in the output."""
-
-    first: int
-    end: int
-    partition: tuple[str, int]
-    source: Sequence[int] | FetchedBatch
-
-    def offsets(self) -> Sequence[int]:
-        if isinstance(self.source, FetchedBatch):
-            self.source = [each.offset for each in self.source]
-        return self.source
 
 
 class OutputOffsets:
     """Maps the numbers of the records in the output to their offsets.
 
-    A pipe can hold the keys of gigabytes of records, so their batches must not stay in memory. A
-    batch with gaps has to be decoded again for its offsets. That waits until the next write has
-    ended, by which time a fast reader has made it unnecessary.
+    The writer appends each batch to `batches`, after the numbers of its first record and of the
+    next batch's. A pipe can hold the keys of gigabytes of records, so `release` replaces batches
+    with their offsets. That waits for one more write, which makes it unnecessary for most readers.
     """
 
     def __init__(self) -> None:
-        self._parts: deque[_Part] = deque()
-        self._with_gaps: deque[_Part] = deque()
-
-    def add(self, first: int, end: int, batch: FetchedBatch) -> None:
-        offsets = range(batch.first_offset, batch.next_offset)
-        self._parts.append(part := _Part(first, end, (batch.topic, batch.partition), offsets))
-        if len(offsets) != end - first:
-            part.source = batch
-            self._with_gaps.append(part)
+        self.batches: list[tuple[int, int, FetchedBatch]] = []
+        self._parts: deque[tuple[int, int, TopicPartition, Sequence[int]]] = deque()
 
     def release(self, delivered_count: int, earlier_count: int) -> None:
         """Drop the delivered records, and the batches of the `earlier_count` first records."""
-        while self._parts and self._parts[0].end <= delivered_count:
+        while self._parts and self._parts[0][1] <= delivered_count:
             self._parts.popleft()
-        while self._with_gaps and self._with_gaps[0].end <= max(delivered_count, earlier_count):
-            if (part := self._with_gaps.popleft()).end > delivered_count:
-                part.offsets()
+        del self.batches[: bisect_right(self.batches, delivered_count, key=itemgetter(1))]
+        count = bisect_right(self.batches, earlier_count, key=itemgetter(1))
+        for first, end, batch in self.batches[:count]:
+            offsets: Sequence[int] = range(batch.first_offset, batch.next_offset)
+            if len(offsets) != end - first:
+                offsets = [each.offset for each in batch]
+            self._parts.append((first, end, TopicPartition(batch.topic, batch.partition), offsets))
+        del self.batches[:count]
 
     def after(self, count: int) -> dict[TopicPartition, int]:
-        """Return each partition's lowest offset among the records that follow the first `count`."""
+        """Return each partition's lowest offset among the released records after the first `count`.
+
+        The lowest need not be the first, because offsets start again after a truncation.
+        """
         found: dict[TopicPartition, int] = {}
-        for part in self._parts:
-            if part.end > count:  # Offsets start again after a truncation.
-                each = TopicPartition(*part.partition)
-                offset = part.offsets()[max(0, count - part.first)]
-                found[each] = min(offset, found.get(each, offset))
+        for first, end, partition, offsets in self._parts:
+            if end > count:
+                offset = offsets[max(0, count - first)]
+                found[partition] = min(offset, found.get(partition, offset))
         return found
 
     def forget(self, partitions: Container[tuple[str, int]]) -> None:
-        self._parts = deque(each for each in self._parts if each.partition not in partitions)
+        self._parts = deque(each for each in self._parts if each[2] not in partitions)

@@ -28,6 +28,9 @@ class Selection:
         self.is_narrowed = self._search is not None or self._filter is not None
 
     def includes(self, record: Record) -> bool:
+        if self._unseen and record.value is not None:  # Even a record that the search rejects.
+            self._has_sought, fields = True, Fields(self.decoder, record)
+            self._unseen = {each for each in self._unseen if not fields.at(each)}
         if self._search and not self._search.is_in_record(self.decoder, record):
             return False
         if self._filter is None:
@@ -37,9 +40,6 @@ class Selection:
         self.unreadable_count += fields.is_unreadable
         if not (self.has_read_fields or fields.is_unreadable):
             self.has_read_fields = fields.has_read_fields
-        if self._unseen and record.value is not None:
-            self._unseen = {each for each in self._unseen if not fields.at(each)}
-            self._has_sought = True
         return is_accepted
 
     @property

@@ -90,8 +90,8 @@ def test_binary_lines_that_start_like_utf16_need_json_or_a_file(
 
 @pytest.mark.parametrize("field", ["timestamp", "offset", "partition", "topic"])
 def test_filter_on_an_attribute_that_no_value_has_fails(cli: Commands, field: str) -> None:
-    def consume(condition: str, code: int = 0) -> Done:
-        return cli.run("consume", name, "-e", "--filter", condition, code=code)
+    def consume(condition: str, *words: str, code: int = 0) -> Done:
+        return cli.run("consume", name, "-e", "--filter", condition, *words, code=code)
 
     cli.run("topics", "create", name := f"typed-{field}", "-p", 1)
     assert consume(f"{field} > 1").err == ""
@@ -101,6 +101,7 @@ def test_filter_on_an_attribute_that_no_value_has_fails(cli: Commands, field: st
     assert consume(f"value.{field} > 1").err == consume(f"{field} exists").err == ""
     cli.run("produce", name, stdin=b'{"a": 2, "%s": 0}\n' % field.encode())
     assert consume(f"a = 1 and {field} > 1") == (0, "", "")
+    assert consume(f"{field} > 1", "--search", "1") == (0, "", "")
 
 
 @pytest.mark.parametrize("words", ["-e", "-o e@1 -o 0", "-o e@1 -g g", "-o e@1 -o stored"])

@@ -139,19 +139,17 @@ def test_time_limit_that_cuts_a_record_is_a_failure(cli, name, way):
 
 @needs("Linux")
 @pytest.mark.parametrize(
-    ("way", "is_signalled"),
-    [(GROUP, True), (GROUP, False), (f"{GROUP} -e", False), (STORED, True)],
+    ("way", "status"),
+    [(GROUP, 143), (GROUP, 141), (f"{GROUP} -e", 0), (STORED, 143), (f"{STORED} -e", 0)],
 )
-def test_the_records_that_a_reader_leaves_in_the_pipe_are_not_committed(
-    cli, name, way, is_signalled
-):
+def test_the_records_that_a_reader_leaves_in_the_pipe_are_not_committed(cli, name, way, status):
     write_batch(cli, name, [b"a", b"b", b"c"])
     with started(cli, way.format(name)) as process:
         assert process.stdout.read(3) == b"a\nb"
-        if is_signalled:
+        if is_signalled := status == 143:
             process.terminate()
         process.stdout.close()
-        assert process.wait() in (141, 143)
+        assert process.wait() in (status, 141 if is_signalled else status)
         assert process.stderr.read() == b""
     assert cli.run("consume", name, "-g", name, "-e").out == "b\nc\n"
 

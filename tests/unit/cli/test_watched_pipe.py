@@ -66,7 +66,8 @@ async def test_offsets_that_start_again_hold_back_the_commit(pipe, writer):
 async def test_the_batches_of_the_records_in_the_pipe_are_dropped(pipe, writer):
     async with writer:
         with_gaps, whole = await write(writer, A, 1, 3), await write(writer, A, 4, 5)
-        assert (with_gaps(), whole(), writer.undelivered()) == (None, None, {A: 1})
+        assert with_gaps() is None
+        assert (writer.undelivered(), whole()) == ({A: 1}, None)
         pipe.close()
 
 
@@ -81,15 +82,13 @@ async def test_a_revocation_trusts_only_a_live_reader_with_those_partitions(pipe
         assert writer.undelivered([A]) == {A: 0, B: 7}
 
 
-async def test_the_end_waits_for_the_reader_or_its_exit(pipe, writer):
+@pytest.mark.parametrize(("size", "left"), [(6, {}), (3, {A: 1})])
+async def test_the_end_waits_for_the_reader_or_its_exit(pipe, writer, size, left):
     async with writer:
-        await write(writer, A, 0)
-        asyncio.get_running_loop().call_soon(pipe.read, 3)
-        assert await writer.drain()
-        await write(writer, A, 1)
+        await write(writer, A, 0, 1)
+        asyncio.get_running_loop().call_soon(pipe.read, size)
         asyncio.get_running_loop().call_soon(pipe.close)
-        assert not await writer.drain()
-    assert writer.undelivered() == {A: 1}
+    assert writer.undelivered() == left
 
 
 async def test_a_reader_is_trusted_only_once_it_makes_no_progress(pipe, writer, monkeypatch):
@@ -98,11 +97,10 @@ async def test_a_reader_is_trusted_only_once_it_makes_no_progress(pipe, writer, 
 
     lines = []
     monkeypatch.setattr(record_writer, "_STALLED_S", 0)
-    async with writer:
-        await write(writer, A, 0, 1, 2, 3)
-        with monkeypatch.context() as patch:
-            patch.setattr(asyncio, "sleep", read_a_line)
-            assert await writer.drain()
+    with monkeypatch.context() as patch:
+        patch.setattr(asyncio, "sleep", read_a_line)
+        async with writer:
+            await write(writer, A, 0, 1, 2, 3)
     assert (lines[:3], writer.undelivered()) == ([b"00\n", b"01\n", None], {})
 
 
