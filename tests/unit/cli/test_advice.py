@@ -28,7 +28,7 @@ LINE = re.compile(rf"`({COMMAND}[^`]*)`|(?:^|(?:run|with): )({COMMAND}(?!:).*)")
 OPTION = re.compile(r"(?<![\w-])--[a-z][a-z-]*[a-z](?![\w-])")
 OTHER_PROGRAMS = re.compile(r"(^|/)(sim|testing|scripts)/|(banner|document|extras|completion)\.py")
 """The sources whose messages name the options of pytest, Kafka's scripts or other programs."""
-OTHER_OPTIONS = {"--ulimit", "--export", "--generate"}
+OTHER_OPTIONS = {"--ulimit", "--export", "--generate", "--describe"}
 parser_of = cache(_parser)
 
 
