@@ -24,7 +24,7 @@ from minikafka.sim.cluster.coordinator_checker import watch_member_errors, watch
 from minikafka.sim.cluster.downgrade_checker import watch_downgrades
 from minikafka.sim.cluster.fault_injector import FaultInjector
 from minikafka.sim.cluster.findings import BRANCHES, Findings
-from minikafka.sim.cluster.metadata_changes import MetadataChangeChecker
+from minikafka.sim.cluster.metadata_changes import NEEDLESS_WAIT, MetadataChangeChecker
 from minikafka.sim.cluster.metadata_checker import MetadataChecker
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.cluster.partition_checker import PartitionChecker
@@ -94,7 +94,7 @@ class SimCluster:
     ) -> None:
         self.loop = loop
         self.parameters = parameters
-        self.findings = Findings(loop.note, lambda: loop.now, branches)
+        self.findings = Findings(loop.note, lambda: loop.now, (*branches, NEEDLESS_WAIT))
         plans = TOPOLOGIES[parameters.topology]
         made = make_nodes(
             loop,

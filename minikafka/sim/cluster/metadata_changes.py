@@ -22,6 +22,8 @@ from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 ONLINE = "no offline replica joins an ISR"
 LEAVES_THE_ELR = "a broker leaves the ELR after an unclean shutdown"
 STAYS_LAST_LEADER = "a broker that has kept its files stays the last known leader"
+NEEDLESS_WAIT = "run ended by a start that looked like a restore"
+"""A summary counts this event, but no search has to reach it."""
 _FROM_THE_ISR = "leaders come from the ISR"
 
 
@@ -152,6 +154,8 @@ class MetadataChangeChecker:
                 self._findings.violate(STAYS_LAST_LEADER, f"broker {last} has lost {name}")
         if name in self._passed_over and not after.elr:
             self._findings.log_event(f"{name[0]}-{name[1]} waits for an unclean election")
+            if NEEDLESS_WAIT not in self._findings.reached:
+                self._findings.reach(NEEDLESS_WAIT)
             self.on_needless_wait()
 
     def _joined(self, image: MetadataImage, name: TopicPartition, members: set[int]) -> None:

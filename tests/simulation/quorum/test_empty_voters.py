@@ -1,6 +1,7 @@
 """Empty voters found no second cluster while a controller has the metadata, but else they do."""
 
 import asyncio
+import errno
 
 import pytest
 from simulation.quorum.test_lost_disks import replace_disk
@@ -82,6 +83,24 @@ async def test_full_disks_only_delay_the_recovery(world, is_survivor_full):
     if partition(world).leader < 0:  # A leader with a full disk has stepped aside.
         assert await run(world, "partitions elect t --unclean") == []
     await until(lambda: len(partition(world).isr) == 3)
+    assert await world.stored() == [b"kept"]
+
+
+@on_three_voters
+async def test_read_only_disks_only_delay_the_recovery(world, monkeypatch):
+    _, emptied = await empty_two_voters(world)
+    hold_back(monkeypatch)
+    await start_without_a_leader(emptied)
+    for node in emptied:
+        for operation in "create", "append":
+            node.disk.fail(operation, error=errno.EROFS, times=None)
+    monkeypatch.undo()
+    for node in emptied:
+        await node.down.wait()  # It cannot store its vote.
+    for node in emptied:
+        node.disk.heal()
+        node.start()
+    assert await topics_once_serving(emptied) == ["t"]
     assert await world.stored() == [b"kept"]
 
 

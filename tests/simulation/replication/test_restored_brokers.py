@@ -11,7 +11,15 @@ from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import SETTINGS, image, run
 from simulation.tools.test_unclean_elections import advice, command_in, partition, start, write
 
-from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.broker_registration import BrokerRegistrationRequest
+from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+from minikafka.server.log.formats.checkpoints import (
+    CLEAN_SHUTDOWN,
+    META_PROPERTIES,
+    decode_clean_shutdown,
+)
+from minikafka.server.node.formatting.broker_epoch import BROKER_EPOCH_FILE
 from minikafka.server.node.server import BrokerServer
 from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
 from minikafka_client import Admin, TopicPartition
@@ -247,3 +255,57 @@ async def test_only_a_broker_without_any_data_sends_the_epoch_0(world, evidence)
     node.start()
     await until(lambda: image(world).brokers[1].epoch > known)
     assert node.broker._server._lifecycle._previous_broker_epoch == (-1 if evidence else 0)
+
+
+@on_three_brokers
+async def test_lost_response_to_a_registration_is_no_restore(world, monkeypatch):
+    async def lose_first_response(channel, request, *rest, handle=NodeToControllerChannel.handle):
+        response = await handle(channel, request, *rest)
+        if isinstance(request, BrokerRegistrationRequest) and request.broker_id not in lost:
+            lost.add(request.broker_id)
+            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT)
+        return response
+
+    lost = set()
+    await world.create([1, 2, 3])
+    await write(world, b"kept")
+    await stop(*world.nodes[1:])
+    monkeypatch.setattr(NodeToControllerChannel, "handle", lose_first_response)
+    for _ in range(3):  # The brokers also crash in a loop.
+        lost.clear()
+        await interrupt_starts(world, 1, 2, 3)
+    await start(world, 1, 2, 3)
+    await until_led(world)
+    assert await world.stored() == [b"kept"]
+
+
+@simulated("1+3", SAFE | {"log.dirs": f"{LOG_DIR},{SECOND_LOG_DIR}"})
+async def test_interrupted_starts_renew_the_markers_of_all_directories(world):
+    await world.create([1, 2, 3], [2, 3, 1])
+    await stop(*world.nodes[1:])
+    await interrupt_starts(world, 1, 2, 3)
+    epoch = image(world).brokers[1].epoch
+    for path in LOG_DIR, SECOND_LOG_DIR:
+        marker = world.nodes[1].disk.mount().read_bytes(f"{path}/{CLEAN_SHUTDOWN}")
+        assert decode_clean_shutdown(marker) == epoch
+    await start(world, 1, 2, 3)
+    await until_led(world)
+
+
+@on_three_brokers
+async def test_leader_with_a_new_disk_is_passed_over(world):
+    await backup_of_the_leader(world, [1, 2, 3])
+    await crash_all_and_start_broker_1_last(world, {})
+    await asyncio.sleep(10)
+    assert partition(world).leader == -1
+
+
+@simulated(1)
+async def test_only_voter_stores_its_epoch_in_both_files_when_it_registers(world):
+    (node,) = world.nodes
+    await stop(node)
+    earlier = decode_clean_shutdown(node.copy_files()[MARKER])
+    await interrupt_starts(world, 0)
+    files = node.copy_files()
+    epoch = int(files[f"{LOG_DIR}/{BROKER_EPOCH_FILE}"])
+    assert epoch == decode_clean_shutdown(files[MARKER]) > earlier
