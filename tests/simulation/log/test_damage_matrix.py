@@ -3,6 +3,10 @@
 Each cell damages that file in all of the node's logs, and starts the cluster. A damaged leader
 starts before the only other node that has everything, and clients read from it before the
 background check begins. A damaged follower has no readers until that check has finished.
+
+A damaged segment or `partition.metadata` is copied again. An index, snapshot, checkpoint or marker
+is rebuilt or ignored. Metadata comes back from the quorum. A damaged `meta.properties` or
+`quorum-state` can stop the start. A read error takes the directory offline, or stops the node.
 """
 
 import asyncio

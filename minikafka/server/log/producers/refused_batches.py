@@ -5,7 +5,8 @@ behind a refused first one, it would reject every retry of the first for good (K
 
 Batches that are in flight together share a connection, so each connection remembers its own
 refusals. The retry may go to another broker and never be seen here, so a refusal holds back only as
-many batches as can have been in flight behind it.
+many batches as can have been in flight behind it. An error that the test kit injects is not
+remembered.
 """
 
 from collections.abc import Container

@@ -2,7 +2,9 @@
 
 The broker has told the operator about these files, and they may be the only copy of acknowledged
 records. They go into a `-stray` directory, because Kafka and earlier releases start with one of
-those, and the doctor lists them. Deleting the topic deletes that directory.
+those, and the doctor lists them. Deleting the topic deletes that directory, unless the
+broker is down. The whole log stays there if the broker is down when the move ends, or its disk is
+full.
 
 See docs/reference/failures.md#saved-copies-of-removed-data.
 """
