@@ -2,9 +2,8 @@
 
 Such a broker still answers its clients, and still believes that it is a leader or a coordinator.
 Only the other brokers know that it has been fenced. A client therefore asks several brokers in turn
-for the list of brokers, and disconnects from any broker that is no longer listed.
-
-See docs/design/sdk.md#isolated-brokers.
+for the list of brokers, and disconnects from any broker that is no longer listed. That starts
+the usual search for leaders and coordinators, so one rule serves all clients.
 """
 
 import asyncio

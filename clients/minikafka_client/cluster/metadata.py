@@ -11,7 +11,9 @@ list of brokers, it first waits for 30 seconds. While a listed broker is unreach
 does not read the partition, and logs why.
 
 A timeout alone never discards an epoch, because a client that keeps asking one isolated broker
-would then return to a former leader.
+would then return to a former leader. The committed offset is kept, because only the application
+knows whether it still means anything. An offset from `seek` or `assign` has no epoch, so a former
+leader can report it as out of range, as in Kafka.
 
 This module does no I/O. Times are event loop times in seconds.
 """

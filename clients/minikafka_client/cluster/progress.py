@@ -1,4 +1,10 @@
-"""Distinguishes a slow connection from a dead one (docs/design/sdk.md#timeouts)."""
+"""Distinguishes a slow connection from a dead one.
+
+A fixed time limit would abandon a large transfer on a slow link, and then every retry. A request's
+timeout therefore restarts whenever bytes move. A buffering proxy still hides an upload, so Produce
+requests are small, and their timeout can grow. Connections between brokers keep fixed timeouts, on
+which failure detection relies.
+"""
 
 import asyncio
 

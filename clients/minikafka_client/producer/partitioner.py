@@ -38,7 +38,7 @@ class StickyPartitioner:
     """Spreads a topic's records without a key. They go into `batch` for as long as it has room.
 
     A slow broker's batches stay open longer and grow larger. If the partitions simply took turns,
-    that broker would get most of the records (docs/design/sdk.md#the-producer).
+    that broker would get most of the records.
     """
 
     def __init__(self, queues: Mapping[int, PartitionQueue]) -> None:

@@ -7,9 +7,11 @@ its database is down, each failure uses up a delivery too.
 A failed record is released after its backoff. Retrying it in the same worker would save deliveries,
 but keep the record from workers that can handle it.
 
-This module does no I/O, and times are in seconds.
+A worker learns a record's count only after acquiring it. It writes a dead letter before it starts
+any further handler, because a crash in the last delivery would lose the record. Records that may
+have crashed a worker run in turn, because releasing one would use up a delivery.
 
-See docs/design/sdk.md#delivery-attempts.
+This module does no I/O, and times are in seconds.
 """
 
 from collections.abc import Hashable, Iterable

@@ -1,4 +1,4 @@
-"""The outage policy of `Service` and `ShareService` (docs/design/sdk.md#outages).
+"""The outage policy of `Service` and `ShareService`.
 
 During an outage of the handler's database, a service at full speed would use up the attempts of
 every record that it can read, and move them all to the dead-letter topic. `Slowdown` limits how
@@ -7,6 +7,11 @@ many records are exposed to the outage, and `LastAttempts` makes those records o
 A fixed limit on the records that are being retried would not do, because with unlimited attempts a
 few bad records would stop the service permanently. Longer backoffs for all records would delay
 every dead letter.
+
+Only the success of another record tells an outage from bad records. A bad record that blocks all
+later ones thus looks like an outage, so the default of `Retry.outage_ms` is short. A `Service`
+slows each partition separately, so that a failing topic does not delay the others. Additional calls
+would notice a recovery sooner, but their number is part of the API, and a share group limits it.
 
 This module does no I/O, and times are in seconds.
 """
