@@ -29,6 +29,8 @@ def excuses_second_owner(instance, now):
     """Return whether the group may have given an instance's partitions away without telling it."""
     if any(start + _EXPIRY_S <= now <= end for start, end in instance.cut_offs):
         return True
+    if instance.ended_at <= now and _has_failed_to_close(instance, now):
+        return True  # The time for closing may have ended before `on_revoked` did.
     if not instance.is_replaced:
         return False
     noticed_at = _answered_by(instance, instance.successor.joined_at + HEARTBEAT_S)

@@ -20,7 +20,10 @@ pytestmark = pytest.mark.usefixtures("quiet")
     [
         0,
         1,
-        *(pytest.param(each, marks=pytest.mark.slow) for each in [*range(2, 8), 9257, 329826029]),
+        *(
+            pytest.param(each, marks=pytest.mark.slow)
+            for each in [*range(2, 8), 9257, 249250291, 329826029]
+        ),
     ],
 )
 def test_a_random_deployment(seed):
