@@ -60,7 +60,7 @@ def _try_files(settings: BrokerSettings, host: Host) -> Report:
                 if host.directories[0].meta:  # Otherwise `metadata-missing` reports the loss.
                     require_metadata(settings, disk, [each.path for each in host.directories])
                     if outdated := outdated_metadata(settings, disk, inspect_stored(disk, path)):
-                        return Report.of([_refusal(*outdated, original, "metadata-outdated")])
+                        return Report.of([_outdated(*outdated, original)])
                 if not disk.exists(original):
                     return Report()
                 with replayed_copy(settings, disk, original) as (image, _):
@@ -88,8 +88,16 @@ def replayed_copy(
             raise StorageError(str(error).replace(copy, path)) from error
 
 
-def _refusal(reason: str, remedy: str, path: str, code: str = "file-damaged") -> Finding:
-    return Finding(code, f"The node cannot start: {reason.rstrip('.')}.", remedy, (path,))
+def _cannot_start(reason: str) -> str:
+    return f"The node cannot start: {reason.rstrip('.')}."
+
+
+def _refusal(reason: str, remedy: str, path: str) -> Finding:
+    return Finding("file-damaged", _cannot_start(reason), remedy, (path,))
+
+
+def _outdated(reason: str, remedy: str, path: str) -> Finding:
+    return Finding("metadata-outdated", _cannot_start(reason), remedy, (path,))
 
 
 def _unusable_metadata(reason: str, directory: str) -> Finding:

@@ -204,9 +204,9 @@ PLANTS = {
         declarations.client_options,
         lambda patch: patch.delitem(aliases.RENAMED, "bootstrap_servers"),
     ),
-    f"doctor code kafka-{min(TEXTS)}": (
+    "doctor code kafka-revocation": (
         declarations.doctor_codes,
-        lambda patch: patch.delitem(TEXTS, min(TEXTS)),
+        lambda patch: patch.delitem(TEXTS, "revocation"),
     ),
     "route registry GET /schemas/ids/*": (
         declarations.registry_routes,

@@ -25,8 +25,8 @@ from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.environment import HEALTH_FILE
 from minikafka.server.settings.environment.bitnami import CONFIG
 from minikafka.server.settings.environment.data_directory import BITNAMI_DATA, DataDirectory
-from minikafka.server.settings.environment.mounts import MOUNT_TABLE
 from minikafka.server.settings.environment.translation import Sources, Translation, translate
+from minikafka.server.settings.mounts import MOUNT_TABLE
 from minikafka.text.cluster_ids import names_cluster
 from minikafka.text.text_file import TextFileError
 

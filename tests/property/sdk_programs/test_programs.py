@@ -7,6 +7,7 @@ from property.sdk_programs.program import BrokenPromise
 from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka_client import Consumer, TransactionHandle
 from minikafka_client.consumer.leases import Leases
+from minikafka_client.consumer.staged_offsets import StagedOffsets
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.coordinator import Coordinator
 from minikafka_client.producer.transaction_owners import TransactionOwners
@@ -83,13 +84,17 @@ def test_a_planted_bug_that_skips_failed_records_is_found(kind, bug, monkeypatch
     [("transactions", "tasks fail"), ("transactions", "pool workers"), ("pipeline", "tasks fail")],
 )
 def test_a_planted_handle_that_writes_to_the_open_transaction_is_found(kind, features, monkeypatch):
+    def run_until_broken():  # A task must outlive its transaction.
+        for seed in range(10):
+            run_program(kind, seed, set(features.split()))
+
     def latest(handle):
         return handle._pipeline.require_transactions().owners.latest
 
     planted = property(latest, lambda *_: None)
     monkeypatch.setattr(TransactionHandle, "_transaction", planted, raising=False)
     with pytest.raises(BrokenPromise):
-        run_program(kind, 0, set(features.split()))
+        run_until_broken()
 
 
 def test_a_planted_producer_that_takes_a_leftover_tasks_records_is_found(monkeypatch):
@@ -107,8 +112,12 @@ def test_a_consumer_that_stays_with_an_isolated_coordinator_is_found(features, m
             tried.append(seed)
             run_program("pipeline", seed, set(features.split()))
 
+    async def trust_starts(*_, **__):  # The confirmation would also prevent the repetition.
+        pass
+
     tried = []
     monkeypatch.setattr(FollowerFetches, "may_be_replaced", lambda *_: False)  # As in Kafka.
+    monkeypatch.setattr(StagedOffsets, "confirm_starts", trust_starts)
     with monkeypatch.context() as planted:
         planted.setattr(Coordinator, "follow", lambda *_: None)
         with pytest.raises(BrokenPromise, match="copied twice"):

@@ -5,7 +5,7 @@ from unit.settings.test_image_translation import IMAGE, READ_ONLY, translated
 from unit.settings.test_mistaken_keys import refusals_of
 
 from minikafka.server.settings.environment.draft import VariableError
-from minikafka.server.settings.environment.mounts import MOUNT_TABLE, mount_of, parse_mounts
+from minikafka.server.settings.mounts import MOUNT_TABLE, mount_of, parse_mounts
 
 DATA, BITNAMI_DATA = "/var/lib/kafka/data", "/bitnami/kafka/data"
 COMBINED, KAFKA_LOGS = "/tmp/kraft-combined-logs", "/tmp/kafka-logs"

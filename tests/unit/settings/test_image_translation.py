@@ -7,10 +7,10 @@ import pytest
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import has_variables
-from minikafka.server.settings.environment.mounts import MOUNT_TABLE
 from minikafka.server.settings.environment.translation import Sources, translate
 from minikafka.server.settings.jaas import read_entry
 from minikafka.server.settings.keys.sasl import system_properties
+from minikafka.server.settings.mounts import MOUNT_TABLE
 from minikafka.server.settings.properties import parse_properties
 from minikafka.text.properties import format_properties
 

@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 from typing import Final
 
-from minikafka.server.settings.environment.mounts import (
+from minikafka.server.settings.mounts import (
     MOUNT_TABLE,
     is_within,
     mount_of,

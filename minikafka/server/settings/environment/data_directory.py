@@ -24,7 +24,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from minikafka.server.settings.environment.draft import Draft, Files, VariableError
-from minikafka.server.settings.environment.mounts import Mount, is_within, mount_of, parse_mounts
+from minikafka.server.settings.mounts import Mount, is_within, mount_of, parse_mounts
 
 DATA: Final = "/var/lib/kafka/data"
 BITNAMI_DATA: Final = "/bitnami/kafka/data"

@@ -1,4 +1,4 @@
-"""Reads a container's mount table, which has the format of /proc/self/mountinfo (see proc(5))."""
+"""Reads the process's mount table, which has the format of /proc/self/mountinfo (see proc(5))."""
 
 import re
 from collections.abc import Sequence
