@@ -1,5 +1,9 @@
 """Encodes and decodes the zig-zag varints in records (KIP-98, based on Protocol Buffers)."""
 
+from collections.abc import Iterable
+from itertools import chain, cycle, islice, repeat
+from operator import add
+
 from minikafka.protocol.types import Buffer
 
 INT64_BITS = (1 << 64) - 1
@@ -77,7 +81,17 @@ TABLE = [bytes((2 * number,)) for number in range(64)] + [
     bytes((2 * number & 0x7F | 0x80, number >> 6)) for number in range(64, _TABLE_BELOW)
 ]
 """The precomputed varint encodings of the numbers 0 to 1023."""
+_FIRST_BYTES = [encoded[:1] for encoded in TABLE[64:128]]
 NULL_LENGTH = _encode(-1)
+
+
+def varints_below(count: int) -> Iterable[bytes]:
+    """Return the varints of the numbers from 0 to `count` - 1, in order."""
+    if count <= _TABLE_BELOW:
+        return TABLE[:count]
+    # Each run of 64 numbers differs only in the first byte, so the rest is encoded once.
+    rests = (repeat(_encode(number)[1:], 64) for number in range(_TABLE_BELOW, count, 64))
+    return islice(chain(TABLE, map(add, cycle(_FIRST_BYTES), chain.from_iterable(rests))), count)
 
 
 def varint(number: int) -> bytes:

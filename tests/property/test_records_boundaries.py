@@ -3,7 +3,6 @@
 from itertools import pairwise
 
 import pytest
-from harness.work import calls_of
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from unit.records.raw import record, varint
@@ -14,7 +13,7 @@ from minikafka.records.builder import build_batch
 from minikafka.records.inspection import strict_records
 from minikafka.records.record import decode_records
 from minikafka.records.repeats import walk_repeats
-from minikafka.records.varint import MalformedRecordError, read_varint, read_varlong
+from minikafka.records.varint import MalformedRecordError, read_varint, read_varlong, varints_below
 from minikafka.records.varint import varint as fast
 
 MANY = [(b"h" * 70, b"")], [(b"", b"")] * 64
@@ -212,12 +211,30 @@ def test_offsets_of_three_bytes(last: int) -> None:
     assert offsets_in_order(b"".join(map(record, [*range(8200), last])), 8201) == (last == 8200)
 
 
+@pytest.fixture
+def without_general_parser(monkeypatch) -> None:
+    monkeypatch.delattr("minikafka.records.boundaries.read_record")
+    monkeypatch.delattr("minikafka.records.boundaries.read_varlong")
+
+
+@pytest.mark.usefixtures("without_general_parser")
 def test_offsets_of_three_bytes_do_not_need_the_general_parser() -> None:
-    body = b"".join(map(record, range(17_000)))
-    assert calls_of(lambda: walk_records(body, 17_000)) < 10
+    assert walk_records(b"".join(map(record, range(17_000))), 17_000)
 
 
+@pytest.mark.parametrize("count", [0, 1, 64, 1023, 1024, 1025, 1088, 8192, 8193, (1 << 20) + 65])
+def test_the_due_offsets_are_the_varints_of_their_numbers(count: int) -> None:
+    assert list(varints_below(count)) == list(map(fast, range(count)))
+
+
+@pytest.mark.parametrize("last", [69, 68, 70, 69 + 64, -70])
+def test_a_body_that_is_too_large_to_copy_is_checked_alike(last: int, monkeypatch) -> None:
+    monkeypatch.setattr("minikafka.records.boundaries._COPY_UP_TO_BYTES", 0)
+    compare(b"".join(map(record, [*range(69), last])), 70)
+
+
+@pytest.mark.usefixtures("without_general_parser")
 @pytest.mark.parametrize("step_ms", [0, 1000, -3_600_000, 10**10])
 def test_no_realistic_timestamp_needs_the_general_parser(step_ms: int) -> None:
     body = b"".join(record(each, delta=each * step_ms) for each in range(200))
-    assert calls_of(lambda: walk_records(body, 200, Survey())) < 10
+    assert set(walk_records(body, 200, Survey())[:2]) == {0, 199 * step_ms}
