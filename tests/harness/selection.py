@@ -4,6 +4,9 @@
 other test file. Of the other tests, `--part=weekly` runs those with the mark `weekly`,
 `--part=slow` those with the mark `slow`, and `--part=rest` all that remain. The parts thus run each
 test once, and a new test needs no entry anywhere. Paths on the command line replace the part.
+
+`make test-weekly` takes a few minutes. It checks that the tests find the slow planted bugs in
+`tests/mutants` and that each probe fails without its setting, and runs the benchmarks' slow tests.
 """
 
 from collections.abc import Iterable, Sequence

@@ -6,6 +6,10 @@ each must make progress while a node is down. The committed output must be exact
 lost or redelivered after it is finished.
 
 MINIKAFKA_EXACTLY_ONCE_S sets the duration, which is ten minutes by default.
+
+`make exactly-once` runs this and the other tests with the mark `kills`. In `test_sqlite_sink.py`,
+the manual's sink must store each record once while sinks crash and freeze and nodes are killed. In
+`test_end_of_a_new_leader.py`, no client's running consumer may skip a record.
 """
 
 import os

@@ -1,4 +1,8 @@
-"""Tests every client with every security protocol and SASL mechanism: `make security`."""
+"""Tests every client with every security protocol and SASL mechanism.
+
+The SDK and eight third-party clients join a group over TLS, mutual TLS, and every SASL mechanism
+with and without TLS. `make security` takes a few minutes.
+"""
 
 import time
 from collections.abc import Iterator

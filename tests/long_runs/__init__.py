@@ -1,4 +1,5 @@
-"""Test programs that run for minutes or hours. See tests/README.md.
+"""Test programs that run for minutes or hours.
 
-The regular test suites run short versions of some of them.
+`make help-all` lists their targets, and each one's docstring says what it checks and needs. The
+regular test suites run short versions of some of them.
 """

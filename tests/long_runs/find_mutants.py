@@ -1,6 +1,6 @@
 """Search for the planted bugs, and print how many seeds it takes to find each one.
 
-Run it as `PYTHONPATH=tests python -m long_runs.find_mutants [NAME...]`. Each output line has the
+`make find-mutants` searches for all of them, and `ARGS` can name some. Each output line has the
 bug's name, the number of seeds, and the violated guarantee. The exit status is 1 if a bug is not
 found within 300 seeds.
 """

@@ -4,6 +4,9 @@
 
 Each round runs all property tests with a new seed. The search continues after a failure, and ends
 with the commands that repeat the failed rounds. Keep each fault as an explicit example.
+
+`make test-all` always uses the same examples. For `make search`, `MINUTES` sets the time (default
+10), `JOBS` the cores (default all) and `AREA` the subject.
 """
 
 import argparse

@@ -1,6 +1,26 @@
-"""Runs the probes on Apache Kafka and minikafka processes: `make setting-effects`.
+"""Runs the probes on Apache Kafka and minikafka processes.
 
-A JVM takes seconds to start, so probes whose settings do not conflict share a cluster.
+A setting must take effect when it is in the properties file, after a dynamic change, and after
+`kill -9` and a restart. A changed setting must also outlast a restart from a metadata snapshot, and
+one minikafka node must get its TLS and SASL settings from the leader's snapshot.
+
+A JVM takes seconds to start, so probes whose settings do not conflict share a cluster. `make
+setting-effects` takes 10 minutes, and needs Maven 3.10 and JDK 25. `ARGS='-k logs-file-apache'`
+selects one cluster.
+
+These settings are tested only on minikafka:
+
+- Socket buffers and backlog, `queued.max.request.bytes`, quota windows, timeouts and backoffs
+  between nodes, the quorum's fetch sizes, and the rate of moves between log directories affect only
+  speed or memory. The tests read the value from the component that uses it.
+- The probe of `replica.fetch.max.bytes` and `replica.fetch.response.max.bytes` inspects a
+  follower's log between two fetches, which requires virtual time.
+- The settings of delegation tokens and most settings of SASL need listeners with authentication,
+  and have their own tests.
+- `tests/unit/security/tls` shows the effect of each `ssl.…` setting. Only the stores and
+  `ssl.client.auth` are tried on Kafka too.
+- Apache Kafka does not have `minikafka.log.*`, `minikafka.metrics.*`, `minikafka.send.path` and
+  `minikafka.uvloop.enable`.
 """
 
 import pytest

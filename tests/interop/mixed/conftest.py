@@ -1,6 +1,9 @@
 """Marks the tests of clusters that mix Apache Kafka and minikafka.
 
-They take minutes, so `make mixed` runs them and `make interop` does not.
+They check that both kinds of node work in one cluster, and that a cluster can move from one to the
+other in place, also from Kafka 3.9. They take half an hour, so `make mixed` runs them and `make
+interop` does not. `MINIKAFKA_APACHE_VERSION=4.3.0 make mixed` checks the previous release at its
+feature levels.
 """
 
 from collections.abc import Iterator

@@ -1,6 +1,6 @@
 """Runs the producers of real clients with one fault each, and checks what consumers then read.
 
-Run it with `make client-faults`. `cells` defines the matrix. In each cell, `application` copies a
+`__main__` describes the run. `cells` defines the matrix. In each cell, `application` copies a
 few inputs with the client's library, while `injection` and `relay` cause the fault. `verdict` names
 what went wrong, and `exemptions` lists the failures that the manual admits.
 """

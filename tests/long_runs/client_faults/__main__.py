@@ -5,6 +5,11 @@
 The run prints each cell that fails, and writes the calls and requests of all cells to a file. It
 needs the clients that `make foreign` installs. The exit status is 1 if a failure has no exemption.
 With MINIKAFKA_INTEROP_TARGET=kafka, the broker is Apache Kafka.
+
+The producers are those of seven third-party clients and the SDK, with both values of
+`transaction.version`. An exemption's cells must pass with the remedy in its row of the guarantees.
+A stalled cell is repeated alone. `make client-faults` takes up to 16 minutes, and writes
+`build/client-faults.txt`. Run it also when a client's pinned version changes.
 """
 
 import argparse

@@ -5,6 +5,14 @@
 The groups of each mode share a cluster, and the modes run one after the other. The run needs the
 clients that `make foreign` installs. The exit status is 1 if a group fails. With
 MINIKAFKA_INTEROP_TARGET=kafka, the nodes are Apache Kafka's.
+
+Groups of the SDK and nine third-party clients copy six partitions on three nodes, with the settings
+that they read from docs/reference/guarantees.md#what-to-set-in-each-client. In each round, a member
+joins, leaves, dies or pauses, while a node is killed, restarted or paused. No group may reorder
+records either.
+
+`make client-groups` takes 10 minutes. `SEED` fixes the faults, but not the timing.
+`build/client-groups` keeps the output of the members and nodes.
 """
 
 import argparse

@@ -9,6 +9,9 @@ was stored without being acknowledged.
 
 `--overload 60 --cycles 1` kills the leader while 300 more producers overload the nodes for a
 minute. Their acknowledged records are verified too.
+
+`make cluster-kills` runs all four on three nodes, with 50 kills and a million records. It takes 17
+minutes, and `cuts` uses network namespaces.
 """
 
 import argparse

@@ -1,5 +1,10 @@
 """Run a node through a script once for each known fault, and then with random faults. The exit
 status is 1 if a trial breaks a rule. This needs 64-bit Linux with glibc 2.33 or later, and `cc`.
+
+A fault makes a system call fail or transfer too little. `make failing-calls` tries random calls,
+occurrences and errors for `MINUTES` (default 20), and takes five minutes more. `SEED` fixes the
+random choices, but the node's calls vary with timing, so a broken trial prints a `FAULT` that
+repeats it.
 """
 
 import argparse

@@ -4,6 +4,9 @@ It needs root on Debian or Ubuntu and micromamba, and installs the other tools w
 checks run in a network namespace that has only a loopback interface, so that they can contact
 nothing else. They start the public compose files and Testcontainers' commands in bubblewrap, with
 bind mounts as volumes, and test upgrades from an image that ignored the mounts.
+
+`make image` takes 10 minutes, and needs no Docker. docs/reference/image.md#what-was-tested says
+what it covers.
 """
 
 import os

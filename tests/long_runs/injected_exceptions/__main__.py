@@ -1,5 +1,9 @@
 """Inject exceptions into simulated nodes, one for each run. The exit status is 1 if an injection
 breaks a rule or hangs the cluster. This needs a system with fork(2).
+
+`make injected-exceptions` lasts for `MINUTES` (default 20) or for `COUNT` injections, and starts at
+`SEED`. It reports hangs separately from broken rules, and prints the `SEED` and `SITE` that repeat
+each with its timeline. `ARGS='--only ^log/ --share 0.2'` aims at one package.
 """
 
 import argparse

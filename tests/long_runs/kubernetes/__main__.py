@@ -5,6 +5,9 @@
 The run creates a namespace, claims seven volumes of the default storage class in all, and deletes
 the namespace at its end. The exit status is 1 if a write fails, or if an acknowledged record is
 lost, repeated or out of order. With `--probe /readyz`, replacing the volumes must fail in that way.
+
+Pods are restarted and volumes are replaced, which takes 10 minutes. `make kubernetes` needs both
+variables.
 """
 
 import argparse

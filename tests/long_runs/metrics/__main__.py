@@ -1,4 +1,8 @@
-"""Runs the Prometheus test. It needs `prometheus` and `promtool`, and takes about three minutes."""
+"""Checks that the shipped alerts and every query of the dashboard work in Prometheus.
+
+`make metrics` takes about three minutes. It needs `prometheus` and `promtool`, which `apt-get
+install prometheus` provides.
+"""
 
 import shutil
 import subprocess

@@ -20,7 +20,12 @@ delete a guard because it is listed. A run continues the previous one, and repea
 the guard's function or the selection's files have changed. Delete `build/mutation` to start over.
 
 A guard's trial starts no further test after one second of tests. A guard that most tests reach can
-therefore survive although some test needs it. `--cpu-per-guard 20` gives the survivors more time.
+therefore survive although some test needs it. `--cpu-per-guard 20` gives the survivors more time,
+so try that before you write a test.
+
+`make mutation` lasts for `MINUTES` (default 30), and needs `fork`. `ARGS='--only core'` selects the
+core's deciding code, and `ARGS='--only security'` the permission checks, the authorizer and SASL.
+With `--min-noticed N`, the run fails if the tests notice fewer guards.
 
 Two maintained tools were considered. Cosmic Ray changes the files in place and starts the test
 command for each mutant, which costs seconds of imports. mutmut 3 forks as this program does, but it

@@ -1,4 +1,4 @@
 """Drops packets and kills nodes together with their addresses, on the kernel's own TCP.
 
-Run it with `make network-outages`.
+`__main__` describes the run.
 """

@@ -6,6 +6,12 @@ The seed chooses the faults. With `--failover`, the run instead measures the wri
 node is killed together with its address. With `--late-ends`, it checks that an EndTxn request which
 TCP delivers late leaves the next transaction alone. It needs root and iproute2. The run has a
 network of its own, so several can run at once. The exit status is 1 if a check fails.
+
+`make network-outages` takes 28 minutes, and `SEED` fixes its faults. It injects 100 of them into
+four clusters at once: packets are dropped for 2 to 30 s, or a node is killed together with its
+address. After each fault and an idle period, every ISR must be full, and long-lived clients must
+work. It then runs `--failover` on minikafka and on Apache Kafka, which needs Java, and
+`--late-ends` with four of confluent-kafka's requests.
 """
 
 import argparse

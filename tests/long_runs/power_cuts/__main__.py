@@ -4,10 +4,14 @@
 
 No setting tells the nodes to flush, so the run tests the default. Each cycle has its own
 seed, and starts one node or three on new disks. After each cut, the nodes must start unaided, have
-every acknowledged record, offset and transaction, and give the doctor no finding.
+every acknowledged record, offset and transaction, and give the doctor no finding. They must
+reuse no offset. The disks are loop devices in memory that lose a random part of their write cache.
 
-The run needs Linux and root. It exits with status 1 if a promise was broken, and with 2 if the
-machine lacks something. Ctrl-C ends it early.
+The run needs Linux, root, `/dev/fuse` and `apt-get install xfsprogs btrfs-progs`. It exits with
+status 1 if a promise was broken, and with 2 if the machine lacks something. Ctrl-C ends it early.
+
+For `make power-cuts`, `MINUTES` sets the time (default 20). `SEED=N CYCLES=1` repeats the choices
+of one cycle, but not its timing, so a failed cycle keeps its files in `build/power-cuts`.
 """
 
 import argparse

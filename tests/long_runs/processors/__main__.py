@@ -1,5 +1,9 @@
 """Run the tests of the runtime, the records and the consumer on i386, and move a data
 directory between this processor and another. The exit status is 1 if anything fails.
+
+A broker on emulated arm64 must recover and continue a data directory from x86-64. `make processors`
+takes 5 minutes, and `ARGS='--broker s390x'` selects another processor. It needs Debian on x86-64,
+and downloads Debian's Pythons into `~/.cache/minikafka-processors`.
 """
 
 import argparse

@@ -5,6 +5,9 @@
 The exit status is 1 if the broker crashed, sent an invalid response, closed the connection after a
 well-formed request, served an unauthenticated client, leaked memory or descriptors, or logged more
 than one line per bad request.
+
+`make robustness` sends 100,000 malformed requests across all APIs, and 25,000 before and during
+authentication.
 """
 
 import argparse

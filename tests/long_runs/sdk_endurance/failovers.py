@@ -3,6 +3,9 @@
     PYTHONPATH=tests python -m long_runs.sdk_endurance.failovers --failovers 30
 
 The exit status is 1 if a record was lost, repeated or reordered, or if an aborted one was read.
+
+The clients are plain and transactional ones. `make sdk-failovers` kills the three nodes 30 times in
+all, which takes 4 minutes.
 """
 
 import argparse

@@ -6,6 +6,8 @@ In addition to the steady load, clients join and leave, which rebalances a group
 fail. The exit status is 1 if memory grows after the first quarter of the run, a task or descriptor
 leaks, a record is lost or repeated, or an idle producer and consumer together use at least 0.5 % of
 a core.
+
+`make soak` takes 20 minutes.
 """
 
 import argparse

@@ -5,6 +5,9 @@
 Each call is tried that many times for each kind of failure. In half of the trials the broker fails
 before the call, and in the other half at a random moment during the calls. The exit status is 1 if
 a call returned more than 0.2 s after its timeout or raised an unexpected exception.
+
+The broker is killed, paused or unreachable, and a quarter of the calls are cancelled. `make trials`
+tries each call 201 times, which takes 15 minutes.
 """
 
 import argparse

@@ -2,6 +2,15 @@
 
 It needs root on Debian or Ubuntu, and installs the missing tools with apt-get. The scenarios run
 in namespaces of their own, so they can contact nothing else, and no machine outlives them.
+
+The machines are Debian 12 containers. One node is backed up and restored, waits for a late disk,
+logs with priorities, and grows to three. The cluster of docs/operating/cluster.md must lose no
+acknowledged record while it is upgraded from the latest release, whose SDK writes the records,
+while it is rebooted, and while its nodes are killed and replaced.
+
+`make systemd` takes 20 minutes, and `ARGS='-k late_disk'` selects scenarios. Commit first, because
+pip installs the last commit. The run also needs control groups of version 2, `micromamba` and a
+package index, and keeps the machines' system in `~/.cache/minikafka-systemd`.
 """
 
 import os

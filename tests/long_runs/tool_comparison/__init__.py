@@ -7,4 +7,6 @@ Each three-node cluster goes through the same scenario: healthy, during a reassi
 node, and after that node's return. `plain` removes what always differs between clusters, and
 `known` lists the intended differences. All other differences are printed. `--record` saves Apache
 Kafka's output for the interop test, which runs only minikafka.
+
+`make tools` takes about three minutes.
 """

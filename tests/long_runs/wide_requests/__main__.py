@@ -1,6 +1,9 @@
 """Fill each array of each API to just below its limit and far above it, as a user without any
 permission and as a super user. Then grow the sizes whose costs multiply (`products/table.py`). The
 exit status is 1 if a request or a background job exceeds the bounds.
+
+No request may block or fence a broker. `make wide-requests` takes 20 minutes, under a cap on
+memory. `ARGS='--products NAME'` tries one pair of sizes, such as members and topics.
 """
 
 import argparse

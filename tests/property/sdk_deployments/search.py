@@ -1,6 +1,13 @@
 """Runs random deployments, and prints the arguments that repeat each failure.
 
-PYTHONHASHSEED=0 PYTHONPATH=tests python -m property.sdk_deployments.search --seeds 300 --jobs 2
+    PYTHONHASHSEED=0 PYTHONPATH=tests python -m property.sdk_deployments.search --seeds 300 --jobs 2
+
+A deployment may skip or repeat records only within
+docs/reference/api/consumer.md#limits-of-deployments. `--shrink --verbose` simplifies a failing one
+and prints its timeline.
+
+`make sdk-deployments` takes 4 minutes for 300 deployments. `SEEDS`, `SEED` and `JOBS` set the
+number of deployments, the first seed and the cores.
 """
 
 import logging

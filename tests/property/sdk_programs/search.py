@@ -1,6 +1,13 @@
 """Runs random programs that use the SDK, and prints the arguments that repeat each failure.
 
-PYTHONHASHSEED=0 PYTHONPATH=tests python -m property.sdk_programs.search --seeds 1000 --jobs 2
+    PYTHONHASHSEED=0 PYTHONPATH=tests python -m property.sdk_programs.search --seeds 1000 --jobs 2
+
+No program may lose a record or commit a partial transaction. The faults of the simulated clusters
+include a coordinator that is cut off from its peers. `--shrink --verbose` simplifies a failing
+program and prints its timeline.
+
+`make sdk-programs` takes 10 minutes for 1,000 programs. `SEEDS`, `SEED` and `JOBS` set the number
+of programs, the first seed and the cores.
 """
 
 import logging

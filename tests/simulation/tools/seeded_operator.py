@@ -5,6 +5,9 @@ conditions hold. After the faults, only the doctor's advice heals the cluster. E
 record must then be readable, unless a fault alone explains its loss (see `Ledger`).
 
     PYTHONPATH=tests python -m simulation.tools.seeded_operator --first random --seeds 300 --jobs 2
+
+`make seeded-operator` takes 15 minutes for 300 seeds. `SEEDS`, `SEED` and `JOBS` set the number of
+seeds, the first one and the cores.
 """
 
 import asyncio
