@@ -6,9 +6,10 @@ from typing import Final, NamedTuple
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.disks import judge_brokers_disks
+from minikafka.doctor.judging.safeguards import has_safeguard
 from minikafka.doctor.judging.wording import command, duration, named, set_config
 from minikafka.doctor.observations import ClusterState, RecordTimes
-from minikafka.server.settings.safeguards import EMULATE_KAFKA
+from minikafka.server.settings.safeguards import IMPORTS
 from minikafka.text.wording import size_text
 
 CHECK_INTERVAL: Final = "log.retention.check.interval.ms"
@@ -258,10 +259,9 @@ def _past_times(state: ClusterState, topics: list[_Topic], now_ms: int) -> Itera
 
 def _keeps_imports(state: ClusterState, topic: _Topic) -> bool:
     """Return whether the brokers age a topic's expired segments from their arrival."""
-    # For Kafka and earlier releases, this setting has no value.
-    emulations = {each.get(EMULATE_KAFKA) for each in state.broker_configs.values()}
+    answers = {has_safeguard(state, each, IMPORTS) for each in state.broker_configs}
     policy = state.topic_configs[topic.name]["cleanup.policy"]
-    return emulations == {"false"} and "compact" not in policy
+    return answers == {True} and "compact" not in policy
 
 
 def _emptied(state: ClusterState, topics: list[_Topic]) -> Iterator[Finding]:

@@ -1,6 +1,7 @@
 """Notes the settings with which a cluster is less safe than it is by default."""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import command, named
@@ -11,8 +12,22 @@ from minikafka.server.settings.safeguards import (
     PAGE,
     TOPIC_FLUSH_COUNT,
     UNFLUSHED,
+    Safeguard,
     flushes_late,
+    is_on,
 )
+
+
+class _Described(NamedTuple):
+    minikafka_emulate_kafka: bool
+    originals: frozenset[str]
+
+
+def has_safeguard(state: ClusterState, broker_id: int, safeguard: Safeguard) -> bool:
+    """Return whether a broker's described configs show that it has a safeguard."""
+    # For Kafka and earlier releases, this setting has no value.
+    is_like_kafka = state.broker_configs.get(broker_id, {}).get(EMULATE_KAFKA) != "false"
+    return is_on(safeguard, _Described(is_like_kafka, state.explicit))
 
 
 def judge_safeguards(state: ClusterState) -> Iterator[Finding]:

@@ -10,11 +10,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.safeguards import MIN_ISR, REPLICAS, is_on
 
 if TYPE_CHECKING:
     from minikafka.server.controller_core.state import ControllerState
 
-_FACTOR: Final = BrokerSettings.default_replication_factor
 _MIN_ISR: Final = BrokerSettings.min_insync_replicas
 _SAFE_FACTOR: Final = 3
 _SAFE_MIN_ISR: Final = 2
@@ -23,7 +23,7 @@ _SAFE_MIN_ISR: Final = 2
 def default_replication_factor(state: ControllerState) -> int:
     """Return the replication factor of a new topic whose request leaves it open."""
     settings, image = state.settings, state.image
-    if settings.minikafka_emulate_kafka or _FACTOR.key in settings.originals:
+    if not is_on(REPLICAS, settings):
         return settings.default_replication_factor
     least = least_default_factor(state.voter_count(), _MIN_ISR.stored_in(image.cluster_configs))
     # A fenced broker counts, so that a topic that is created during a restart has all its copies.
@@ -39,9 +39,9 @@ def least_default_factor(voter_count: int, stored_min_isr: int | None) -> int:
 def first_min_insync_replicas(state: ControllerState) -> int:
     """Return the `min.insync.replicas` that a new cluster stores, before any broker registers."""
     settings = state.settings
-    if settings.minikafka_emulate_kafka or _MIN_ISR.key in settings.originals:
+    if not is_on(MIN_ISR, settings):
         return settings.min_insync_replicas
-    if _FACTOR.key in settings.originals:
+    if not is_on(REPLICAS, settings):
         factor = settings.default_replication_factor
     else:
         factor = min(state.voter_count(), settings.offsets_topic_replication_factor)

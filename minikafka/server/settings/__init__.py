@@ -17,6 +17,7 @@ DescribeConfigs, and whether it can be changed at run time.
 | `mistaken_keys` | the ignored keys that would cost a node security or records |
 | `directory_paths` | the paths that `log.dirs` cannot hold |
 | `alter`, `describe` | IncrementalAlterConfigs and DescribeConfigs as pure functions |
+| `mounts` | the parser of the process's mount table |
 | `properties`, `environment` | parsers for `server.properties` and `KAFKA_*` variables |
 | `document` | the generator of docs/reference/configuration.md |
 """

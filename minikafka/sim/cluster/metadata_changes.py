@@ -8,6 +8,7 @@ role as the last known leader.
 """
 
 from collections.abc import Callable
+from typing import NamedTuple
 
 from minikafka.protocol.ids import NO_LEADER
 from minikafka.protocol.types import TopicPartition
@@ -25,6 +26,15 @@ STAYS_LAST_LEADER = "a broker that has kept its files stays the last known leade
 NEEDLESS_WAIT = "run ended by a start that looked like a restore"
 """A summary counts this event, but no search has to reach it."""
 _FROM_THE_ISR = "leaders come from the ISR"
+
+
+class _Change(NamedTuple):
+    """A partition's state before and after a batch, and the image that the batch has produced."""
+
+    image: MetadataImage
+    name: TopicPartition
+    before: PartitionImage
+    after: PartitionImage
 
 
 class MetadataChangeChecker:
@@ -63,8 +73,9 @@ class MetadataChangeChecker:
             if after is not None:
                 self._partitions[topic_partition] = after
                 if before is not None and before is not after:
-                    self._changed(image, topic_partition, before, after)
-                    self._check_last_leader(image, topic_partition, before, after)
+                    change = _Change(image, topic_partition, before, after)
+                    self._changed(change)
+                    self._check_last_leader(change)
         for broker_id in sorted(delta.changed_brokers):
             self._broker_changed(image, broker_id)
 
@@ -92,13 +103,8 @@ class MetadataChangeChecker:
             self._findings.reach("controlled shutdown")
             self._findings.log_event(f"broker {broker_id} begins a controlled shutdown")
 
-    def _changed(
-        self,
-        image: MetadataImage,
-        name: TopicPartition,
-        before: PartitionImage,
-        after: PartitionImage,
-    ) -> None:
+    def _changed(self, change: _Change) -> None:
+        image, name, before, after = change
         reach = self._findings.reach
         self._findings.log_event(f"{name[0]}-{name[1]}: {_difference(before, after)}")
         self._unclean_shutdowns.check_partition((image.topics[name[0]].topic_id, name[1]), after)
@@ -134,15 +140,10 @@ class MetadataChangeChecker:
         if after.leader in before.elr:
             reach("eligible leader replica elected")
         if after.leader not in (*before.isr, *before.elr) and not reported:
-            self._elected_from_outside(image, name, before, after)
+            self._elected_from_outside(change)
 
-    def _check_last_leader(
-        self,
-        image: MetadataImage,
-        name: TopicPartition,
-        before: PartitionImage,
-        after: PartitionImage,
-    ) -> None:
+    def _check_last_leader(self, change: _Change) -> None:
+        image, name, before, after = change
         if after.isr or after.last_known_elr:
             self._passed_over.discard(name)
             return
@@ -168,19 +169,14 @@ class MetadataChangeChecker:
                 message = f"broker {member} joined the ISR of {name} from a failed directory"
                 self._findings.require(directory in image.brokers[member].log_dirs, ONLINE, message)
 
-    def _elected_from_outside(
-        self,
-        image: MetadataImage,
-        name: TopicPartition,
-        before: PartitionImage,
-        after: PartitionImage,
-    ) -> None:
+    def _elected_from_outside(self, change: _Change) -> None:
         """Check the election of a partition leader that was neither in the ISR nor an eligible
         leader replica.
 
         Such an election is a violation unless the topic allows unclean elections, or the last known
         leader was elected because no other candidate was left.
         """
+        image, name, before, after = change
         may = image.topic_configs(name[0]).get("unclean.leader.election.enable") == "true"
         last_known = after.leader in before.last_known_elr and not (before.isr or after.elr)
         key = (image.topics[name[0]].topic_id, name[1])

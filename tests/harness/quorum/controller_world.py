@@ -117,6 +117,7 @@ class ControllerWorld:
             random=random,
             new_uuid=lambda: UUID(int=random.getrandbits(128), version=4),
         )
+        self.controller.state.voter_count = lambda: 1
         levels = bootstrap_feature_records()
         if not elr:
             levels = [level for level in levels if level.name != ELIGIBLE_LEADER_REPLICAS]

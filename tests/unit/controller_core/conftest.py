@@ -38,6 +38,7 @@ class ControllerBench:
             random=random,
             new_uuid=lambda: UUID(int=random.getrandbits(128), version=4),
         )
+        self.controller.state.voter_count = lambda: 1
 
     @property
     def image(self) -> Any:

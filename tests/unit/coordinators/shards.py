@@ -84,6 +84,7 @@ class ShardEnvironment:
             producer_expiration_ms=86_400_000,
         )
         self.partition = Partition(ME, "__consumer_offsets", UUID(int=7), index, self.log)
+        self.partition.flush_soon = lambda _: None
         self.lead([ME])
         self.loop = asyncio.get_running_loop()
         self.purgatory = Purgatory(self.loop)

@@ -44,6 +44,7 @@ def make_lifecycle(node: Any, broker_id: int, previous_epoch: int = -1) -> Broke
         image=node.quorum.image,
         scope=node.scope,
         online_directory_ids=lambda: directory_ids,
+        on_registered=lambda: None,
     )
     node.quorum.on_publish(lifecycle.publish)
     return lifecycle

@@ -41,6 +41,7 @@ async def partition(tmp_path: Path) -> AsyncIterator[Partition]:
     """A partition led by broker 1 with followers 2 and 3, at the start of a new leader epoch."""
     log = open_log(tmp_path / "log")
     made = Partition(1, "orders", uuid.UUID(int=5 << 90), 0, log)
+    made.flush_soon = lambda _: None
     made.apply(PartitionImage(replicas=[1, 2, 3], isr=[1, 2, 3], leader=1, leader_epoch=4))
     yield made
     log.close(clean=False)

@@ -34,6 +34,7 @@ def make(tmp_path: Path) -> Any:
     def make(overrides: dict[str, Any] | None = None, **fields: Any) -> Partition:
         log = open_log(tmp_path / str(len(made)), **(overrides or {}))
         partition = Partition(1, "orders", TOPIC_ID, 0, log)
+        partition.flush_soon = lambda _: None
         partition.apply(image(**fields))
         made.append(log)
         return partition
@@ -52,6 +53,17 @@ def refusal(call: Any, *arguments: Any, **named: Any) -> ErrorCode:
     with pytest.raises(KafkaError) as refused:
         call(*arguments, **named)
     return refused.value.code
+
+
+def test_a_replica_that_nothing_has_connected_refuses_to_work(tmp_path: Path) -> None:
+    log = open_log(tmp_path / "log", flush_messages=1)
+    partition = Partition(1, "orders", TOPIC_ID, 0, log)
+    partition.apply(image())
+    with pytest.raises(AssertionError, match="orders-0 must have a log flusher"):
+        append(partition)
+    with pytest.raises(AttributeError, match="is_eligible"):
+        partition.is_eligible(2, -1)
+    log.close(clean=False)
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.server.settings.safeguards import STOPPED_GROUPS, is_on
 
 if TYPE_CHECKING:
     from minikafka.protocol.records.group import OffsetCommitValue
@@ -40,9 +41,7 @@ class StoppedGroups:
     def __init__(self, settings: BrokerSettings, topics: TopicsView) -> None:
         self._settings = settings
         self._topics = topics
-        self._is_enabled = not (
-            settings.minikafka_emulate_kafka or "offsets.retention.minutes" in settings.originals
-        )
+        self._is_enabled = is_on(STOPPED_GROUPS, settings)
         is_small = (settings.memory_limit_bytes or _SMALL_NODE_BYTES) < _SMALL_NODE_BYTES
         self._group_cost = _OFFSETS_PER_GROUP if is_small else 0
         self._claims: list[_Claim] = []
