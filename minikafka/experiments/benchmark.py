@@ -6,8 +6,8 @@ import tempfile
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass
-from typing import Final
+from dataclasses import dataclass, field
+from typing import Any, Final
 
 from minikafka.experiments.lab.loads import (
     consume_bulk,
@@ -35,11 +35,14 @@ _MIN_SHARE_OF_RATE: Final = 0.9
 
 @dataclass(frozen=True)
 class Plan:
-    """The size of the values, the rate of the paced load, and the approximate time for a load."""
+    """The size of the values, the rate of the paced load, the approximate time for a load, and the
+    arguments of the producers.
+    """
 
     record_bytes: int
     records_per_s: int
     load_s: float
+    producer_options: Mapping[str, Any] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -89,7 +92,12 @@ class Benchmark:
         self._show_progress(f"  latency at {plan.records_per_s:,} records/s for {plan.load_s:g} s")
         async with _topic(target) as topic:
             figures = await end_to_end_at_rate(
-                target, topic, plan.record_bytes, plan.records_per_s, plan.load_s
+                target,
+                topic,
+                plan.record_bytes,
+                plan.records_per_s,
+                plan.load_s,
+                **plan.producer_options,
             )
         self.verified_count += int(figures["record_count"])
         self._add(target, "paced", figures)
@@ -122,7 +130,13 @@ class Benchmark:
         values = random_values(count // passes, record_bytes)
         sent = Counter([*map(hash, values)] * passes)
         async with _topic(target) as topic:
-            produced = await produce_bulk(target, topic, values, sent.total() * record_bytes / 1e6)
+            produced = await produce_bulk(
+                target,
+                topic,
+                values,
+                sent.total() * record_bytes / 1e6,
+                **self._plan.producer_options,
+            )
             await verify_records(target, topic, sent)
             consumed = await consume_bulk(target, topic, produced["record_count"])
         self.verified_count += sent.total()

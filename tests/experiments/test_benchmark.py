@@ -55,6 +55,39 @@ def test_an_existing_cluster_keeps_no_topic_after_success_or_failure(cluster, ca
     assert "TOPIC_AUTHORIZATION_FAILED" in printed.err
 
 
+@pytest.mark.parametrize("acks", ["all", "1", "0"])
+def test_the_producers_settings_apply_and_are_reported(cluster, capfd, acks):
+    settings = {"linger.ms": "200", "acks": acks, "buffer.memory": "4000000"}
+    words = [f"-X{key}={value}" for key, value in settings.items()]
+    assert (
+        main(["bench", "-b", cluster.bootstrap, "--seconds=0.4", "--rate=100", "--json", *words])
+        == 0
+    )
+    report = json.loads(capfd.readouterr().out)
+    assert report["producer_settings"] == settings
+    assert report["results"][-1]["p99_ms"] > 190
+
+
+@pytest.mark.parametrize(
+    ("words", "reason"),
+    [
+        ("-X lingr.ms=5", "did you mean linger.ms?"),
+        ("-X fetch.min.bytes=5", "does not support this setting"),
+        ("-X linger.ms=-1", "linger.ms"),
+        ("-X linger.ms=nan", "linger.ms"),
+        ("-X linger.ms=3000", "increase --seconds"),
+        ("-X compression.type=zip", "zip"),
+        ("-X acks=1 -X enable.idempotence=true", "idempotence needs"),
+        ("run batching -X linger.ms=5", "chooses its own producer settings"),
+    ],
+)
+def test_an_unusable_setting_is_refused_before_a_broker_starts(words, reason, capfd):
+    assert main(["bench", *words.split()]) == 2
+    printed = capfd.readouterr().err
+    assert reason in printed
+    assert "Starting" not in printed
+
+
 @pytest.mark.parametrize("action", [[], ["run", "batching"]])
 def test_the_ignored_settings_of_a_file_are_named(cluster, tmp_path, capfd, action):
     (path := tmp_path / "client.properties").write_text(

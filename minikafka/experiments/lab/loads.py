@@ -26,7 +26,7 @@ LATENCY: Final = {"p50_ms": "median latency (ms)", "p99_ms": "p99 latency (ms)"}
 
 _TICK_S: Final = 0.001
 _TIMEOUT_S: Final = 60
-_BUFFER_BYTES: Final = 8 << 20
+_BUFFER: Final = {"buffer_bytes": 8 << 20}
 _NUMBER: Final = struct.Struct(">Q")
 
 
@@ -52,7 +52,7 @@ async def produce_bulk(
     record_count = passes * len(values) + len(partitions)
     # A new leader may not be ready yet, and with acks=0 the producer would not see the error.
     await _until_readable(target, topic, partitions, 0)
-    async with target.producer(buffer_bytes=_BUFFER_BYTES, **options) as producer:
+    async with target.producer(**_BUFFER | options) as producer:
         await _warm_up(producer, topic, partitions)
         machine_memory.touch(passes * pass_bytes * len(target.pids) * 3 // 2)
         watch = Stopwatch(target.pids)
@@ -142,7 +142,7 @@ async def produce_at_rate(
 
 
 async def end_to_end_at_rate(
-    target: Target, topic: str, record_bytes: int, per_s: int, duration_s: float
+    target: Target, topic: str, record_bytes: int, per_s: int, duration_s: float, **options: Any
 ) -> dict[str, float]:
     """Produce `per_s` numbered records a second, and time each until a consumer receives it.
 
@@ -150,6 +150,8 @@ async def end_to_end_at_rate(
     `Usage.per_volume`. Raises `ExperimentError` unless every record arrives exactly once.
     """
     partitions = list((await target.admin.describe_topic(topic)).partitions)
+    # A new leader may not be ready yet, and with acks=0 the producer would not see the error.
+    await _until_readable(target, topic, partitions, 0)
     (padding,) = random_values(1, record_bytes - _NUMBER.size)
     in_flight: dict[bytes, float] = {}
     waits_s: list[float] = []
@@ -177,7 +179,7 @@ async def end_to_end_at_rate(
 
     async with (
         target.consumer(topic) as consumer,
-        target.producer(buffer_bytes=_BUFFER_BYTES) as producer,
+        target.producer(**_BUFFER | options) as producer,
     ):
         await _warm_up(producer, topic, partitions)
         await _read_hashes(consumer, len(partitions))
@@ -185,6 +187,8 @@ async def end_to_end_at_rate(
         async with in_background(receive(consumer)) as receiving:
             await send(producer)
             await producer.flush()
+            if options.get("acks", "all") != "all":
+                await _until_readable(target, topic, partitions, sent.total() + len(partitions))
             stored = await _record_count(target, topic, partitions) - len(partitions)
             deadline_s = now_s() + _TIMEOUT_S
             while in_flight and len(waits_s) < stored and not receiving.done():

@@ -8,7 +8,6 @@ JSON encoding, such as `{"long": 5}`. That form is always accepted as input.
 
 import json
 import math
-import struct
 from base64 import b64encode
 from collections.abc import Sequence
 from datetime import date, time
@@ -24,13 +23,13 @@ from minikafka.operations.schema_codecs.avro_input import (
     branches_of,
 )
 from minikafka.operations.schema_codecs.documents import Document, Encoded
+from minikafka.operations.schema_codecs.json_input import load_json, shortest_float
 from minikafka_client.schema_registry.avro import value_decoder, value_encoder
 from minikafka_client.schema_registry.avro_logical import from_underlying, to_underlying
 from minikafka_client.schema_registry.avro_types import AvroType, parse
 from minikafka_client.schema_registry.avro_writing import Checks
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
-_FLOAT: Final = struct.Struct("<f")
 _LEADING_ZEROS_MAX: Final = 100
 _ADVICE: Final = (
     "if it is in Avro's JSON encoding, where each character of a decimal or of bytes is one byte, "
@@ -60,7 +59,7 @@ class AvroFormat:
         return Document(text, is_avro_json=False, warning=warning, original=original)
 
     def encode(self, document: Document) -> Encoded:
-        value = json.loads(document.text, parse_float=Decimal)
+        value = load_json(document.text, self._root.name, parse_float=Decimal)
         reader = (StandardReader if document.is_avro_json else LenientReader)(self._checks)
         is_undeclared = document.is_avro_json is None
         try:
@@ -128,7 +127,7 @@ def _plain_scalar(of: AvroType, value: Any) -> Any:
         case float() if not math.isfinite(value):
             return json.dumps(value)
         case float():
-            return _shortest_float(value) if of.kind == "float" else value
+            return shortest_float(value) if of.kind == "float" else value
         case bytes():
             text = value.decode(errors="surrogateescape")
             return text if text.isprintable() else {"base64": b64encode(value).decode()}
@@ -140,18 +139,6 @@ def _plain_scalar(of: AvroType, value: Any) -> Any:
         case _:
             convert = to_underlying(of)
             return str(value) if convert is None else _plain_scalar(of, convert(value))
-
-
-def _shortest_float(value: float) -> float:
-    """Return a single-precision number with as few digits as are needed to identify it.
-
-    For example, 0.10000000149011612 becomes 0.1.
-    """
-    for digits in (6, 7, 8, 9):
-        short = float(f"{value:.{digits}g}")
-        if abs(short) < 3.4e38 and _FLOAT.pack(short) == _FLOAT.pack(value):
-            return short
-    return value
 
 
 def _example(of: AvroType, expanded: set[AvroType]) -> object:

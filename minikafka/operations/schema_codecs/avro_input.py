@@ -11,11 +11,12 @@ from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal, InvalidOperation
 from typing import Any, Final
 
+from minikafka.operations.schema_codecs.json_input import NOT_FINITE, nearest_float, quoted
 from minikafka_client.schema_registry.avro_logical import from_underlying, to_underlying
 from minikafka_client.schema_registry.avro_types import AvroType
 from minikafka_client.schema_registry.avro_writing import Checks
 
-_NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
+_DECIMALS: Final = {"millis": 3, "micros": 6, "nanos": 9}
 _REASONS_CHARACTERS: Final = 500
 """The maximum length of the message that says why no branch of a union fits a value. Without a
 limit, the message can double in length at each level of nesting.
@@ -54,6 +55,13 @@ class PlainReader:
 
     def _typed_record(self, of: AvroType, value: dict[str, Any]) -> dict[str, Any]:
         types = {name: each.type for each in of.fields for name in each.names}
+        for field in of.fields:
+            if len(field.names) > 1 and len(given := [n for n in field.names if n in value]) > 1:
+                # An alias may also be the name of another field.
+                if aliases := [n for n in given[1:] if all(n != f.name for f in of.fields)]:
+                    raise ValueError(
+                        f"{of.name}.{given[0]}: the field is also given as {aliases[0]}"
+                    )
         typed = {}
         for name, each in value.items():
             try:
@@ -117,14 +125,20 @@ class PlainReader:
                 return Decimal(str(value))
             except InvalidOperation:
                 raise ValueError(f"{value!r:.80} is not a decimal number") from None
-        if isinstance(value, str) and (parser := _TIME_PARSERS.get(logical.rsplit("-", 1)[0])):
-            return parser(value)
+        if isinstance(value, str) and logical.rsplit("-", 1)[0] in _TIME_PARSERS:
+            return _parsed_time(logical, value)
         match of.kind, value:
             case "bytes" | "fixed", str():
                 return value.encode()
             case "bytes" | "fixed", {"base64": str(text)} if len(value) == 1:
-                return b64decode(text, validate=True)
-            case "float" | "double", str() if value in _NOT_FINITE:
+                try:
+                    return b64decode(text, validate=True)
+                except ValueError:
+                    raise ValueError(f"{quoted(text)} is not base64") from None
+            case "float" | "double", Decimal():
+                nearest_float(str(value), of.kind)  # This checks the range.
+                return float(value)  # A union's choice depends on whether the branch rounds it.
+            case "float" | "double", str() if value in NOT_FINITE:
                 return float(value)
             case _:
                 return float(value) if isinstance(value, Decimal) else value
@@ -151,10 +165,9 @@ class LenientReader(PlainReader):
         match of.kind, value:
             case "int" | "long", Decimal() if value.adjusted() < 20 and value == int(value):
                 return int(value)
-            case "long", str() if of.logical_type == "timestamp-nanos":
-                return _nanoseconds(_instant(value), value)
-            case "long", str() if of.logical_type == "local-timestamp-nanos":
-                return _nanoseconds(datetime.fromisoformat(value).replace(tzinfo=UTC), value)
+            case "long", str() if of.logical_type in ("timestamp-nanos", "local-timestamp-nanos"):
+                at = _parsed_time(of.logical_type, value)
+                return _nanoseconds(at.replace(tzinfo=at.tzinfo or UTC), value)
             case _:
                 return super().typed_scalar(of, value)
 
@@ -194,16 +207,27 @@ def _nanoseconds(at: datetime, text: str) -> int:
     return 1000 * microseconds + (int(rest[1].ljust(3, "0")) if rest else 0)
 
 
-def _instant(text: str) -> datetime:
-    if (parsed := datetime.fromisoformat(text)).tzinfo is None:
+def _parsed_time(logical: str, text: str) -> Any:
+    """Parse ISO 8601 text for a logical type. Raises ValueError if a part of it would be lost."""
+    name, _, unit = logical.rpartition("-")
+    try:
+        parsed = _TIME_PARSERS[name or logical](text)
+    except ValueError:
+        raise ValueError(f"{quoted(text)} is not a valid {logical} in ISO 8601 format") from None
+    has_zone = getattr(parsed, "tzinfo", None) is not None
+    if name == "timestamp" and not has_zone:
         raise ValueError(f"the time {text} has no time zone; append one, such as Z or +01:00")
+    if name != "timestamp" and has_zone:
+        raise ValueError(f"a {logical} cannot hold the time zone of {text}; remove it")
+    if (count := _DECIMALS.get(unit)) and re.search(rf"[.,]\d{{{count}}}0*[1-9]", text):
+        raise ValueError(f"a {logical} holds {count} decimals, but {text} has more")
     return parsed
 
 
 _TIME_PARSERS: Final[Mapping[str, Callable[[str], object]]] = {
     "date": date.fromisoformat,
     "time": time.fromisoformat,
-    "timestamp": _instant,
+    "timestamp": datetime.fromisoformat,
     "local-timestamp": datetime.fromisoformat,
 }
 """The parser of each logical type for dates and times, by the type's name without its unit."""

@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from minikafka.operations.schema_codecs.documents import Document, Encoded
+from minikafka.operations.schema_codecs.json_input import load_json
 from minikafka.records.json_text import check_json, compact
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
@@ -31,6 +32,8 @@ class JsonSchemaFormat:
         return Document(text)
 
     def encode(self, document: Document) -> Encoded:
+        # The validator would see only the last value of a repeated key, and would accept NaN.
+        load_json(document.text, "$", parse_int=str, parse_constant=_refuse_constant)
         self._validate(payload := compact(document.text).encode())
         return Encoded(payload)
 
@@ -42,6 +45,10 @@ class JsonSchemaFormat:
         from minikafka_client.schema_registry.json_schema import validating_parser  # noqa: PLC0415  # It needs an extra.
 
         return validating_parser(self._schema)
+
+
+def _refuse_constant(name: str) -> None:
+    raise ValueError(f"{name} is not valid JSON; use null or a string")
 
 
 def _example(schema: Any) -> object:

@@ -10,7 +10,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from minikafka.operations.schema_codecs.documents import Document, Encoded
-from minikafka.operations.schema_codecs.protobuf_json import parse_into, to_json
+from minikafka.operations.schema_codecs.protobuf_input import from_json
+from minikafka.operations.schema_codecs.protobuf_json import to_json
 from minikafka.text.wording import some_of
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.message_indexes import (
@@ -70,11 +71,11 @@ class ProtobufFormat:
         return document._replace(indexes=() if indexes == self._indexes[name] else indexes)
 
     def encode(self, document: Document) -> Encoded:
-        parse_into(message := self._class(document.message)(), document.text)
-        name, indexes = message.DESCRIPTOR.full_name, document.indexes
+        kind = self._class(document.message)
+        name, indexes = kind.DESCRIPTOR.full_name, document.indexes
         if name not in self._names.get(indexes, ()):
             indexes = self._indexes[name]
-        return Encoded(message.SerializeToString(), write_indexes(indexes))
+        return Encoded(from_json(kind, document.text), write_indexes(indexes))
 
     def example(self, message: str | None) -> object:
         return _example(self._class(message))
@@ -122,8 +123,7 @@ class LocalProtobufFormat:
         return _document(self._class, payload, payload, "")
 
     def encode(self, document: Document) -> Encoded:
-        parse_into(message := self._class(), document.text)
-        return Encoded(message.SerializeToString())
+        return Encoded(from_json(self._class, document.text))
 
     def example(self, message: str | None) -> object:
         return _example(self._class)

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import minikafka.server.metrics
+from minikafka.cli.main import main
 
 RULES = Path(minikafka.server.metrics.__file__).with_name("files") / "alerts.yml"
 
@@ -351,7 +352,79 @@ LOSSES = [
 ]
 
 
+without_commit = series("minikafka_consumergroup_records_without_commit", **_GROUP)
+_STOPPED = "KafkaGroupNotRunning"
+
+MUST_RUN = [
+    fires(
+        _STOPPED,
+        (9, 11, 16),
+        "a service dies, and is started again",
+        *group("1x4 0x10 1x4", "0+9x4 36x10 200x4", "5+9x15 0x4"),
+    ),
+    fires(
+        _STOPPED,
+        (9, 11, 16),
+        "the workers of a queue die",
+        members("1x4 0x10 1x4"),
+        finished("0+9x4 36x10 200x4"),
+        backlog("5+9x15 0x4"),
+    ),
+    fires(
+        _STOPPED,
+        (5, 9, 13),
+        "records arrive only in a partition without a commit",
+        *group("1x4 0x6 1x4", "7x16", "0x16"),
+        without_commit("_x5 1+1x6 stale"),
+    ),
+    fires(
+        _STOPPED,
+        (1, 8, 13),
+        "the coordinator of a stopped group moves",
+        *group("1 0x4 stale", "7x5 stale", "9x5 stale"),
+        *group("_x7 0x4 1x4", "_x7 7x4 16x4", "_x7 9x4 0x4", instance="n2"),
+    ),
+    silent(20, "a rebalance and a restart", *group("2x6 1 0 0 2x10", "7x9 8+1x10", "9x20")),
+    silent(20, "a stopped group has nothing to read", *group("0x20", "7x20", "0x20")),
+    silent(20, "only a marker is left", *group("0x20", "7x20", "1x20"), records_end("7x20")),
+    silent(20, "a consumer assigns its partitions", *group("0x20", "0+9x20", "9x20")),
+    silent(20, "a member has not committed yet", members("1x20")),
+    silent(
+        20,
+        "another group is stopped",
+        members("1x20"),
+        *group("0x20", "7x20", "9x20", consumergroup="other"),
+    ),
+    silent(
+        20,
+        "the coordinator is not scraped for five minutes",
+        *group("1x5 stale _x4 1x9", "0+9x5 stale _x4 99+9x9", "9x5 stale _x4 9x9"),
+    ),
+    fires("KafkaGroupMissing", (4, 6, 10), "a group does not exist yet", members("_x9 1x4")),
+    fires("KafkaGroupMissing", (9, 13, 16), "a group never commits", members("1x4 0x9 1x4")),
+]
+_ODD_NAME = '{{ $x }} $1 .* "a\\b": #\'\n\té😀'
+
+
+def check_must_run(directory: Path) -> None:
+    """Check the rules that `minikafka monitoring --must-run` writes."""
+    stopped = group(
+        "0x9", "7x9", "9x9", consumergroup=json.dumps(_ODD_NAME, ensure_ascii=False)[1:-1]
+    )
+    odd = _case("a name stays text", stopped, [(9, _EVER, [_STOPPED])])
+    for name, cases in (("g", MUST_RUN), (_ODD_NAME, [odd])):
+        folder = directory / f"must-run-{len(cases)}"
+        assert main(["monitoring", str(folder), "--must-run", name, "--must-run", name]) == 0
+        _check(folder / "alerts.yml", cases, folder)
+
+
 def check_timelines(directory: Path) -> None:
-    path, cases = directory / "timelines.json", NODES + PROGRESS + LOSSES
-    path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": cases}))
+    _check(RULES, NODES + PROGRESS + LOSSES, directory)
+    check_must_run(directory)
+
+
+def _check(rules: Path, cases: list[Case], directory: Path) -> None:
+    path = directory / "timelines.json"
+    text = json.dumps({"rule_files": [str(rules)], "tests": cases}, ensure_ascii=False)
+    path.write_text(text, encoding="utf-8")
     subprocess.run(["promtool", "test", "rules", str(path)], check=True)

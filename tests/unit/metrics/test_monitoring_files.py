@@ -27,6 +27,15 @@ def test_url_is_rejected_as_a_target(tmp_path):
     assert main(["monitoring", str(tmp_path), "http://a:1/metrics"]) == 2
 
 
+def test_each_group_that_must_run_is_listed_once_as_text(tmp_path):
+    for invalid in ("", "\udcff"):
+        assert main(["monitoring", str(tmp_path), "--must-run", invalid]) == 2
+    words = [f"--must-run={name}" for name in ("a", 'é"\n', "a")]
+    assert main(["monitoring", str(tmp_path), *words]) == 0
+    added = (tmp_path / "alerts.yml").read_text(encoding="utf-8").removeprefix(RULES)
+    assert re.findall(r'consumergroup: "(.*)"', added) == ["a", r"é\U00000022\U0000000a"]
+
+
 def test_each_code_of_the_doctor_has_an_alert_or_a_reason():
     # The doctor's tests compare this page with its source.
     page = (PROJECT / "docs/reference/doctor.md").read_text()

@@ -123,6 +123,21 @@ def test_avro_accepts_its_standard_json_encoding_and_decimals_as_numbers():
         ("int", '{"f": 1,\n}', "not valid JSON at line"),
         (MONEY, '{"f": 0.001}', "does not fit a decimal"),
         (INSTANT, '{"f": "2026-01-02 03:04"}', "no time zone"),
+        ("int", '{"f": 1, "f": 2}', "R.f: the key appears twice"),
+        ("double", '{"f": 1e999}', "R.f: 1E.999 is out of the range of double"),
+        ("float", '{"f": 1e-60}', "out of the range of float"),
+        ("bytes", '{"f": {"base64": "a b"}}', 'R.f: "a b" is not base64'),
+        (INSTANT, '{"f": "2026-01-02 03:04:05.0000001Z"}', "holds 6 decimals"),
+        (INSTANT, '{"f": "noon"}', 'R.f: "noon" is not a valid timestamp-micros'),
+        (logical("int", "time-millis"), '{"f": "03:04:05.0001"}', "holds 3 decimals"),
+        (logical("int", "time-millis"), '{"f": "03:04+01:00"}', "cannot hold the time zone"),
+        (logical("long", "local-timestamp-millis"), '{"f": "2026-01-02 03:04Z"}', "time zone"),
+        (logical("long", "local-timestamp-nanos"), '{"f": "2026-01-02 03:04Z"}', "time zone"),
+        (
+            record("A") | {"fields": [{"name": "new", "aliases": ["old"], "type": "int"}]},
+            '{"f": {"old": 1, "new": 2}}',
+            "R.f: A.new: the field is also given as old",
+        ),
         pytest.param("int", "[" * 200_000, "JSON", id="deep"),
     ],
 )
@@ -218,6 +233,10 @@ async def test_json_schema_validates_and_keeps_every_digit():
     assert encode(codec, codec.example()) == b'{"n":0}'
     with pytest.raises(ValueError, match=r"\$\.n: 'x' is not of type 'number'"):
         encode(codec, '{"n": "x"}')
+    with pytest.raises(ValueError, match=r"\$\.n: the key appears twice"):
+        encode(codec, '{"n": "x", "n": 1}')
+    with pytest.raises(ValueError, match="NaN is not valid JSON"):
+        encode(codec, '{"n": NaN}')
 
 
 def test_nested_unions_of_similar_records_do_not_take_exponential_time() -> None:

@@ -3,7 +3,7 @@
 import math
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Final
 
@@ -30,7 +30,10 @@ _COLUMNS: Final = {
 }
 
 
-async def run_benchmark(plan: Plan, where: Options, *, as_json: bool) -> None:
+async def run_benchmark(
+    plan: Plan, where: Options, settings: Mapping[str, str], *, as_json: bool
+) -> None:
+    """Measure, and print the results with the producer's `settings` as the user wrote them."""
     benchmark = Benchmark(plan, print_message)
     async with stop_on_broken_pipe(sys.stdout.fileno()):
         other_cores = await (_on_given if where.bootstrap else _on_local)(benchmark, where)
@@ -43,13 +46,14 @@ async def run_benchmark(plan: Plan, where: Options, *, as_json: bool) -> None:
                 "bootstrap": where.bootstrap,
                 "record_bytes": plan.record_bytes,
                 "partitions": PARTITIONS,
+                "producer_settings": settings,
                 "results": [_measured(each) for each in benchmark.results],
                 "verified_records": benchmark.verified_count,
                 "warnings": warnings,
             }
         )
     else:
-        _print_report(benchmark, plan, warnings)
+        _print_report(benchmark, plan, settings, warnings)
 
 
 async def _on_local(benchmark: Benchmark, where: Options) -> float | None:
@@ -82,12 +86,16 @@ def _measured(result: LoadResult) -> dict[str, str | float | None]:
     }
 
 
-def _print_report(benchmark: Benchmark, plan: Plan, warnings: Sequence[str]) -> None:
+def _print_report(
+    benchmark: Benchmark, plan: Plan, settings: Mapping[str, str], warnings: Sequence[str]
+) -> None:
     results = benchmark.results
     replicas = " and ".join(dict.fromkeys(str(each.replicas) for each in results))
+    shown = settings if "acks" in plan.producer_options else {"acks": "all", **settings}
+    producer = ", ".join(f"{key}={value}" for key, value in shown.items())
     print(
         f"\n{describe_machine()}\nRecords of {plan.record_bytes:,} bytes without keys, "
-        f"{PARTITIONS} partitions, replication factor {replicas}, acks=all\n"
+        f"{PARTITIONS} partitions, replication factor {replicas}, {producer}\n"
     )
     rows = [[_cell(key, each[key]) for key in _COLUMNS] for each in map(_measured, results)]
     print_table(list(_COLUMNS.values()), rows)

@@ -12,6 +12,7 @@ Grafana. Existing files are never overwritten.
 examples:
   minikafka monitoring monitoring
   minikafka monitoring monitoring kafka1:9404 kafka2:9404 kafka3:9404
+  minikafka monitoring monitoring --must-run billing --must-run shipping
 """
 
 
@@ -26,5 +27,13 @@ def parser() -> ArgumentParser:
         metavar="HOST:PORT",
         help="the address at which each node serves its metrics, as set with --metrics-port "
         "(default: 127.0.0.1:9404)",
+    )
+    found.add_argument(
+        "--must-run",
+        action="append",
+        default=[],
+        metavar="GROUP",
+        help="alert within minutes if this group has no members while records wait, or while its "
+        "lag is unknown; may be repeated",
     )
     return with_help(found, _HELP)
