@@ -55,13 +55,13 @@ class PlainReader:
 
     def _typed_record(self, of: AvroType, value: dict[str, Any]) -> dict[str, Any]:
         types = {name: each.type for each in of.fields for name in each.names}
-        for field in of.fields:
-            if len(field.names) > 1 and len(given := [n for n in field.names if n in value]) > 1:
-                # An alias may also be the name of another field.
-                if aliases := [n for n in given[1:] if all(n != f.name for f in of.fields)]:
-                    raise ValueError(
-                        f"{of.name}.{given[0]}: the field is also given as {aliases[0]}"
-                    )
+        # An alias that is also the name of a field stands for that field.
+        if aliases := value.keys() - {each.name for each in of.fields}:
+            for field in of.fields:
+                given = [each for each in field.names if each in value]
+                if repeated := aliases.intersection(given[1:]):
+                    where = f"{of.name}.{field.name}"
+                    raise ValueError(f"{where}: the field is also given as {min(repeated)}")
         typed = {}
         for name, each in value.items():
             try:

@@ -114,7 +114,7 @@ def _extension(kind: Any, key: str) -> Any:
 
 
 def _holds_null(field: Any) -> bool:
-    """Return whether null is a value of a field. For all others, it means that the field is unset."""
+    """Return whether null is a value of a field. Otherwise it leaves the field unset."""
     kind = field.message_type or field.enum_type
     return not field.is_repeated and kind is not None and kind.full_name in (VALUE, NULL_VALUE)
 

@@ -17,7 +17,8 @@ from minikafka.registry.formats.schema import Dependency
 OLD = """syntax = "proto2";
 message Old {
   enum Closed { ONE = 1; }
-  required int32 id = 1; optional Closed closed = 2; optional group Part = 3 { optional int32 n = 4; }
+  required int32 id = 1; optional Closed closed = 2;
+  optional group Part = 3 { optional int32 n = 4; }
   extensions 100 to 199;
 }
 message Other { extensions 100 to 199; }
@@ -93,7 +94,8 @@ STORED = [
     ('"struct": {}, "list": [], "value": {}', "struct {} list {} value { struct_value {} }"),
     (
         '"struct": {"a": {"@undecoded": ""}}',
-        'struct { fields { key: "a" value { struct_value { fields { key: "@undecoded" value { string_value: "" } } } } } }',
+        'struct { fields { key: "a" value { struct_value { '
+        'fields { key: "@undecoded" value { string_value: "" } } } } } }',
     ),
     ('"at": "1970-01-01T01:00:00.000000001+01:00"', "at { nanos: 1 }"),
     ('"at": "0001-01-01T00:00:00.5Z"', "at { seconds: -62135596800 nanos: 500000000 }"),
