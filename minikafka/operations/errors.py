@@ -21,6 +21,19 @@ class ProtectedTopicError(OperationError):
         self.refused = refused
 
 
+class CompactedTopicError(OperationError):
+    """Raised when a resend could replace newer values in a compacted topic.
+
+    The message names no remedy, because each interface has its own. `topic` is one of the affected
+    topics, and `is_certain` is false if its configs could not be read.
+    """
+
+    def __init__(self, risk: str, topic: str, *, is_certain: bool) -> None:
+        super().__init__(risk)
+        self.topic = topic
+        self.is_certain = is_certain
+
+
 class FilterError(ValueError):
     """Raised for a syntax error in a record filter or in the path of a field."""
 

@@ -225,4 +225,4 @@ def test_export_says_which_records_it_leaves_out(page, url):
 
 def test_quota_is_readable(page, url):
     page.goto(f"{url}#/access?kind=quotas")
-    expect(page.locator("tbody")).to_contain_text("consumer_byte_rate5.0 MB/s5,000,000")
+    expect(page.locator("tbody")).to_contain_text("consumer_byte_rate5 MB/s5,000,000")

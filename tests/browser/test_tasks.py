@@ -153,22 +153,6 @@ def test_dead_letters_are_filtered_selected_and_resent(page, url, cluster):
     expect(page.locator("td.of-value")).to_have_text(["job 1", "job 2"])
 
 
-def test_a_resend_to_a_compacted_topic_needs_its_name(page, url, cluster):
-    cluster.create_topic("prices", 1, config={"cleanup.policy": "compact"})
-    cluster.create_topic("prices.dead", 1)
-    with connect(Producer, cluster.bootstrap) as producer:
-        headers = dead_letter_headers("prices", 0, "E")
-        in_other_thread(partial(producer.send, "prices.dead", b"1", key=b"k", headers=headers))
-    page.goto(f"{url}#/dead-letters?name=prices.dead")
-    click(page, "Resend all")
-    click(page, "Preview the resend")
-    expect(page.get_by_role("dialog")).to_contain_text("prices is compacted")
-    page.get_by_label("Target topic").fill("prices")
-    click(page, "Preview the resend")
-    click(page, "Resend")
-    expect(page.get_by_role("heading", name="Resent 1 dead letter")).to_be_visible()
-
-
 def test_brokers_dead_letters_are_resent_from_their_originals(page, url, cluster):
     in_other_thread(partial(reject_videos, cluster))
     with connect(Admin, cluster.bootstrap) as admin:

@@ -84,7 +84,7 @@ class Transport:
         except TimeoutError:
             text = "; ".join(map(str, failures.values())) or "no answer from the schema registry"
             status = next((each.status for each in failures.values() if each.status), None)
-            text = f"{text} (tried for {self._timeout_s:g} s)" if status else f"timed out: {text}"
+            text = f"{text} (tried for {self._timeout_s:g} s)"
             raise SchemaRegistryError(text, status, retriable=True) from None
 
     async def _try_each_url(

@@ -113,7 +113,11 @@ type Config = {
   isSensitive: boolean;
   documentation: string | null;
 };
-type ConfigPreview = { value: string | null; effects: { text: string; deletes: boolean }[] };
+type ConfigPreview = {
+  value: string | null;
+  effects: { text: string; deletes: boolean; warns: boolean }[];
+  refusal: string | null;
+};
 type TopicOutline = { partitions: number; whyNotEmptied: string | null };
 type LogDirectory = {
   path: string;
@@ -141,6 +145,7 @@ type Shown = {
   note: string;
 } | null;
 type LogRecord = {
+  topicId: string;
   partition: number;
   offset: Long;
   timestamp: Long;
@@ -198,10 +203,16 @@ type DeadLetter = {
   hasContent: boolean;
   cause: string | null;
 };
-type DeadLetterPage = Incomplete & { rows: DeadLetter[]; next: string | null; others: number };
+type DeadLetterPage = Incomplete & {
+  rows: DeadLetter[];
+  next: string | null;
+  others: number;
+  topicId: string;
+};
 type Resent = Incomplete & { topics: [name: string, records: number][]; total: number };
 type ResendPlan = Resent & {
   readsFrom: string[];
+  compactionWarning: string;
   schemaProblem: string;
   schemaWarning: string;
   duplicates: number;

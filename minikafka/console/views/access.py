@@ -7,10 +7,12 @@ from typing import Final
 from minikafka.console.arguments import Arguments, Json
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session
+from minikafka.text.wording import size_text
 from minikafka_client import Admin, BrokerError, ErrorCode, PatternType
 
 _USERS_TIMEOUT_MS: Final = 5000
 _NUMBER: Final = re.compile(r"[0-9][0-9,]*(?:\.[0-9]+)?")
+_UNITS: Final = {"GiB": 2**30, "GB": 10**9, "MiB": 2**20, "MB": 10**6, "KiB": 2**10, "kB": 10**3}
 
 _Rows = list[list[str]]
 
@@ -42,10 +44,22 @@ async def _quotas(admin: Admin) -> _Rows:
             ", ".join(f"{k} {'(default)' if name is None else name}" for k, name in entity.items()),
             quota,
             f"{limit:,.0f}" if limit.is_integer() else f"{limit:,}",
+            _rate(limit) if quota.endswith("byte_rate") else "",
         ]
         for entity, limits in await admin.describe_client_quotas()
         for quota, limit in limits.items()
     ]
+
+
+def _rate(limit: float) -> str:
+    """Format a byte rate, in a unit that keeps it exact if there is one.
+
+    The page does not do this, because the filter must find the text that a row shows.
+    """
+    for unit, size in _UNITS.items():
+        if limit >= size and 10 * limit % size == 0:
+            return f"{limit / size:,.12g} {unit}/s"
+    return f"{size_text(limit)}/s"
 
 
 _KINDS: Final = {"users": _users, "rights": _acls, "quotas": _quotas}

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from minikafka.server.settings.kinds import parse_list
+from minikafka.text.wording import counted
 
 _POLICY: Final = "cleanup.policy"
 _AGE: Final = "retention.ms"
@@ -21,10 +22,11 @@ _Values = Mapping[str, str | None]
 
 
 class Effect(NamedTuple):
-    """A consequence of a change, and whether it is one that deletes records."""
+    """A consequence of a change, and whether it deletes records or needs a warning otherwise."""
 
     text: str
     deletes: bool = False
+    warns: bool = False
 
 
 _IMPORTS: Final = Effect(
@@ -34,10 +36,10 @@ _IMPORTS: Final = Effect(
 )
 
 
-def effects(now: _Values, key: str, value: str | None) -> Iterator[Effect]:
+def effects(now: _Values, key: str, value: str | None, replicas: int = 1) -> Iterator[Effect]:
     """Yield the consequences of giving `key` a new value, which is None if it is unknown.
 
-    `now` holds the topic's current configs.
+    `now` holds the topic's current configs, and `replicas` is its lowest replication factor.
     """
     policy = set(parse_list(now[_POLICY] or ""))
     if key in _NEEDED_POLICY and _NEEDED_POLICY[key] not in policy:
@@ -57,6 +59,12 @@ def effects(now: _Values, key: str, value: str | None) -> Iterator[Effect]:
             yield _IMPORTS
     elif key in _LIMITS and re.fullmatch(r"-1|\+?[0-9]{1,19}", value.strip()):
         yield _of_limit(key, int(now[key] or -1), int(value))
+    elif key == "min.insync.replicas" and int(value) > replicas:
+        yield Effect(
+            f"The topic has only {counted(replicas, 'replica')}, so the minimum acts as "
+            f"{replicas}. Writes with acks=all fail unless every replica is in sync.",
+            warns=True,
+        )
 
 
 def _of_limit(key: str, old: int, new: int) -> Effect:

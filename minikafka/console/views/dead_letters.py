@@ -19,6 +19,7 @@ from minikafka.console.arguments import (
 from minikafka.console.reading.entries import Entry
 from minikafka.console.reading.formats import show
 from minikafka.console.reading.registry import RegistryDecoder
+from minikafka.console.views.records import require_same_topic
 from minikafka.console.views.schema_check import SchemaCheck
 from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.operations import Survey, offsets_at
@@ -125,14 +126,20 @@ async def listing(session: Session, arguments: Arguments) -> Json:
     await decoder.prepare(keys)
     for row, keyed in zip(rows, keys, strict=True):
         row["key"] = show(decoder.part(keyed, "key"), keyed.key, _CHARACTERS, "")
-    missing = describe_gaps(scan.survey.gaps)
-    return {"rows": rows, "next": following, "others": others, "missing": missing}
+    return {
+        "rows": rows,
+        "next": following,
+        "others": others,
+        "topicId": str(topic.topic_id),
+        "missing": describe_gaps(scan.survey.gaps),
+    }
 
 
 async def plan(session: Session, arguments: Arguments) -> Json:
     """Preview `resend`: count the dead letters that it would send to each topic, without sending
-    any. The field `readsFrom` lists the topics from which it would read original records, and
-    `schemaProblem` says why `resend` would refuse them (see `SchemaCheck`).
+    any. The field `readsFrom` lists the topics from which it would read original records.
+    `schemaProblem` and `compactionWarning` say why `resend` would refuse the dead letters (see
+    `SchemaCheck` and `guard_compacted`).
 
     This handler takes the same arguments as `resend`, except for `before` and `confirmed`. Unless
     `places` lists individual dead letters, the response's `before` field holds the current end
@@ -148,8 +155,9 @@ async def plan(session: Session, arguments: Arguments) -> Json:
             raise RequestError(" ".join(describe_gaps(survey.gaps)))
     check = SchemaCheck(session, arguments)
     async with _scan(session, topic.name, _chosen(arguments, before)) as scan:
-        planned = await _plan(scan, arguments, check)
+        planned = await _plan(session, scan, arguments, check, allows_compacted=True)
     return {
+        "compactionWarning": planned.compaction_warning,
         "schemaProblem": check.problem,
         "schemaWarning": check.warning,
         "topics": planned.counts.most_common(),
@@ -174,6 +182,7 @@ async def resend(session: Session, arguments: Arguments) -> Json:
     precede the offsets in `before`. Those offsets come from the preview (`plan`), so dead letters
     that arrived after the preview are not sent. The optional argument `confirmed` lists the topics
     that the preview has shown, separated by commas. Nothing is sent if another topic is involved.
+    A compacted target needs the argument `allowCompacted`.
 
     If sending fails, the handler still returns a normal response, with the error in its `failure`
     field. The user needs to see how many records were sent, because repeating the request would
@@ -181,9 +190,9 @@ async def resend(session: Session, arguments: Arguments) -> Json:
     """
     topic, selection = arguments.text("name"), _chosen(arguments, dict(arguments.places("before")))
     check = SchemaCheck(session, arguments)
-    failure = None
+    failure, is_allowed = None, arguments.is_true("allowCompacted")
     async with _scan(session, topic, selection) as scan:
-        planned = await _plan(scan, arguments, check)
+        planned = await _plan(session, scan, arguments, check, allows_compacted=is_allowed)
         check.require_no_problem()
         client = _client(session) | {"delivery_timeout_ms": 1000 * _TIMEOUT_S}
         resender = Resender(scan, planned, client)
@@ -215,7 +224,15 @@ def _chosen(arguments: Arguments, before: dict[int, int]) -> Selection:
     return _selection(arguments, [OffsetRange(n, 0, end - 1) for n, end in before.items()])
 
 
-async def _plan(scan: Scan, arguments: Arguments, check: SchemaCheck) -> ResendPlan:
+async def _plan(
+    session: Session,
+    scan: Scan,
+    arguments: Arguments,
+    check: SchemaCheck,
+    *,
+    allows_compacted: bool,
+) -> ResendPlan:
+    await require_same_topic(session, arguments)
     to_topic = arguments.text("to", "").strip() or None
     if to_topic == arguments.text("name"):
         raise RequestError("The target must be a topic other than the dead-letter topic.")
@@ -224,7 +241,7 @@ async def _plan(scan: Scan, arguments: Arguments, check: SchemaCheck) -> ResendP
     async def add(letter: DeadLetter, topic: str) -> None:
         await check.add(topic, _failed_record(letter), f"the dead letter {letter.position}")
 
-    return await plan_resend(scan, to_topic, confirmed, add)
+    return await plan_resend(scan, to_topic, confirmed, add, allows_compacted=allows_compacted)
 
 
 @asynccontextmanager

@@ -271,10 +271,10 @@ def test_hanging_registry_stops_writes_but_no_list(shared_broker, console, topic
         with ConsoleThread(ConsoleOptions(shared_broker.bootstrap, schema_registry=url)) as running:
             client = ConsoleClient(running.url)
             assert len(client.get("dead-letters", name=dead)["rows"]) == 3
-            with pytest.raises(Refused, match=r"timed out.*Nothing was written"):
+            with pytest.raises(Refused, match=r"no answer.*Nothing was written"):
                 client.post("record/write", name=name, key="k", value="v")
             resend = partial(client.post, "dead-letters/resend", name=dead, before="0:3")
-            with pytest.raises(Refused, match=r"timed out.*Nothing was written"):
+            with pytest.raises(Refused, match=r"no answer.*Nothing was written"):
                 resend()
             assert resend(skipSchemaCheck=True)["total"] == 3
     assert len(console.everything(name)) == 3

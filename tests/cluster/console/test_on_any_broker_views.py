@@ -159,6 +159,6 @@ def test_cluster_health_and_access_views(console, admin):
     assert console.get("health")["summary"]
     assert "No authorizer" in console.get("access", kind="rights")["refusal"]
     admin.alter_client_quotas({"user": "<b>"}, {"producer_byte_rate": 2e9})
-    row = ["user <b>", "producer_byte_rate", "2,000,000,000"]
+    row = ["user <b>", "producer_byte_rate", "2,000,000,000", "2 GB/s"]
     console.until(lambda quotas: row in quotas["rows"], "access", kind="quotas")
     admin.alter_client_quotas({"user": "<b>"}, {"producer_byte_rate": None})

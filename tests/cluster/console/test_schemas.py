@@ -165,14 +165,17 @@ def test_version_from_before_encryption_is_refused(cluster, console):
     assert console.everything("pins") == []
 
 
-def test_dead_letter_returns_to_a_compacted_topic_only_if_it_is_named(cluster, console):
+def test_dead_letter_returns_to_a_compacted_topic_only_if_that_is_allowed(cluster, console):
     cluster.create_topic("state", config={"cleanup.policy": "compact"})
     cluster.create_topic("state.dead", partitions=1)
     console.until(bool, "topic", name="state.dead")
     headers = [{"name": k, "value": v.decode()} for k, v in dead_letter_headers("state", 0, "E")]
     console.post("record/write", name="state.dead", key="k", value="v", headers=headers)
-    for route in "dead-letters/plan", "dead-letters/resend":
+    letter = {"name": "state.dead", "places": "0:0"}
+    for to in "", "state":
+        plan = console.post("dead-letters/plan", **letter, to=to)
+        assert "state is compacted" in plan["compactionWarning"]
         with pytest.raises(Refused, match="state is compacted"):
-            console.post(route, name="state.dead", places="0:0")
-    console.post("dead-letters/resend", name="state.dead", places="0:0", to="state")
+            console.post("dead-letters/resend", **letter, to=to)
+    console.post("dead-letters/resend", **letter, allowCompacted=True)
     assert len(console.everything("state")) == 1

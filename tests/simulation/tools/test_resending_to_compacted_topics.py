@@ -36,13 +36,14 @@ async def resend(world, line="--all"):
 
 @pytest.mark.parametrize("policy", ["compact", "delete,compact"])
 @simulated(1)
-async def test_a_compacted_origin_is_refused_until_it_is_named(world, policy):
+async def test_a_compacted_origin_is_refused_until_it_is_named(world, policy, capsys):
     await fill(world, policy)
     with pytest.raises(IncompleteError, match="t is compacted") as refusal:
         await resend(world)
     assert await world.stored() == [b"new"]
     await resend(world, re.search(r"\((--origin .*)\)", str(refusal.value))[1])
     assert await world.stored() == [b"new", b"old"]
+    assert "Warning: t is compacted" in capsys.readouterr().err
 
 
 @simulated(1)

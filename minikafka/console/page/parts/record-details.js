@@ -15,7 +15,7 @@ import { content, once } from "./record-content.js";
 import { editRecord } from "./record-form.js";
 
 /** @typedef {import("../core/dom.js").Child} Child */
-/** @typedef {{ partition: number | string, offset: Long }} Where */
+/** @typedef {{ partition: number | string, offset: Long, topicId?: string }} Where */
 
 const LITERAL_MAX = 200;
 
@@ -25,23 +25,31 @@ export function recordQuery({ name = "", keyAs, valueAs, headersAs }, { partitio
 }
 
 /**
+ * Return the arguments for reading a record again. Unlike a link, they fail in a recreated topic.
+ * @param {Query} query @param {Where} where
+ */
+function sameRecord(query, where) {
+  return { ...recordQuery(query, where), topicId: where.topicId };
+}
+
+/**
  * Fetch a record with far less truncation than in a list.
  * @param {Query} query @param {Where} where @returns {import("../core/live.js").Live<LogRecord>}
  */
 export function wholeRecord(query, where) {
-  const asked = recordQuery(query, where);
+  const asked = sameRecord(query, where);
   const key = `record${encode(asked)}`;
   return repeated(key, key, Infinity, (signal) => get("record", asked, signal));
 }
 
 /** @param {LogRecord} record @param {Query} query */
 export function recordDetails(record, query) {
-  const asked = recordQuery(query, record);
-  const { name, partition, offset } = asked;
+  const asked = sameRecord(query, record);
+  const { name, partition, offset, topicId } = asked;
   const id = `${partition}:${offset}`;
   const isData = record.kind !== "marker";
-  const link = () => new URL(address("record", asked), location.href).href;
-  const line = () => getText("records/export", { name, places: id });
+  const link = () => new URL(address("record", recordQuery(query, record)), location.href).href;
+  const line = () => getText("records/export", { name, topicId, places: id });
   const edit = () => attempt(`edit ${name}-${partition}@${offset}`, editRecord(asked, record.kind));
   const actions = [
     isData && mayChangeTopic(name) && button("Edit and resend", edit, { class: "small" }),
@@ -81,8 +89,7 @@ function partPanel(record, part, asked) {
   const shown = record[part];
   const { name, partition, offset } = asked;
   const file = `${name}-${partition}-${offset}.${part}`;
-  const save = () =>
-    attempt(`download ${file}`, download("record/part", { name, partition, offset, part }, file));
+  const save = () => attempt(`download ${file}`, download("record/part", { ...asked, part }, file));
   async function text() {
     /** @type {Shown} */
     const whole = shown?.isCut ? (await get("record", { ...asked, whole: 1 }))[part] : shown;

@@ -12,16 +12,27 @@ import { HeadersEditor, PartEditor } from "./record-editors.js";
 /** @typedef {{ partition: number, offset: Long, warning?: string }} Written */
 
 const PARTS = /** @type {const} */ (["key", "value"]);
-const ALLOW = "Allow data without a schema check";
+/** The labels of the checkboxes that override a check, by the request's argument. */
+const OVERRIDES = {
+  skipSchemaCheck: "Allow data without a schema check",
+  allowCompacted: "Allow replacing newer values",
+};
 
 /**
- * Return the checkbox that skips the schema check, if it is needed, ticked or advised.
- * @param {boolean} isNeeded @param {Query} values @param {string} failure
+ * Return each checkbox that overrides a check, if it is needed, ticked or advised.
+ * @param {Record<string, unknown>} needed @param {Query} values @param {string} failure
  */
-export function skipCheckBox(isNeeded, values, failure) {
-  if (!isNeeded && !values.skipSchemaCheck && !failure.includes(ALLOW)) return null;
-  const box = h("input", { type: "checkbox", name: "skipSchemaCheck" });
-  return h("label.check", { key: "allow" }, box, ALLOW);
+export function overrideBoxes(needed, values, failure) {
+  return Object.entries(OVERRIDES).map(
+    ([name, label]) =>
+      Boolean(needed[name] || values[name] || failure.includes(label)) &&
+      h("label.check", { key: name }, h("input", { type: "checkbox", name }), label),
+  );
+}
+
+/** Return the request's arguments for those checkboxes. @param {Query} values */
+export function overrides(values) {
+  return Object.fromEntries(Object.keys(OVERRIDES).map((name) => [name, name in values]));
 }
 
 /** @param {string} name */
@@ -41,12 +52,12 @@ export function writeRecord(name) {
  * @param {LogRecord["kind"]} kind
  */
 export async function editRecord(record, kind) {
-  const { name, partition, offset } = record;
+  const { name, partition, offset, topicId } = record;
   const isWaiting = watchUser();
   /** @type {Draft} */
   const draft = await get("record/draft", record);
   if (!isWaiting()) return;
-  const { isRestored } = draft;
+  const source = { name, partition, offset, topicId, isRestored: draft.isRestored };
   const parts = PARTS.flatMap((part) =>
     draft[part] ? new PartEditor(draft.topic, part, draft[part]) : [],
   );
@@ -73,7 +84,7 @@ export async function editRecord(record, kind) {
       h("p.muted", null, "This appends a new record. What you leave unchanged is copied exactly."),
     ],
     send: (content, { to, toPartition }) =>
-      post("record/resend", { name, partition, offset, to, toPartition, isRestored, ...content }),
+      post("record/resend", { ...source, to, toPartition, ...content }),
   });
 }
 
@@ -103,18 +114,18 @@ function openRecordForm(name, { title, action, editors, above, below, send }) {
         below,
         problem && notice("warn", "The schema could not be looked up. ", problem),
         lacking.length > 0 && notice("warn", warning),
-        skipCheckBox(lacking.length > 0, values, failure),
+        overrideBoxes({ skipSchemaCheck: lacking.length }, values, failure),
       ];
     },
     submit: (values) => {
       const content = Object.assign({}, ...editors.map((each) => each.arguments()));
-      return send({ ...content, skipSchemaCheck: "skipSchemaCheck" in values }, values);
+      return send({ ...content, ...overrides(values) }, values);
     },
     destination: ({ partition, offset }, { to = name }) =>
-      address("record", { name: to, partition, offset }),
+      address("record", { name: to.trim(), partition, offset }),
     outcome: ({ warning }, { to = name }) =>
       warning
-        ? { title: `The record was written to ${to}`, body: () => notice("warn", warning) }
+        ? { title: `The record was written to ${to.trim()}`, body: () => notice("warn", warning) }
         : null,
   });
   for (const each of parts) void each.start().then(redraw);

@@ -4,7 +4,6 @@ import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { live } from "../core/live.js";
 import { filter, pager, tabs } from "../parts/controls.js";
-import { binaryBytes } from "../parts/figures.js";
 import { heading, loaded, table } from "../parts/panels.js";
 
 const KINDS = [
@@ -29,10 +28,8 @@ const KINDS = [
 ];
 
 /** Return the cells of a quota, in which a byte rate is readable. @param {string[]} row */
-function quota([entity, name = "", limit = ""]) {
-  if (!name.endsWith("byte_rate")) return [entity, name, limit];
-  const rate = `${binaryBytes(Number(limit.replaceAll(",", "")))}/s`;
-  return [entity, name, [rate, h("small.muted.exact", null, limit)]];
+function quota([entity, name, limit, rate]) {
+  return [entity, name, rate ? [rate, h("small.muted.exact", null, limit)] : limit];
 }
 
 /** @param {Query} query */

@@ -11,7 +11,7 @@ import { figure } from "../parts/figures.js";
 import { tally } from "../parts/outage.js";
 import { empty, groupLink, loaded, notice, table } from "../parts/panels.js";
 import { content } from "../parts/record-content.js";
-import { skipCheckBox } from "../parts/record-form.js";
+import { overrideBoxes, overrides } from "../parts/record-form.js";
 import { sortedAs } from "../parts/sorting.js";
 import { topicFrame } from "../parts/topic-frame.js";
 
@@ -20,17 +20,17 @@ import { topicFrame } from "../parts/topic-frame.js";
 const CRITERIA = { cause: "Cause contains", origin: "Original topic", group: "Group" };
 const LIKELY_NAME = /dead|dlq|dlt/i;
 /** The positions that are ticked on any page of the list that `key` identifies. */
-let ticked = { key: "", places: /** @type {Set<string>} */ (new Set()) };
+let ticked = { key: "", topicId: "", places: /** @type {Set<string>} */ (new Set()) };
 
 /** @param {Query} query */
 export function deadLettersView(query) {
   const key = `dead-letters${encode(query)}`;
   const listKey = encode({ ...query, cursor: null });
-  if (ticked.key !== listKey) ticked = { key: listKey, places: new Set() };
+  if (ticked.key !== listKey) ticked = { key: listKey, topicId: "", places: new Set() };
   // The previous list stays while the next one loads, because a click on its buttons may have begun.
   const subject = `dead-letters ${query.name}`;
   /** @type {import("../core/live.js").Live<DeadLetterPage>} */
-  const page = repeated(key, subject, Infinity, (signal) => get("dead-letters", query, signal));
+  const page = repeated(key, subject, Infinity, (signal) => read(query, signal));
   const fields = Object.entries(CRITERIA).map(([name, label]) => {
     const onchange = (/** @type {Event} */ event) => {
       location.hash = changed({ [name]: entered(event).trim() || null, cursor: null });
@@ -45,16 +45,44 @@ export function deadLettersView(query) {
   ];
 }
 
+/**
+ * Read a page, and untick the dead letters that it shows to be gone.
+ * @param {Query} query @param {AbortSignal} signal
+ */
+async function read(query, signal) {
+  /** @type {DeadLetterPage} */
+  const page = await get("dead-letters", query, signal);
+  signal.throwIfAborted();
+  if (ticked.topicId !== page.topicId) ticked.places.clear();
+  ticked.topicId = page.topicId;
+  const listed = new Set(page.rows.map(({ partition, offset }) => `${partition}:${offset}`));
+  for (const place of page.missing.length ? [] : ticked.places) {
+    const isElsewhere = precedes(place, query.cursor) || (page.next && !precedes(place, page.next));
+    if (!isElsewhere && !listed.has(place)) ticked.places.delete(place);
+  }
+  return page;
+}
+
+/** Compare positions such as `0:17`. @param {string} place @param {string} [other] */
+function precedes(place, other = "0:0") {
+  return place.localeCompare(other, "en", { numeric: true }) < 0;
+}
+
 /** @param {DeadLetterPage} page @param {Query} query */
 function list(page, query) {
   const { name = "", cause, origin, group, cursor } = query;
   const mayResend = mayChangeTopic(name) && (page.rows.length > 0 || Boolean(cursor));
   const isFiltered = Boolean(cause || origin || group);
   const places = [...ticked.places];
-  const some = () => resendForm({ name, places: places.join() });
+  const { topicId } = page;
+  const some = () => resendForm({ name, topicId, places: places.join() });
+  const clear = () => {
+    ticked.places.clear();
+    redraw();
+  };
   const all = () => {
     const { cause, origin, group } = enteredQuery();
-    resendForm({ name, cause, origin, group });
+    resendForm({ name, topicId, cause, origin, group });
   };
   const actions = [
     button("Refresh", refresh, { class: "quiet small" }),
@@ -68,6 +96,7 @@ function list(page, query) {
     h("b", null, tally({ ...page, total }, "dead letter"), page.next && " on this page"),
     page.others > 0 && h("span.muted", null, `${plural(page.others, "other record")} skipped`),
     places.length > 0 && h("span.muted", null, `${count(places.length)} selected`),
+    places.length > 0 && button("Clear selection", clear, { class: "quiet small" }),
   ];
   const top = h("header", null, h("div.row", null, status), h("div.row", null, actions));
   const titles = ["Position", "Cause", "Original record", "Key", "Group", "#Attempts", "Time"];
@@ -199,13 +228,15 @@ function confirm(choice, plan) {
       `The original records are read from ${plan.readsFrom.join(", ")}. Any writer of ` +
         `${choice.name} can name a topic in a dead letter's headers.`,
     );
+  const needed = { skipSchemaCheck: plan.schemaProblem, allowCompacted: plan.compactionWarning };
   const doubt = plan.schemaProblem || plan.schemaWarning;
   openForm({
     title: `${choice.name}: Resend ${plural(plan.total, "dead letter")}?`,
     body: (values, _, failure) => [
       [scope(choice), reads, byTopic(plan.topics), skipped, copies, gaps],
       doubt && notice("warn", doubt),
-      skipCheckBox(Boolean(plan.schemaProblem), values, failure),
+      plan.compactionWarning && notice("warn", `${plan.compactionWarning}.`),
+      overrideBoxes(needed, values, failure),
       h("p.muted", null, warning),
     ],
     action: "Resend",
@@ -213,8 +244,7 @@ function confirm(choice, plan) {
       // The user may tick other dead letters before the response arrives.
       const { places } = ticked;
       const sent = [...places];
-      const skipSchemaCheck = "skipSchemaCheck" in values;
-      const result = await post("dead-letters/resend", { ...choice, skipSchemaCheck });
+      const result = await post("dead-letters/resend", { ...choice, ...overrides(values) });
       for (const place of sent) places.delete(place);
       return result;
     },

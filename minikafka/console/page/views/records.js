@@ -133,8 +133,10 @@ function exportAll({ command }, { name, keyAs, valueAs, headersAs, offset, order
 function exportPage({ records }, { name }) {
   const kept = records.filter(({ kind }) => kind === "record");
   const places = kept.map(({ partition, offset }) => `${partition}:${offset}`).join();
+  // If the topic was recreated while the list grew, these are two ids, which the server refuses.
+  const topicId = [...new Set(kept.map((record) => record.topicId))].join();
   async function save() {
-    const asked = { name, places, skipsDeleted: 1 };
+    const asked = { name, topicId, places, skipsDeleted: 1 };
     const text = await (await download("records/export", asked, `${name}.jsonl`)).text();
     const deleted = kept.length - (text.split("\n").length - 1);
     if (!deleted) return;
